@@ -19,25 +19,34 @@ type FlagKinds = Readonly<
  * @throws UsageError for a value that is none of a switch
  */
 export function withoutSwitchValues(argv: readonly string[], flags: FlagKinds): string[] {
-  const switches = new Set(
-    Object.entries(flags)
-      .filter(([, { type }]) => type === "boolean")
-      .flatMap(([name, { char, aliases = [] }]) => [
-        `--${name}`,
-        ...(char === undefined ? [] : [`-${char}`]),
-        ...aliases.map((alias) => `--${alias}`),
-      ]),
-  );
+  const names = switchNames(flags);
   const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
   let words: string[] = [];
-  for (const word of argv.slice(0, end)) {
+  for (const word of argv.slice(0, end).flatMap((each) => singleSwitches(each, names))) {
     const [, flag = "", value] = /^(-[^=]+)=(.*)$/s.exec(word) ?? [];
-    if (!switches.has(flag)) words.push(word);
+    if (!names.has(flag)) words.push(word);
     else if (isSwitchedOn(flag, value!)) words.push(flag);
     // Of one that is given twice the last counts.
-    else words = words.filter((each) => each !== flag);
+    else words = words.filter((each) => names.get(each) !== names.get(flag));
   }
   return [...words, ...argv.slice(end)];
+}
+
+/** The name of each switch, by each of its spellings. */
+function switchNames(flags: FlagKinds): Map<string, string> {
+  const names = new Map<string, string>();
+  for (const [name, { type, char, aliases = [] }] of Object.entries(flags)) {
+    if (type !== "boolean") continue;
+    for (const each of [name, ...aliases]) names.set(`--${each}`, name);
+    if (char !== undefined) names.set(`-${char}`, name);
+  }
+  return names;
+}
+
+/** -qy is -q and -y; any other word stays as it is. */
+function singleSwitches(word: string, names: ReadonlyMap<string, string>): string[] {
+  const singles = /^-\w+$/.test(word) ? [...word.slice(1)].map((char) => `-${char}`) : [word];
+  return singles.every((each) => names.has(each)) ? singles : [word];
 }
 
 /** What a value says in each of Go's spellings; undefined: it is none of a switch. */

@@ -97,6 +97,15 @@ describe("flags", () => {
     assert.deepEqual(words("--prefix=f", "--", "--prefix=t"), ["--", "--prefix=t"]);
   });
 
+  it("are called off in whatever spelling they were given: -y --yes=false confirms nothing", () => {
+    const flags = { yes: { type: "boolean", char: "y" }, quiet: { type: "boolean", char: "q" } };
+    const words = (...argv: string[]) => withoutSwitchValues(argv, flags);
+    assert.deepEqual(words("-y", "--yes=false"), []);
+    assert.deepEqual(words("--yes", "-y=0"), []);
+    assert.deepEqual(words("-qy", "--yes=false"), ["-q"]);
+    assert.deepEqual(words("--yes=false", "-y"), ["-y"]);
+  });
+
   it("name one key, or a range once", () => {
     const helpers = { prefix, fromKey, between };
     const none = { prefix: false, "from-key": false };
