@@ -36,7 +36,7 @@ export {
   snapshotRecord,
   snapshotRows,
 } from "./snapshot-facts.ts";
-export { isStdinMissed, linesOfStdin, readInput, takeStdin } from "./stdin.ts";
+export { linesOfStdin, readInput, takeStdin } from "./stdin.ts";
 export { stopRequested } from "./stop-requested.ts";
 export { formatSize } from "./table.ts";
 export { keyArg, parseWhole, type TargetFlags, targetFlags, toTarget, wholeFlag } from "./target.ts";

@@ -5,7 +5,6 @@ import { UsageError } from "../lib/errors.ts";
 
 /** What it is read for; undefined: nothing yet. */
 let use: "commands" | "file" | undefined;
-let isMissed = false;
 
 /**
  * What stdin says, line by line, for a command that runs others: none of them may read it as well.
@@ -14,11 +13,6 @@ let isMissed = false;
  */
 export function linesOfStdin(): AsyncIterable<string> {
   return linesOf(claim("commands"));
-}
-
-/** Whether a command wanted to read the stdin that holds the commands. */
-export function isStdinMissed(): boolean {
-  return isMissed;
 }
 
 /** stdin, where something reads it: to look at process.stdin would open it. */
@@ -58,10 +52,7 @@ export function takeStdin(): Readable {
 }
 
 function claim(next: NonNullable<typeof use>): Readable {
-  if (use === "commands") {
-    isMissed = true;
-    throw new UsageError("stdin holds the commands", "name a file in place of -");
-  }
+  if (use === "commands") throw new UsageError("stdin holds the commands", "name a file in place of -");
   if (use === "file") throw new UsageError("stdin is asked for twice", "name a file in place of one -");
   use = next;
   const { stdin } = process;

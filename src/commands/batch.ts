@@ -2,7 +2,7 @@ import { Flags } from "@oclif/core";
 import {
   BaseCommand,
   ExitWith,
-  isStdinMissed,
+  exitCode,
   linesOfStdin,
   located,
   type PackageConfig,
@@ -14,7 +14,7 @@ export default class Batch extends BaseCommand {
   static override description =
     `Each line is what follows \`metastore\` on a command line, with the same output. Words are split at blanks; quotes keep them together, and between double quotes \\n, \\t, \\" and \\\\ are known. Empty lines and those that begin with # are passed over.
 
-The first command that fails ends it, with that command's exit code. So does, even with --keep-going, a line that cannot be taken apart, and a command that wants to read stdin. Servers are named once, in METASTORE_ENDPOINTS, and the format of all by --output here.`;
+The first command that fails ends it, with that command's exit code. So does, even with --keep-going, a line that is written wrongly or wants to read stdin (exit code 2). Servers are named once, in METASTORE_ENDPOINTS, and the format of all by --output here.`;
   static override examples = [
     "printf 'put a 1\\nput b 2\\n' | <%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --keep-going < commands.txt",
@@ -46,8 +46,8 @@ The first command that fails ends it, with that command's exit code. So does, ev
       // Who reads JSON from stderr gets the command's own error, and nothing else.
       if (!out.isJson) out.notice(`line ${number} ended with exit code ${code}`);
       firstFailure ||= code;
-      // What it wanted to read may stand behind it: the lines of a transaction are commands too.
-      if (!flags["keep-going"] || isStdinMissed()) break;
+      // What a wrong line was meant to read may stand behind it: the lines of a transaction are commands too.
+      if (!flags["keep-going"] || code === exitCode.usage) break;
     }
     if (firstFailure !== 0) throw new ExitWith(firstFailure);
   }

@@ -114,6 +114,14 @@ describe("the CLI against a server of its own, as processes", function () {
     }
   });
 
+  it("ends a batch at a line that is written wrongly: it may have been meant to read what follows", async () => {
+    await client.kv.put("w", "stays");
+    for (const line of ["txn --fromat text", "tnx", "put z"]) {
+      const { exitCode } = await run(["batch", "-k"], `${line}\n\ndel w\n`);
+      assert.deepEqual([exitCode, await text(["get", "w"])], [2, "stays"], line);
+    }
+  });
+
   it("never takes the second line of a value for a command of the batch, and says which line it cannot read", async () => {
     await client.kv.put("w", "stays");
     const { exitCode, stderr } = await run(["batch", "-k"], 'get nokey\nput v "open\ndel w\n"\n');
