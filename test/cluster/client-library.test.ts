@@ -168,7 +168,6 @@ describe(`A watch and a lease live through ${reconnects} reconnects, a compactio
     const endpoint = cluster.members[0]!.endpoint;
     for (const command of ["user add root:pw", "user grant-role root root", "auth enable"]) {
       execFileSync(join(dirname(program), "etcdctl"), ["--endpoints", endpoint, ...command.split(" ")], {
-        env: { ...process.env, ETCDCTL_API: "3" },
         stdio: "ignore",
       });
     }

@@ -49,21 +49,32 @@ export function openPrograms(server = join(repositoryRoot, "bin", "run.js")): Pr
   };
 }
 
-/** The folder of what Go has built, which later runs find again. */
+/** The folder of etcd, etcdctl and etcdutl at the version in go.mod. Builds what is not yet there; throws with what Go said. */
+export function buildEtcd(): string {
+  const folder = buildFolder();
+  for (const [name, source] of [["etcd", "server"], ...tools.map((tool) => [tool, tool] as const)] as const) {
+    const path = join(folder, name);
+    if (!existsSync(path)) go("build", "-o", path, `go.etcd.io/etcd/${source}/v3`);
+  }
+  return folder;
+}
+
 function compile(): string {
+  const folder = buildEtcd();
+  for (const name of suiteNames) {
+    const path = join(folder, `${name}.test`);
+    if (!existsSync(path)) go("test", "-c", "-tags=e2e", "-o", path, `go.etcd.io/etcd/tests/v3/${name}`);
+  }
+  return folder;
+}
+
+/** The folder of what Go has built, which later runs find again. */
+function buildFolder(): string {
   const pins = createHash("sha256")
     .update(readFileSync(join(module, "go.sum")))
     .digest("hex");
   const folder = join(tmpdir(), `metastore-etcd-suites-${pins.slice(0, 12)}`);
   mkdirSync(folder, { recursive: true });
-  for (const name of tools) {
-    const path = join(folder, name);
-    if (!existsSync(path)) go("build", "-o", path, `go.etcd.io/etcd/${name}/v3`);
-  }
-  for (const name of suiteNames) {
-    const path = join(folder, `${name}.test`);
-    if (!existsSync(path)) go("test", "-c", "-tags=e2e", "-o", path, `go.etcd.io/etcd/tests/v3/${name}`);
-  }
   return folder;
 }
 

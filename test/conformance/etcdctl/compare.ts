@@ -56,7 +56,7 @@ class Side {
 
   #spawn(args: readonly string[]) {
     const child = spawn(this.#program, ["--endpoints", this.server.endpoint, ...args], {
-      env: { PATH: process.env["PATH"], ETCDCTL_API: "3" },
+      env: { PATH: process.env["PATH"] },
       stdio: ["pipe", "pipe", "pipe"],
     });
     const output = { stdout: "", stderr: "" };

@@ -1,4 +1,4 @@
-/** A step whose output differs between MetaStore and etcd 3.4 on purpose. One that stops to differ fails the run. */
+/** A step whose output differs between MetaStore and etcd on purpose. One that stops to differ fails the run. */
 export interface Difference {
   readonly step: string;
   readonly reason: string;

@@ -57,22 +57,22 @@ export const rules: readonly Rule[] = [
     replacement: '"$1" : <own>',
   },
   {
-    name: "status line",
-    reason: "version, size, term and indexes as above, in the table and the simple line of endpoint status",
-    pattern:
-      /(<id>[ ,|]+)[\w.+-]+([ ,|]+)[\d.]+ [kM]?B([ ,|]+)(true|false)([ ,|]+)(true|false)([ ,|]+)\d+([ ,|]+)\d+([ ,|]+)\d+/g,
-    replacement: "$1<own>$2<own>$3$4$5$6$7<position>$8<position>$9<position>",
+    name: "table width",
+    reason:
+      "columns are as wide as the values that other rules hide; the lines are the bytes of box-drawing characters",
+    pattern: /(?:\xe2\x94\x80)+| *\xe2\x94\x82 */g,
+    replacement: "|",
   },
   {
-    name: "table width",
-    reason: "columns are as wide as the values hidden above",
-    pattern: /-{3,}\+|[ ]*\|[ ]*/g,
-    replacement: "|",
+    name: "status line",
+    reason: "sizes, term and indexes as above, in the table and the simple line of endpoint status",
+    pattern: /(?:[\d.]+ [kM]?B[,|] ?){2}\d+%(.*?(?:(?:true|false)[,|] ?){2})\d+[,|] ?\d+[,|] ?\d+/g,
+    replacement: "<own>$1<position>",
   },
   {
     name: "durations",
     reason: "time passes",
-    pattern: /(took = |remaining\(|"took":")[\d.]+\S{0,2}s/g,
+    pattern: /(took (?:= )?|remaining\(|"took":")[\d.]+\S{0,2}s/g,
     replacement: "$1<time>",
   },
   {

@@ -113,7 +113,7 @@ describe("The snapshot commands, as processes", function () {
       this.skip();
     }
     const path = join(folder, "etcdctl.snap");
-    const env = { ETCDCTL_API: "3", ETCDCTL_ENDPOINTS: server.endpoint };
+    const env = { ETCDCTL_ENDPOINTS: server.endpoint };
     const saved = await shell(`${etcdctl} snapshot save ${path}`, env);
     assert.equal(saved.exitCode, 0, saved.stderr);
     assert.match(saved.stdout.toString(), /Snapshot saved at /);
