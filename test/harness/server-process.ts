@@ -106,7 +106,7 @@ export class ServerProcess {
     });
   }
 
-  /** Milliseconds from spawn to the first linearizable read answered. Throws after `limitMs`, or when it exits. */
+  /** Milliseconds from spawn to the first linearizable read that is answered, or refused for want of a user. Throws after `limitMs`, or when it exits. */
   async ready(limitMs: number): Promise<number> {
     const deadline = this.#startedAt + limitMs;
     let reason: unknown = "nothing listens";
@@ -125,6 +125,8 @@ export class ServerProcess {
           await client.range("ready", { timeoutMs: 1_000 });
           return performance.now() - this.#startedAt;
         } catch (error) {
+          // With authentication on, whoever can refuse a stranger serves.
+          if (String(error).includes("user name is empty")) return performance.now() - this.#startedAt;
           reason = error;
         } finally {
           client.close();

@@ -1,12 +1,46 @@
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { allKeys, connect, type MetaStoreClient, op } from "../../../src/client/index.ts";
-import { findProgram, ServerProcess } from "../../harness/index.ts";
-import { cleanUp, metastore, shell, startTestServer, temporaryFolder } from "./cli-process.ts";
+import { allKeys, between, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { findProgram, repositoryRoot, ServerProcess } from "../../harness/index.ts";
+import { cleanUp, shell, startTestServer, temporaryFolder } from "./cli-process.ts";
 
-const [etcd, etcdctl] = [findProgram("etcd"), findProgram("etcdctl")];
-// Before 3.6 etcdctl restored by itself.
-const restorer = findProgram("etcdutl") ?? etcdctl;
+const MANY_KEYS = 100_000;
+const KEYS_PER_TXN = 100;
+const root = { name: "root", password: "pw" };
+const alice = { name: "alice", password: "hers" };
+
+/** The README's lines for the way there, the start and the way back. */
+function linesOfReadme(): [there: string, serve: string, back: string] {
+  const readme = readFileSync(join(repositoryRoot, "README.md"), "utf8");
+  const lines = /```text\n(etcdctl snapshot save .*?)\n```/s.exec(readme)?.[1]?.split("\n");
+  assert.equal(lines?.length, 3);
+  return lines as [string, string, string];
+}
+
+async function putMany({ kv }: MetaStoreClient): Promise<void> {
+  for (let first = 0; first < MANY_KEYS; first += KEYS_PER_TXN) {
+    const puts = Array.from({ length: KEYS_PER_TXN }, (_, i) =>
+      op.put(`many/${first + i}`, `value ${first + i}`),
+    );
+    await kv
+      .txn()
+      .do(...puts)
+      .commit();
+  }
+}
+
+async function admit({ auth }: MetaStoreClient): Promise<void> {
+  for (const { name, password } of [root, alice]) await auth.userAdd(name, password);
+  await auth.userAdd("by-certificate", undefined);
+  for (const role of ["root", "editor", "unused"]) await auth.roleAdd(role);
+  await auth.roleGrant("editor", "readWrite", prefix("key/"));
+  await auth.roleGrant("editor", "read", between("many/1", "many/2"));
+  await auth.userGrant(root.name, "root");
+  await auth.userGrant(alice.name, "editor");
+  await auth.enable();
+}
 
 /** Puts, leases, deletions, several keys in one revision, and a compaction in the middle. */
 async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
@@ -29,21 +63,28 @@ async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
   await kv.delete("last");
 }
 
-/** All that a client can see of keys, their history and leases. */
-async function contentOf({ kv, lease, maintenance }: MetaStoreClient): Promise<unknown> {
+/** All that a client can see of keys, their history, leases, users and roles. */
+async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Promise<unknown> {
   const { revision: newest } = (await kv.range("none")).header;
   const past: unknown[] = [];
   // At the compacted revision itself etcd answers what it remembers of the compaction, until it is started anew.
-  for (let revision = 41; revision <= newest; revision += 3) {
+  for (let revision = 41; revision <= newest - MANY_KEYS / KEYS_PER_TXN; revision += 3) {
     const { kvs } = await kv.range(allKeys, { revision });
     const { hash, compactRevision } = await maintenance.hashKv(revision);
     past.push({ revision, hash, compactRevision, kvs: kvs.map((each) => JSON.stringify(each)) });
   }
   const ids = (await lease.list()).toSorted((left, right) => (left < right ? -1 : 1));
   const leases = await Promise.all(ids.map((id) => lease.timeToLive(id, { keys: true })));
+  const { kvs } = await kv.range(allKeys);
+  assert.ok(kvs.length > MANY_KEYS);
   return {
     newest,
+    // A failure would print them all otherwise.
+    keys: createHash("sha256").update(JSON.stringify(kvs)).digest("hex"),
+    hash: (await maintenance.hashKv(newest)).hash,
     past,
+    users: await Promise.all((await auth.users()).map(async (name) => [name, await auth.user(name)])),
+    roles: await Promise.all((await auth.roles()).map(async (name) => [name, await auth.role(name)])),
     leases: leases.map((each) => [each?.id, each?.grantedTtl, each?.keys.map(String).toSorted()]),
   };
 }
@@ -52,14 +93,16 @@ describe("Backups in etcd's place, and etcd in ours", function () {
   this.timeout(120_000);
   const running: { stop(): Promise<unknown> }[] = [];
   const clients: MetaStoreClient[] = [];
-  const clientOf = (endpoint: string): MetaStoreClient => {
-    const client = connect({ endpoints: endpoint });
+  const clientOf = (endpoint: string, user?: typeof root): MetaStoreClient => {
+    const client = connect({ endpoints: endpoint, timeoutMs: 30_000, ...(user && { user }) });
     clients.push(client);
     return client;
   };
   before(function () {
-    if (etcd !== undefined && etcdctl !== undefined) return;
-    console.log("      there is no etcd with etcdctl on the PATH: skipped");
+    if (["etcd", "etcdctl", "etcdutl"].every((name) => findProgram(name) !== undefined)) return;
+    console.log(
+      "      etcd, etcdctl and etcdutl are not on the PATH (npm run yardstick builds them): skipped",
+    );
     this.skip();
   });
   after(async () => {
@@ -68,44 +111,41 @@ describe("Backups in etcd's place, and etcd in ours", function () {
     cleanUp();
   });
 
-  async function runs(command: string): Promise<string> {
-    const { exitCode, stdout, stderr } = await shell(command, { ETCDCTL_API: "3" });
-    assert.equal(exitCode, 0, `${command}: ${stderr}`);
-    return stdout.toString();
+  async function type(line: string, folder: string, endpoint: string): Promise<void> {
+    const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_USER: `${root.name}:${root.password}` };
+    const { exitCode, stderr } = await shell(`cd ${folder} && ${line}`, env);
+    assert.equal(exitCode, 0, `${line}: ${stderr}`);
   }
 
-  it("go from etcd to MetaStore and back with every key, revision and lease, and equal hashes", async () => {
-    const folder = temporaryFolder();
-    const first = await ServerProcess.start({ kind: "etcd", folder: join(folder, "first") });
+  async function assertHolds(endpoint: string, content: unknown): Promise<void> {
+    assert.deepEqual(await contentOf(clientOf(endpoint, root)), content);
+    const { kv } = clientOf(endpoint, alice);
+    assert.equal((await kv.get("many/1"))?.string(), "value 1");
+    await assert.rejects(kv.get("many/2"), { code: "PERMISSION_DENIED" });
+  }
+
+  it("go from etcd to MetaStore and back by the README's lines, with 100,000 keys, history, leases, users, roles and equal hashes", async () => {
+    const [there, serve, back] = linesOfReadme();
+    const first = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
     running.push(first);
-    await fill(clientOf(first.endpoint));
-    const content = await contentOf(clientOf(first.endpoint));
-    const saved = join(folder, "etcd.db");
-    await runs(`${etcdctl} --endpoints ${first.endpoint} snapshot save ${saved}`);
+    for (const step of [fill, putMany, admit]) await step(clientOf(first.endpoint));
+    const content = await contentOf(clientOf(first.endpoint, root));
 
-    const dataDir = temporaryFolder();
-    const restore = [
-      "snapshot",
-      "restore",
-      saved,
-      "--data-dir",
-      join(dataDir, "data"),
-      "--bump-revision",
-      "0",
-    ];
-    const { exitCode, stderr } = await metastore(restore);
-    assert.equal(exitCode, 0, stderr);
-    const ours = await startTestServer({ dataDir });
+    // The servers of tests have ports of their own, and their data in a folder of this name.
+    const folder = temporaryFolder();
+    const dataDirOf = (line: string): string => join(folder, /--data-dir (\S+)/.exec(line)![1]!);
+    await type(there, folder, first.endpoint);
+    renameSync(dataDirOf(serve), join(folder, "data"));
+    const ours = await startTestServer({ dataDir: folder });
     running.push(ours);
-    assert.deepEqual(await contentOf(clientOf(ours.endpoint)), content);
+    await assertHolds(ours.endpoint, content);
 
-    const back = join(folder, "metastore.db");
-    await runs(`${etcdctl} --endpoints ${ours.endpoint} snapshot save ${back}`);
-    assert.match(await runs(`${restorer} snapshot status ${back}`), /./);
-    const second = join(folder, "second");
-    await runs(`${restorer} snapshot restore ${back} --data-dir ${join(second, "data")}`);
+    await type("etcdctl snapshot save job.db && etcdutl snapshot status job.db", folder, ours.endpoint);
+    await type(back, folder, ours.endpoint);
+    const second = temporaryFolder();
+    renameSync(dataDirOf(back), join(second, "data"));
     const last = await ServerProcess.start({ kind: "etcd", folder: second });
     running.push(last);
-    assert.deepEqual(await contentOf(clientOf(last.endpoint)), content);
+    await assertHolds(last.endpoint, content);
   });
 });
