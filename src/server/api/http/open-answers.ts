@@ -13,8 +13,8 @@ import { unreadBodies } from "./unfinished-bodies.ts";
  */
 export class OpenAnswers {
   readonly #clock: Clock;
-  readonly #sockets = new Set<Duplex>();
-  readonly #answers = new Set<ServerResponse>();
+  /** Answers go with their connection: one that is pipelined and never had its turn does not close by itself. */
+  readonly #connections = new Map<Duplex, Set<ServerResponse>>();
   #isClosing = false;
   #onAllClosed: () => void = () => {};
 
@@ -23,15 +23,17 @@ export class OpenAnswers {
   }
 
   addConnection(socket: Duplex): void {
-    this.#sockets.add(socket);
+    this.#connections.set(socket, new Set());
     socket.once("close", () => {
-      this.#sockets.delete(socket);
-      if (this.#sockets.size === 0) this.#onAllClosed();
+      this.#connections.delete(socket);
+      if (this.#connections.size === 0) this.#onAllClosed();
     });
   }
 
   add({ socket }: IncomingMessage, answer: ServerResponse): void {
-    this.#answers.add(answer);
+    const answers = this.#connections.get(socket);
+    if (answers === undefined) return;
+    answers.add(answer);
     if (this.#isClosing) answer.shouldKeepAlive = false;
     // It is whole, and what the connection does not take at once stays in memory.
     answer.once("prefinish", () => {
@@ -42,51 +44,47 @@ export class OpenAnswers {
       );
     });
     answer.once("close", () => {
-      this.#answers.delete(answer);
-      if (this.#isClosing && !this.#isAwaited(socket)) socket.end(() => socket.destroy());
+      answers.delete(answer);
+      if (this.#isClosing && answers.size === 0) socket.end(() => socket.destroy());
     });
   }
 
   /** Whether the client of that connection is being answered. */
   hasBegunAt(socket: Duplex): boolean {
-    for (const answer of this.#answers)
-      if (answer.req.socket === socket && answer.headersSent && !answer.writableEnded) return true;
+    for (const answer of this.#connections.get(socket) ?? [])
+      if (answer.headersSent && !answer.writableEnded) return true;
     return false;
   }
 
   /** Closes the connections that wait for another request, if they have taken all answers so far. */
   closeIdle(): void {
-    const awaited = new Set<Duplex>();
-    for (const { req } of this.#answers) awaited.add(req.socket);
-    for (const socket of this.#sockets) if (hasAnswered(socket) && !awaited.has(socket)) socket.destroy();
+    for (const [socket, answers] of this.#connections)
+      if (hasAnswered(socket) && answers.size === 0) socket.destroy();
   }
 
   /** Resolves when all are answered; after `graceMs` and `writesAnswered` only answers that are whole are waited for, stopAnswersMsMax long. */
   async close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void> {
     this.#isClosing = true;
-    for (const answer of this.#answers) answer.shouldKeepAlive = false;
+    for (const answers of this.#connections.values())
+      for (const answer of answers) answer.shouldKeepAlive = false;
     this.#closeUnawaited();
     if (graceMs > 0) {
       await this.#allClosed(graceMs);
-      if (this.#sockets.size > 0) await writesAnswered?.();
-      for (const answer of this.#answers) if (!answer.writableEnded) this.#answers.delete(answer);
+      if (this.#connections.size > 0) await writesAnswered?.();
+      for (const answers of this.#connections.values())
+        for (const answer of answers) if (!answer.writableEnded) answers.delete(answer);
       this.#closeUnawaited();
       await this.#allClosed(limits.stopAnswersMsMax);
     }
-    for (const socket of this.#sockets) socket.destroy();
+    for (const socket of this.#connections.keys()) socket.destroy();
   }
 
   #closeUnawaited(): void {
-    for (const socket of this.#sockets) if (!this.#isAwaited(socket)) socket.destroy();
-  }
-
-  #isAwaited(socket: Duplex): boolean {
-    for (const answer of this.#answers) if (answer.req.socket === socket) return true;
-    return false;
+    for (const [socket, answers] of this.#connections) if (answers.size === 0) socket.destroy();
   }
 
   async #allClosed(msMax: number): Promise<void> {
-    if (this.#sockets.size === 0) return;
+    if (this.#connections.size === 0) return;
     const allClosed = createDeferred<void>();
     this.#onAllClosed = allClosed.resolve;
     const timer = this.#clock.after(msMax, allClosed.resolve);

@@ -29,7 +29,8 @@ export function inRequestOrder(listener: RequestListener): RequestListener {
     res.once("close", () => {
       connection.open -= 1;
     });
-    if (before === res || before.writableEnded) {
+    // Only the answer that has the connection hears when that closes.
+    if (connection.open === 1) {
       listener(req, res);
       return;
     }

@@ -3,6 +3,8 @@ import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { createDeferred } from "../../../../../src/lib/deferred.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
@@ -28,7 +30,7 @@ describe("An HTTP server", () => {
   let clock: StopClock;
   let endpoint: HttpEndpoint;
 
-  async function ask(listener: RequestListener): Promise<Socket> {
+  async function ask(listener: RequestListener, pipelined = ""): Promise<Socket> {
     clock = new StopClock();
     const address = { host: "127.0.0.1", port: 0 };
     endpoint = new HttpEndpoint({
@@ -42,13 +44,44 @@ describe("An HTTP server", () => {
     const client = connect(await endpoint.listen(), address.host);
     client.on("error", () => {});
     clients.push(client);
-    client.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    client.write(`GET / HTTP/1.1\r\nHost: a\r\n\r\n${pipelined}`);
     return client;
   }
 
   afterEach(async () => {
     for (const client of clients.splice(0)) client.destroy();
     await endpoint.close(0);
+  });
+
+  it("keeps nothing of pipelined requests whose client has gone before their turn", async () => {
+    let first: WeakRef<Socket> | undefined;
+    const closed = createDeferred<void>();
+    const client = await ask((req, res) => {
+      first = new WeakRef(req.socket.once("close", closed.resolve));
+      res.write("it never ends");
+    }, "GET / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(3));
+    await once(client, "readable");
+    client.resetAndDestroy();
+    await closed.promise;
+    await delay(10);
+    setFlagsFromString("--expose-gc");
+    (runInNewContext("gc") as () => void)();
+    assert.equal(first?.deref() === undefined, true);
+  });
+
+  it("begins no pipelined request behind an answer that is still on its way: it would never hear that its client has gone", async () => {
+    const open = new Set<unknown>();
+    const closed = createDeferred<void>();
+    const client = await ask((req, res) => {
+      open.add(res.once("close", () => open.delete(res)));
+      req.socket.once("close", closed.resolve);
+      if (req.url === "/") res.end(Buffer.alloc(LARGE_BYTES));
+    }, "GET / HTTP/1.1\r\nHost: a\r\n\r\nGET /watch HTTP/1.1\r\nHost: a\r\n\r\n");
+    await once(client, "readable");
+    client.resetAndDestroy();
+    await closed.promise;
+    await delay(10);
+    assert.equal(open.size, 0);
   });
 
   it("cuts off who has been reading longest when clients leave more than httpUnreadBytesMax unread", async () => {
