@@ -51,11 +51,11 @@ export default class SnapshotRestore extends BaseCommand {
   static override description =
     `The member belongs to a new cluster, with new ids: it never joins the one that the backup is from. Keys and leases are those of the backup; a lease has what it had left when the backup was taken. Alarms are gone.
 
-Several members: restore the same file once for each, with its --name and the same --initial-cluster, and start all of them. The flags are those of serve, and come from the environment as there. A single member of a cluster that runs is not brought back by this: member remove, then member add.
+Several members: restore the same file once for each, with its --name and the same --initial-cluster and --bump-revision, and start all of them. The flags are those of serve, and come from the environment as there. A single member of a cluster that runs is not brought back by this: member remove, then member add.
 
 FILE is what metastore snapshot save or etcdctl snapshot save has made, also from a real etcd, with its users and roles. The whole backup is checked before anything is made; from stdin it waits in the folder for temporary files (TMPDIR) for that. The directory must be new or empty. A restore that is broken off leaves a directory from which no server starts; run it again.
 
-Clients may have seen revisions later than the backup, and would take new ones for those. So a restore leaves out ${revisionsLeftOut} of them, and those before count as compacted: watches of them end, and clients list anew. With --bump-revision 0 revisions go on from that of the backup, and its history can be read.`;
+Clients may have seen revisions later than the backup, and would take new ones for those. So a restore leaves out ${revisionsLeftOut} of them, and those before count as compacted: watches of them end, and clients list anew. Where clients have used a restored cluster, and it is replaced by a backup from before that restore, leave out more than then. With --bump-revision 0 revisions go on from that of the backup, and its history can be read.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir restored.metastore",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir n1.metastore --name n1 --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",

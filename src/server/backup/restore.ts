@@ -108,18 +108,18 @@ interface RestorePlan {
 }
 
 /**
- * The ids are those of a new cluster, made with what only this backup gives: members that are restored from it agree, and
- * none of them can be taken for a member of the cluster that it is from, nor for one that the same flags begin empty.
+ * The ids are those of a new cluster, made with what only this backup gives: members that are restored from it to the same
+ * revision agree, and none of them can be taken for a member of the cluster that it is from, nor for one that the same flags begin empty.
  */
 function planOf({ header, meta }: BackupReader, settings: Settings, bumpRevision: number): RestorePlan {
   assertClusterVersionKnown(meta.clusterVersion);
   const named = initialMembersOf(settings);
   const { clusterId, metadata } = header;
   const { index, term } = metadata;
-  const ownToken = ["restored", clusterId.toString(16), index, term, meta.currentRevision, meta.leaseTimeMs];
+  const currentRevision = meta.currentRevision + bumpRevision;
+  const ownToken = ["restored", clusterId.toString(16), index, term, currentRevision, meta.leaseTimeMs];
   const givenToken = settings.isSet("initial-cluster-token") ? [named.token] : [];
   const { identity, members } = newClusterOf({ ...named, token: [...ownToken, ...givenToken].join("-") });
-  const currentRevision = meta.currentRevision + bumpRevision;
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
       `--bump-revision=${bumpRevision} leads to revision ${currentRevision}, beyond ${limits.restoredRevisionMax}`,

@@ -165,6 +165,13 @@ describe("A restored member", function () {
     assert.notEqual(other.clusterId, byNumber.clusterId);
   });
 
+  it("is of another cluster than one that has left out other revisions: together they would diverge", async () => {
+    const [bumped, asItWas] = await Promise.all(
+      [1_000, 0].map((bumpRevision) => restore(new SimFs({ seed: 1 }), backup, { bumpRevision })),
+    );
+    assert.notEqual(bumped!.clusterId, asItWas!.clusterId);
+  });
+
   it("has other ids than the members that the same flags begin empty, with a token of the operator's too", async () => {
     const alone = { name: "default", peerUrls: ["http://localhost:2380"] };
     const initial = { self: alone, members: [alone], state: "new", token: "second" } as const;
