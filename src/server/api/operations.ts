@@ -3,8 +3,13 @@ import type {
   DeleteRangeResponse,
   LeaseGrantRequest,
   LeaseGrantResponse,
+  LeaseRevokeRequest,
+  LeaseRevokeResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
   Member,
   MemberAddRequest,
+  MemberUpdateRequest,
   PutRequest,
   PutResponse,
   RangeRequest,
@@ -12,10 +17,12 @@ import type {
   TxnResponse,
 } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
+import { type Clock, turnEnd } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Eventual } from "../../lib/eventual.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Pending } from "../../lib/pending.ts";
+import { overTurns, type Steps } from "../../lib/steps.ts";
 import type { Caller, KeyRange } from "../auth/index.ts";
 import {
   assertValidDeleteRange,
@@ -54,7 +61,7 @@ export interface OperationsOptions extends GuardOptions {
 }
 
 /**
- * The one door to keys and members for whatever speaks with clients: gRPC and plain HTTP decode, ask here, and encode. Each
+ * The one door to keys, leases and members for whatever speaks with clients: gRPC and plain HTTP decode, ask here, and encode. Each
  * request passes the guard, the quota, the rules of its shape (errors.md section 2) and what its caller may do, then goes to the
  * log or the local store. Answers have the revision alone in their header (`completeHeader`). Failures are RequestError or StatusError.
  */
@@ -63,6 +70,7 @@ export class Operations {
   readonly guard: Guard;
   readonly credentials: Credentials;
   readonly #txnOpsMax: number;
+  readonly #clock: Clock;
 
   /** Throws UsageError for keys of tokens that are of no use. */
   constructor(node: ServerNode, options: OperationsOptions) {
@@ -70,6 +78,7 @@ export class Operations {
     this.guard = new Guard(node, options);
     this.credentials = Credentials.of(node, options.authentication, options.clock);
     this.#txnOpsMax = options.txnOpsMax;
+    this.#clock = options.clock;
   }
 
   /** `read` answers from the local store, once that may be done. */
@@ -165,6 +174,39 @@ export class Operations {
     return await this.credentials.admit(call, check, (caller) => this.node.leaseGrant(id, ttl, caller));
   }
 
+  leaseRevoke(request: LeaseRevokeRequest, call: CallContext): Answer<LeaseRevokeResponse> {
+    this.guard.admit(call, false);
+    return this.ask<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
+  }
+
+  async leaseTimeToLive(
+    { id, keys }: LeaseTimeToLiveRequest,
+    call: CallContext,
+  ): Promise<LeaseTimeToLiveResponse> {
+    this.guard.admit(call, false);
+    const response = await this.node.leaseTimeToLive(id, keys);
+    // The answer may have come from the leader, with keys that this member has not seen yet.
+    await this.#assertOverTurns(call, (caller) => this.node.access.assertReadKeys(response.keys, caller));
+    return response;
+  }
+
+  /** The ids of all leases, for a caller who may read all their keys. */
+  async leases(call: CallContext): ReturnType<ServerNode["leases"]> {
+    this.guard.admit(call, false);
+    const ids = await this.node.leases();
+    await this.#assertOverTurns(call, (caller) => this.node.access.assertReadLeases(ids, caller));
+    return ids;
+  }
+
+  /** Holds who calls against permissions, which may take many turns. */
+  async #assertOverTurns(
+    call: CallContext,
+    check: (caller: Caller | undefined) => Steps<void>,
+  ): Promise<void> {
+    const caller = await this.credentials.callerOf(call);
+    await overTurns(check(caller), () => turnEnd(this.#clock));
+  }
+
   /** KvReader.lastChange, linearizable. */
   async lastChange(key: ByteString, call: CallContext): Promise<LastChange | undefined> {
     this.guard.admit(call, false);
@@ -182,6 +224,29 @@ export class Operations {
   async memberRemove(id: bigint, call: CallContext): Promise<Member[]> {
     this.guard.admit(call, false);
     return await this.asRoot(call, () => this.node.memberRemove(id));
+  }
+
+  /** etcd takes any text for a URL here, and is then unable to reach the member. */
+  async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
+    this.guard.admit(call, false);
+    const urls = parsePeerUrls(peerUrls);
+    return await this.asRoot(call, () => this.node.memberUpdate(id, urls));
+  }
+
+  async memberPromote(id: bigint, call: CallContext): Promise<Member[]> {
+    this.guard.admit(call, false);
+    return await this.asRoot(call, () => this.node.memberPromote(id));
+  }
+
+  /** For any user. Unless `isLinearizable`, as this member knows them. */
+  async members(isLinearizable: boolean, call: CallContext): Promise<readonly Member[]> {
+    this.guard.admit(call, false);
+    if (isLinearizable) await this.node.readBarrier();
+    return await this.credentials.admit(
+      call,
+      (caller) => this.node.access.assertKnown(caller),
+      () => this.node.members(),
+    );
   }
 
   /** For what does not go through the log, where it would be held against permissions: by what this member knows of them. */

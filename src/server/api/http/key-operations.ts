@@ -27,7 +27,7 @@ export interface KeyOperations {
   /** KvReader.lastChange, linearizable. */
   lastChange(key: ByteString): Promise<LastChange | undefined>;
   /** As this member knows them now. */
-  members(): Promise<Member[]>;
+  members(): Promise<readonly Member[]>;
   memberAdd(request: MemberAddRequest): Promise<MemberAdded>;
   memberRemove(id: bigint): Promise<void>;
 }
@@ -43,7 +43,7 @@ const httpCall: CallContext = {
 
 /** The member's operations, as those of `call`: of one who has no more to say than the request. */
 export function createKeyOperations(operations: Operations, call: CallContext = httpCall): KeyOperations {
-  const { node, credentials } = operations;
+  const { node } = operations;
   return {
     isAtHand: node.kv.isAtHand,
     range: async (request) => operations.range(request, call, () => node.kv.range(request)),
@@ -57,12 +57,7 @@ export function createKeyOperations(operations: Operations, call: CallContext = 
         (response) => response,
       ),
     lastChange: (key) => operations.lastChange(key, call),
-    members: async () =>
-      credentials.admit(
-        call,
-        (caller) => node.access.assertKnown(caller),
-        () => node.members(),
-      ),
+    members: () => operations.members(false, call),
     memberAdd: async (request) => await operations.memberAdd(request, call),
     memberRemove: async (id) => {
       await operations.memberRemove(id, call);

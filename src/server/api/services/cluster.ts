@@ -7,28 +7,23 @@ import {
   encodeMembersResponse,
   type Member,
 } from "../../../codec/index.ts";
-import { parsePeerUrls } from "../peer-urls.ts";
 import { headerAt } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport.ts";
 import type { ServiceContext } from "./service-context.ts";
 
 /**
  * etcdserverpb.Cluster (semantics-cluster, part A). The headers of this service carry no revision. What the cluster
- * itself must allow is checked by the member (node.memberAdd and the rest); here only what a request says.
+ * itself must allow is checked by the member (node.memberAdd and the rest).
  */
 export function createClusterService(context: ServiceContext): Record<string, MethodHandler> {
-  const { node, guard, operations } = context;
+  const { node, operations } = context;
 
   const header = () => headerAt(0, node);
   const answer = (members: readonly Member[]): Buffer =>
     encodeMembersResponse({ header: header(), members: byId(members) });
 
-  const memberList: UnaryHandler = (bytes, call) => {
-    const request = decodeMemberListRequest(bytes);
-    guard.admit(call, false);
-    if (!request.linearizable) return answer(node.members());
-    return node.readBarrier().then(() => answer(node.members()));
-  };
+  const memberList: UnaryHandler = (bytes, call) =>
+    operations.members(decodeMemberListRequest(bytes).linearizable, call).then(answer);
 
   const memberAdd: UnaryHandler = (bytes, call) =>
     operations
@@ -40,18 +35,11 @@ export function createClusterService(context: ServiceContext): Record<string, Me
   const memberRemove: UnaryHandler = (bytes, call) =>
     operations.memberRemove(decodeMemberIdRequest(bytes).id, call).then(answer);
 
-  /** etcd takes any text for a URL here, and is then unable to reach the member. */
-  const memberUpdate: UnaryHandler = (bytes, call) => {
-    const request = decodeMemberUpdateRequest(bytes);
-    guard.admit(call, false);
-    return node.memberUpdate(request.id, parsePeerUrls(request.peerUrls)).then(answer);
-  };
+  const memberUpdate: UnaryHandler = (bytes, call) =>
+    operations.memberUpdate(decodeMemberUpdateRequest(bytes), call).then(answer);
 
-  const memberPromote: UnaryHandler = (bytes, call) => {
-    const request = decodeMemberIdRequest(bytes);
-    guard.admit(call, false);
-    return node.memberPromote(request.id).then(answer);
-  };
+  const memberPromote: UnaryHandler = (bytes, call) =>
+    operations.memberPromote(decodeMemberIdRequest(bytes).id, call).then(answer);
 
   return {
     MemberAdd: { kind: "unary", handle: memberAdd },
