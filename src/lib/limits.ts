@@ -106,6 +106,8 @@ export const limits = {
   metricsConnectionsMax: 32,
   /** How long a new connection may take to show which protocol it speaks, TLS handshake included, each. */
   protocolSniffMsMax: 10_000,
+  /** A connection waits so long for a member that starts. Its client has given up by then, and its request shall not be done later. */
+  startWaitMsMax: 10_000,
   /** An HTTP/2 connection from which nothing was read for this long must answer a ping. */
   connectionSilenceMsMax: 60_000,
   /** One HTTP/2 connection keeps a turn of the event loop so long, in milliseconds, before the others are served. */

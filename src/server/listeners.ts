@@ -12,6 +12,7 @@ import {
   clientConnectionsMax,
   createMethodTable,
   createWireTransport,
+  EarlyPort,
   headerDebugText,
   Operations,
   type Transport,
@@ -51,9 +52,21 @@ export interface ListenersOptions {
   readonly metrics: ServerMetrics;
   readonly tls: TlsSource | undefined;
   readonly tracer: Tracing["tracer"] | undefined;
+  readonly earlyPorts?: EarlyPorts;
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Log;
+}
+
+/** In the order of Config.clientListeners; undefined where one is not open yet. */
+export type EarlyPorts = readonly (EarlyPort | undefined)[];
+
+/** Opens the TCP ports of gRPC, at which clients wait for openListeners. */
+export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Log): Promise<EarlyPorts> {
+  const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
+  return Promise.all(
+    clientListeners.map((at) => (at.path === undefined ? EarlyPort.open(at, room, clock) : undefined)),
+  );
 }
 
 /** Opens every listener of the configuration; when one cannot be opened, closes the others and rejects. */
@@ -73,7 +86,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const shared = { operations, methods, config, metrics, auditLog, tls, room, clock, log };
   const doors = new HttpDoors(shared);
   const beside = config.clientHttpListeners.length === 0 ? doors.open("client", undefined) : undefined;
-  const transport = createTransport(shared, beside);
+  const transport = createTransport(shared, beside, options.earlyPorts ?? []);
   const separate = separateDoors(config).map(({ at, surface }) => ({
     ...{ at, surface, port: at.port },
     endpoint: doors.open(surface, at),
@@ -123,9 +136,10 @@ function openAuditLog({ auditOutputs: outputs }: Config, clock: Clock): ServerLo
 function createTransport(
   { methods, config, metrics, tls, room, clock, log }: HttpDoorsOptions,
   beside: HttpEndpoint | undefined,
+  earlyPorts: EarlyPorts,
 ): Transport {
   return createWireTransport(methods, {
-    ...addressesOf(config, tls),
+    ...addressesOf(config, tls, earlyPorts),
     messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
     headerBytesMax: limits.headerBytesMax,
     concurrentStreamsMax: config.concurrentStreamsMax,
@@ -145,10 +159,12 @@ function createTransport(
 function addressesOf(
   { clientListeners }: Config,
   tls: TlsSource | undefined,
+  earlyPorts: EarlyPorts,
 ): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
-  const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, isPlainToo }) => ({
+  const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, isPlainToo }, i) => ({
     ...{ host, port, path, isPlainToo },
     tls: isTls ? tls : undefined,
+    early: earlyPorts[i],
   }));
   if (first === undefined) throw new Error("a server has a client listener");
   return { ...first, alsoListen };

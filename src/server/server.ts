@@ -8,7 +8,13 @@ import { type Config, clientUrlsOf } from "./config/index.ts";
 import { type FindMembers, withFoundMembers } from "./discovery.ts";
 import type { OpenedMember } from "./first-start.ts";
 import { type Housekeeping, startHousekeeping } from "./housekeeping.ts";
-import { type Listeners, openListeners, type ServerAddresses } from "./listeners.ts";
+import {
+  type EarlyPorts,
+  type Listeners,
+  openEarlyPorts,
+  openListeners,
+  type ServerAddresses,
+} from "./listeners.ts";
 import { createServerLog, type ServerLog } from "./log/index.ts";
 import { createNode, openNetwork } from "./member-assembly.ts";
 import { lookAgain, openMember, recoverLog } from "./member-opening.ts";
@@ -38,8 +44,8 @@ const HAND_OVER_TIMEOUT_MS = 500;
 const LOOK_AGAIN_MS = 3_000;
 
 /**
- * Starts one member: opens its data, replays its log, speaks with the other members, and listens for clients once it
- * can serve, which takes a quorum. Throws UsageError for what the operator can mend (a port in use, a locked
+ * Starts one member: opens its data, replays its log, speaks with the other members, and serves clients once it
+ * can, which takes a quorum; until then they wait at its ports. Throws UsageError for what the operator can mend (a port in use, a locked
  * directory), StorageFailure for data that cannot be trusted, and RequestError stopped when `signal` fires before. `findMembers` is
  * for a configuration with discovery.
  */
@@ -54,12 +60,14 @@ export async function startServer(
   // A program reads them all; for people the line would be longer than all the others together.
   if (config.log.format === "json") log.info("starting an etcd server", config.settings);
   const hold = clock.holdProcess();
+  const earlyPorts = await openEarlyPorts(config, clock, log.forModule("api"));
   try {
     const fs = new NodeFs();
     const whole = await withFoundMembers(config, fs, log, findMembers, signal);
-    const server = await start(whole, clock, fs, log, signal);
+    const server = await start(whole, earlyPorts, clock, fs, log, signal);
     return { ...server, close: () => server.close().finally(() => hold.cancel()) };
   } catch (error) {
+    for (const port of earlyPorts) port?.close();
     hold.cancel();
     log.close();
     throw error;
@@ -84,6 +92,7 @@ interface Parts {
 
 async function start(
   config: Config,
+  earlyPorts: EarlyPorts,
   clock: Clock,
   fs: Fs,
   log: ServerLog,
@@ -116,7 +125,7 @@ async function start(
     const isJoining = member.begin?.kind === "join";
     await (isJoining ? node.start() : startBesideOthers(context, node, identity));
     sayOpened(log, config.dataDir, member.storage, clock.nowMs() - startedMs);
-    const addresses = await serve(context, parts, node, member.storage);
+    const addresses = await serve(context, parts, node, member.storage, earlyPorts);
     signal?.removeEventListener("abort", onAbort);
     sayReady(log, config.name, identity, addresses);
     let closing: Promise<void> | undefined;
@@ -141,6 +150,7 @@ async function serve(
   parts: Parts,
   node: MemberNode,
   { markVersion, paths }: MemberStorage,
+  earlyPorts: EarlyPorts,
 ): Promise<ServerAddresses> {
   const { config, metrics, tls, tracing, fs, clock, log } = context;
   parts.versions = new VersionKeeper(node, { clock, log: log.forModule("node"), markData: markVersion });
@@ -148,7 +158,7 @@ async function serve(
   if (config.corruptionChecks.isAtStart)
     await new CorruptionCheck(node, clock, log.forModule("corruption")).refuseOwnDifference();
   const shared = { node, config, metrics, tls: tls.client, tracer: tracing?.tracer, fs, clock };
-  parts.listeners = await openListeners({ ...shared, log: log.forModule("api") });
+  parts.listeners = await openListeners({ ...shared, earlyPorts, log: log.forModule("api") });
   await node.publish(advertisedUrls(config, parts.listeners.clientPorts));
   // A new member has agreed on its version by now. Who has read that it serves may end it, and remove its directory at once.
   await parts.versions.markKnown();

@@ -3,6 +3,7 @@
 export { auditHttp } from "./audit.ts";
 export { ConnectionRoom, clientConnectionsMax } from "./connection-room.ts";
 export type { AuthenticationSettings } from "./credentials/credentials.ts";
+export { EarlyPort } from "./early-port.ts";
 export { headerDebugText, isHeaderDebugOn } from "./header-debug.ts";
 export { createMethodTable, type MethodTableOptions } from "./method-table.ts";
 export type { CallObserver } from "./observed-call.ts";

@@ -1,5 +1,4 @@
-import { lookup } from "node:dns/promises";
-import { type AddressInfo, createServer as createTcpServer, isIP, type Server, type Socket } from "node:net";
+import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import { assert } from "../../lib/assert.ts";
 import { afterSilence } from "../../lib/clock.ts";
@@ -7,6 +6,7 @@ import { IntMap } from "../../lib/int-map.ts";
 import { limits } from "../../lib/limits.ts";
 import { freeSocketPath } from "../../lib/socket-path.ts";
 import { listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
+import { addressOf, bind } from "./binding.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
@@ -57,20 +57,17 @@ class Listener {
 
   /** Binds; the port in use, 0 for a unix socket. Rejects with the system's error (EADDRINUSE, EACCES, ENOTFOUND). */
   async listen(): Promise<number> {
-    const { port, path } = this.#address;
-    if (path !== undefined) await freeSocketPath(path);
-    const host = path === undefined ? await addressOf(this.#address.host) : "";
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once("error", reject);
-      this.#server.listen(path === undefined ? { port, ...(host === "" ? {} : { host }) } : { path }, () => {
-        this.#server.off("error", reject);
-        this.#server.on("error", (error) =>
-          this.#options.log.warn("accepting a connection failed", { error }),
-        );
-        resolve();
-      });
-    });
-    return path === undefined ? (this.#server.address() as AddressInfo).port : 0;
+    const { host, port, path, early } = this.#address;
+    const onError = (error: Error): void =>
+      this.#options.log.warn("accepting a connection failed", { error });
+    if (path !== undefined) {
+      await freeSocketPath(path);
+      await bind(this.#server, { path }, onError);
+      return 0;
+    }
+    if (early !== undefined) await early.handTo(this.#server, onError);
+    else await bind(this.#server, { port, ...(await addressOf(host)) }, onError);
+    return (this.#server.address() as AddressInfo).port;
   }
 
   /** Takes no more connections; those that have not shown their protocol are closed. */
@@ -239,12 +236,3 @@ function dropListenersOnClose(socket: Socket): void {
 }
 
 const ignore = (): void => {};
-
-/** The address to bind for `host`; of a name with several, an IPv4 one, as Go's listeners choose. */
-async function addressOf(host: string): Promise<string> {
-  const bare = host.startsWith("[") && host.endsWith("]") ? host.slice(1, -1) : host;
-  if (bare === "" || isIP(bare) !== 0) return bare;
-  const addresses = await lookup(bare, { all: true });
-  const chosen = addresses.find((address) => address.family === 4) ?? addresses[0];
-  return chosen?.address ?? bare;
-}

@@ -6,6 +6,7 @@ import type { Log } from "../../lib/log.ts";
 import type { Pending } from "../../lib/pending.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { ConnectionRoom } from "./connection-room.ts";
+import type { EarlyPort } from "./early-port.ts";
 import type { ShownHead } from "./header-debug.ts";
 
 /**
@@ -100,6 +101,8 @@ export interface ListenAddress {
   readonly tls: TlsSource | undefined;
   /** With `tls`: who speaks without it is served too. */
   readonly isPlainToo?: boolean | undefined;
+  /** The port, where it is open already. */
+  readonly early?: EarlyPort | undefined;
 }
 
 /** The messages a stream may hold before `send` says false; the services' own limits are larger. */
