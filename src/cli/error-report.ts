@@ -172,7 +172,7 @@ function codeReport(error: MetaStoreError, at: string): CallText {
       message: error.outcome === "unknown" ? `lost the connection to ${at}` : `cannot reach ${at}`,
       why: connectionCause(error.message),
       hint:
-        "metastore serve starts a server here; --endpoints names another. One that runs and does not listen yet waits for " +
+        "metastore serve starts a server here; --endpoints names another. One that runs and does not answer yet waits for " +
         "a majority of the members: its log names those that it misses",
     };
   }

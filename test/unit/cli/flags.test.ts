@@ -186,7 +186,7 @@ describe("errors", () => {
     assert.equal(
       formatErrorReport(report),
       "Error: cannot reach h:1\nWhy:   connection refused: nothing listens there\n" +
-        "Try:   metastore serve starts a server here; --endpoints names another. One that runs and does not listen yet " +
+        "Try:   metastore serve starts a server here; --endpoints names another. One that runs and does not answer yet " +
         "waits for a majority of the members: its log names those that it misses\n",
     );
     const offline = "connect ENETUNREACH 192.0.2.1:2379 - Local (0.0.0.0:0)";
