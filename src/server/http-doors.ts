@@ -109,7 +109,7 @@ export class HttpDoors {
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
       hostWhitelist: isTls ? ["*"] : hosts,
       ...(isKeys ? { keys } : {}),
-      ...(surface === "client"
+      ...(surface === "client" && config.hasGateway
         ? { gateway: { methods, messageBytesMax: this.#messageBytesMax, isCertificateUser, clock, log } }
         : {}),
     };

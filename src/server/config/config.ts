@@ -54,6 +54,8 @@ export interface Config extends Topology {
   /** How long certificates that the member makes for itself are good for, in years. */
   readonly selfSignedYears: number;
   readonly authentication: AuthenticationConfig;
+  /** Whether the etcd API is served as JSON too. */
+  readonly hasGateway: boolean;
   /** For the client and metrics listeners. */
   readonly corsOrigins: readonly string[];
   /** For the key API on --port: empty unless --cors was given, since its writes need no token. */
@@ -129,6 +131,7 @@ export function loadConfig(input: ConfigInput): Config {
     tls: tlsOf(settings, topology, warnings),
     authentication: authenticationOf(settings),
     selfSignedYears: settings.integer("self-signed-cert-validity", { min: 1, max: 100 }),
+    hasGateway: settings.boolean("enable-grpc-gateway"),
     corsOrigins,
     keyApiCorsOrigins: settings.isSet("cors") ? corsOrigins : [],
     hostWhitelist: settings.list("host-whitelist"),

@@ -44,7 +44,6 @@ const inertFlags: readonly FlagSpec[] = [
     "log files go when a snapshot covers them",
   ),
   inert("STORAGE", "unsafe-no-fsync", "boolean", "false", "Do not sync.", "writes are always synced here"),
-  inert("STORAGE", "memory-mlock", "boolean", "false", "Lock memory.", "Node cannot lock its memory"),
   inert("STORAGE", "backend-bbolt-freelist-type", "string", "map", "Free list of bbolt.", noBolt),
   inert("STORAGE", "backend-batch-interval", "duration", "0s", "Commit interval of bbolt.", noBolt),
   inert("STORAGE", "backend-batch-limit", "integer", "0", "Commit batch of bbolt.", noBolt),
@@ -76,7 +75,6 @@ const inertFlags: readonly FlagSpec[] = [
   ),
   inert("SECURITY", "client-cert-file", "string", "", "Certificate of the gateway.", noSelfCall),
   inert("SECURITY", "client-key-file", "string", "", "Key of the gateway.", noSelfCall),
-  inert("LIMITS", "enable-grpc-gateway", "boolean", "true", "Serve the JSON gateway.", "it is always served"),
   inert("LIMITS", "socket-reuse-port", "boolean", "false", "SO_REUSEPORT.", "Node 20 does not offer it"),
   inert("LIMITS", "socket-reuse-address", "boolean", "false", "SO_REUSEADDR.", "Node always sets it"),
   inert("LOGGING", "logger", "string", "zap", "Name of the logger.", "there is one logger"),
@@ -88,19 +86,7 @@ const inertFlags: readonly FlagSpec[] = [
     "Serve /debug/pprof.",
     "Go's profiles do not exist in Node",
   ),
-  inert(
-    "LOGGING",
-    "enable-log-rotation",
-    "boolean",
-    "false",
-    "Rotate log files.",
-    "logs are not rotated here",
-  ),
   inert("LOGGING", "log-rotation-config-json", "string", "", "Log rotation.", "logs are not rotated here"),
-];
-
-const refusedFlags: readonly FlagSpec[] = [
-  refused("STORAGE", "wal-dir", "string", "", "Directory of the log.", "the log lives in the data directory"),
   inert("CLUSTER", "discovery-keepalive-time", "duration", "2s", "Discovery.", "connections to it are short"),
   inert(
     "CLUSTER",
@@ -117,6 +103,26 @@ const refusedFlags: readonly FlagSpec[] = [
     "exit",
     "When discovery fails.",
     "there is no proxy to become",
+  ),
+];
+
+const refusedFlags: readonly FlagSpec[] = [
+  refused("STORAGE", "wal-dir", "string", "", "Directory of the log.", "the log lives in the data directory"),
+  refused(
+    "STORAGE",
+    "memory-mlock",
+    "boolean",
+    "false",
+    "Lock memory.",
+    "Node cannot lock its memory; MemorySwapMax=0 in a unit of systemd keeps it out of swap",
+  ),
+  refused(
+    "LOGGING",
+    "enable-log-rotation",
+    "boolean",
+    "false",
+    "Rotate log files.",
+    "the file would grow until the disk is full; log to stderr, or use logrotate with copytruncate",
   ),
 ];
 

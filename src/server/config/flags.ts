@@ -504,6 +504,14 @@ const securityFlags: readonly FlagSpec[] = [
   served(
     "etcd",
     "SECURITY",
+    "enable-grpc-gateway",
+    "boolean",
+    "true",
+    "Serve the etcd API as JSON too, under /v3/ where clients are served.",
+  ),
+  served(
+    "etcd",
+    "SECURITY",
     "cors",
     "list",
     "*",

@@ -29,6 +29,17 @@ describe("A server", () => {
     assert.deepEqual(await health.json(), { health: "true", reason: "" });
   });
 
+  it("has no JSON gateway with --enable-grpc-gateway=false, and serves the rest of that port", async () => {
+    const server = await world.start({ "enable-grpc-gateway": "false" });
+    const origin = `http://${server.addresses.client[0]}`;
+    for (const path of ["/v3/kv/put", "/v3beta/kv/put"]) {
+      const answer = await fetch(origin + path, { method: "POST", body: '{"key":"YQ=="}' });
+      assert.deepEqual([answer.status, await answer.text()], [404, "404 page not found\n"]);
+    }
+    assert.equal(await world.connect(server).kv.get("a"), undefined);
+    assert.equal((await fetch(`${origin}/health`)).status, 200);
+  });
+
   it("refuses a request above requestSizeBytesMax in etcd's words, and one above grpcOverheadBytes more in gRPC's", async () => {
     const client = world.connect(await world.start());
     await assert.rejects(

@@ -35,7 +35,7 @@ export interface HttpAppOptions {
   readonly corsOrigins: readonly string[];
   /** Flag --host-whitelist: "*" or host names; pass ["*"] for TLS listeners. The surface "keys" serves addresses too. */
   readonly hostWhitelist: readonly string[];
-  /** Of the surface "client". */
+  /** Of the surface "client", unless it is switched off. */
   readonly gateway?: GatewayOptions;
   /** Needed by the surface "keys". */
   readonly keys?: PlainKeyOptions;
@@ -87,8 +87,8 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       const body = JSON.stringify({ etcdserver: serverVersion, etcdcluster: cluster, storage: cluster });
       sendBody(res, "application/json", body);
     });
-    const gateway = options.gateway === undefined ? pointToGateway : createGateway(options.gateway);
-    app.all(/^\/v3(?:beta)?(?:\/.*)?$/, (req, res) => gateway(req, res));
+    const gateway = surface === "keys" ? pointToGateway : options.gateway && createGateway(options.gateway);
+    if (gateway !== undefined) app.all(/^\/v3(?:beta)?(?:\/.*)?$/, (req, res) => gateway(req, res));
   }
   if (surface === "client") {
     get("/debug/vars", async (_req, res) => {

@@ -43,8 +43,9 @@ describe("Flags of etcd that are not served", () => {
     }
   });
 
-  it("refuse what would keep data elsewhere than asked", () => {
+  it("refuse what would keep data elsewhere than asked, or let a log fill the disk", () => {
     const refused = acceptedFlags.filter(({ support }) => support === "refused").map(({ name }) => name);
-    assert.ok(refused.includes("wal-dir"));
+    for (const name of ["wal-dir", "memory-mlock", "enable-log-rotation"])
+      assert.ok(refused.includes(name), name);
   });
 });
