@@ -38,6 +38,7 @@ export {
 } from "./snapshot-facts.ts";
 export { linesOfStdin, readInput, takeStdin } from "./stdin.ts";
 export { stopRequested } from "./stop-requested.ts";
+export { tellSystemdReady } from "./systemd.ts";
 export { formatSize } from "./table.ts";
 export { keyArg, parseWhole, type TargetFlags, targetFlags, toTarget, wholeFlag } from "./target.ts";
 export { parseTxn, readTxnText, type TxnFormat } from "./txn-document.ts";

@@ -1,5 +1,5 @@
 import { Args, Flags } from "@oclif/core";
-import { BaseCommand, parseDuration, stopRequested } from "../cli/index.ts";
+import { BaseCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/listen-address.ts";
 import { type GatewayTarget, TcpGateway } from "../cli/tcp-gateway.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -56,6 +56,7 @@ The word start may stand behind it, as in etcd.`;
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");
     });
     out.notice(`ready to proxy client requests on ${host}:${listening}`);
+    void tellSystemdReady((text) => out.notice(text));
     await stopped;
     gateway.close();
   }

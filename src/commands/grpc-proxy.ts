@@ -1,6 +1,6 @@
 import { Args, Flags } from "@oclif/core";
 import { GrpcProxy } from "../cli/grpc-proxy.ts";
-import { ConnectedCommand, parseDuration, stopRequested } from "../cli/index.ts";
+import { ConnectedCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/listen-address.ts";
 import { ignoredFlags, ignoredOf, withoutMissing } from "../cli/proxy-flags.ts";
 import { ProxyMembers } from "../cli/proxy-members.ts";
@@ -87,6 +87,7 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");
     });
     out.notice(`started gRPC proxy on ${host}:${listening}`);
+    void tellSystemdReady((text) => out.notice(text));
     const sync = async (): Promise<void> => {
       const news = await members.news();
       if (news === undefined) return;
