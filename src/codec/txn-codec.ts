@@ -143,7 +143,8 @@ export const encodeTxnRequest = encoder(writeTxnRequest);
 
 /**
  * Throws DecodeError for malformed bytes and for nesting beyond limits.txnDepthMax; RequestError tooManyOps as soon
- * as a list, nested ones included, exceeds `opsMax`, so that a million operations cost no more than the first few.
+ * as a list, nested ones included, exceeds `opsMax`, so that a million operations cost no more than the first few. With
+ * `opsMax` too many levels are tooManyOps as well: that is what etcd tells a client.
  */
 export function decodeTxnRequest(bytes: Uint8Array, options: TxnDecodeOptions = {}): TxnRequest {
   return readTxnRequest(new Reader(bytes, options.opsMax));
@@ -221,7 +222,8 @@ function writeNested<T>(
 }
 
 function readNested<T>(reader: Reader, read: (reader: Reader) => T): T {
-  if (++reader.depth > limits.txnDepthMax) throw new DecodeError(tooDeep);
+  if (++reader.depth > limits.txnDepthMax)
+    throw Number.isFinite(reader.opsMax) ? new RequestError("tooManyOps") : new DecodeError(tooDeep);
   const message = reader.message(read);
   reader.depth--;
   return message;

@@ -17,8 +17,10 @@ export const limits = {
   txnOpsNestedMax: 16_384,
   /** Keys and values that one delete gives back (prev_kv), in bytes; and watchers of one revision: they get no more of them. */
   previousBytesMax: 33_554_432,
-  /** Levels of nested transactions; etcd leaves this to its stack. */
-  txnDepthMax: 64,
+  /** Levels of nested transactions: all that txnOpsMax allows, 128 with an operation each and an empty one within. etcd has no such limit. */
+  txnDepthMax: 129,
+  /** The same while a member may be of a build that reads no more (features.deepTxns). */
+  txnDepthEarlierMax: 64,
   /**
    * Keys that one transaction may look at, those of its compares, ranges, counts and deletes together, nested ones and both
    * branches included: some tens of milliseconds of work, on every member.

@@ -56,11 +56,15 @@ export function assertValidDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * Throws tooManyOps (also for more than limits.txnDepthMax levels), emptyKey, keyNotFound for an empty operation,
+ * Throws tooManyOps (also for more than `depthMax` levels), emptyKey, keyNotFound for an empty operation,
  * what the rules of the operations throw, or duplicateKey.
  */
-export function assertValidTxn(request: TxnRequest, operationsMax: number): void {
-  assertTxnShape(request, operationsMax, 1);
+export function assertValidTxn(
+  request: TxnRequest,
+  operationsMax: number,
+  depthMax: number = limits.txnDepthMax,
+): void {
+  assertTxnShape(request, operationsMax, depthMax);
   if (operationsIn(request) > Math.max(operationsMax, limits.txnOpsNestedMax))
     throw new RequestError("tooManyOps");
   assertNoDuplicates(request);
@@ -76,21 +80,21 @@ function operationsIn({ success, failure }: TxnRequest): number {
 }
 
 /** A nested transaction gets what its parent's longest list leaves of the budget. */
-function assertTxnShape(request: TxnRequest, operationsMax: number, depth: number): void {
-  if (depth > limits.txnDepthMax) throw new RequestError("tooManyOps");
+function assertTxnShape(request: TxnRequest, operationsMax: number, levelsLeft: number): void {
+  if (levelsLeft === 0) throw new RequestError("tooManyOps");
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (count > operationsMax) throw new RequestError("tooManyOps");
   for (const condition of request.compare) assertKey(condition.key);
-  for (const operation of request.success) assertValidOperation(operation, operationsMax - count, depth);
-  for (const operation of request.failure) assertValidOperation(operation, operationsMax - count, depth);
+  for (const operation of request.success) assertValidOperation(operation, operationsMax - count, levelsLeft);
+  for (const operation of request.failure) assertValidOperation(operation, operationsMax - count, levelsLeft);
 }
 
-function assertValidOperation(operation: RequestOp, operationsMax: number, depth: number): void {
+function assertValidOperation(operation: RequestOp, operationsMax: number, levelsLeft: number): void {
   if (operation.case === undefined) throw new RequestError("keyNotFound");
   if (operation.case === "range") assertValidRange(operation.request);
   else if (operation.case === "put") assertValidPut(operation.request);
   else if (operation.case === "deleteRange") assertValidDeleteRange(operation.request);
-  else assertTxnShape(operation.request, operationsMax, depth + 1);
+  else assertTxnShape(operation.request, operationsMax, levelsLeft - 1);
 }
 
 /** Whether both branches hold nothing but ranges: such a transaction is not put through the log (5.2). */

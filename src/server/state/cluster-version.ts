@@ -3,9 +3,10 @@ import { UsageError } from "../../lib/errors.ts";
 /**
  * The versions of the log and of the state, as etcd's clients are told them. A cluster is at a version once its log says
  * so, which it does when every member knows it: only then may the log hold what came with it, and only then are rules
- * kept that came with it. An older member would end at the one, and answer differently by the other.
+ * kept that came with it. An older member would end at the one, and answer differently by the other. The names are those of
+ * etcd's releases, so versions between two of them have the same.
  */
-export const clusterVersions = ["3.6.0", "3.7.0"] as const;
+export const clusterVersions = ["3.6.0", "3.7.0", "3.7.0"] as const;
 
 /** The newest version that this build knows: an index of clusterVersions. */
 export const clusterVersionKnown = clusterVersions.length - 1;
@@ -26,6 +27,8 @@ export const features = {
   votersToBe: 1,
   /** Users, roles and permissions. */
   auth: 1,
+  /** A transaction has more levels than limits.txnDepthEarlierMax: to an older member it would mean nothing. */
+  deepTxns: 2,
 } as const;
 
 export type Feature = keyof typeof features;

@@ -12,7 +12,7 @@ import { removeSnapshotDrafts } from "./snapshot/index.ts";
  * The formats of the data directory that this build reads. They differ in nothing but who may open it: the format goes up
  * with the cluster version, so that a build from before says so in place of misreading log and state.
  */
-export const dataDirFormats = { first: 1, last: 2 } as const;
+export const dataDirFormats = { first: 1, last: 3 } as const;
 
 /** Whose data a directory holds. */
 export interface MemberIdentity {

@@ -49,6 +49,10 @@ describe("transaction codec", () => {
     assert.throws(() => encodeTxnRequest(nestedTxn(20_000)), StatusError);
   });
 
+  it("calls a client's transaction that is too deep one of too many operations, as etcd does", () => {
+    assert.throws(() => decodeTxnRequest(nestedBytes(5_000), { opsMax: limits.txnOpsMax }), isTooManyOps);
+  });
+
   it("counts depth, not transactions: many side by side are no nesting", () => {
     const leaf: TxnRequest = { compare: [], success: [], failure: [] };
     const wide: TxnRequest = {

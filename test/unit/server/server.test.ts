@@ -40,6 +40,24 @@ describe("A server", () => {
     assert.equal((await fetch(`${origin}/health`)).status, 200);
   });
 
+  it("nests transactions as deep as etcd 3.7.4: 128 around a put, 129 around nothing", async () => {
+    const server = await world.start();
+    const answerTo = async (levels: number, innermost: object): Promise<string | number> => {
+      let txn = innermost;
+      for (let level = 1; level < levels; level++) txn = { success: [{ request_txn: txn }] };
+      const url = `http://${server.addresses.client[0]}/v3/kv/txn`;
+      const answer = await fetch(url, { method: "POST", body: JSON.stringify(txn) });
+      const text = await answer.text();
+      return answer.ok ? text.split("response_txn").length : JSON.parse(text).message;
+    };
+    const put = { success: [{ request_put: { key: btoa("a"), value: btoa("deep") } }] };
+    const tooMany = "etcdserver: too many operations in txn request";
+    assert.deepEqual([await answerTo(128, put), await answerTo(129, put)], [128, tooMany]);
+    assert.deepEqual([await answerTo(129, {}), await answerTo(130, {})], [129, tooMany]);
+    await server.close();
+    assert.equal((await world.connect(await world.start()).kv.get("a"))?.value.toString(), "deep");
+  });
+
   it("refuses a request above requestSizeBytesMax in etcd's words, and one above grpcOverheadBytes more in gRPC's", async () => {
     const client = world.connect(await world.start());
     await assert.rejects(

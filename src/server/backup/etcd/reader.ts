@@ -141,7 +141,7 @@ async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   const [major = 0, minor = 0] = textOf(version ?? Buffer.alloc(0))
     .split(".")
     .map(Number);
-  const known = clusterVersions.findIndex((each) => each.startsWith(`${major}.${minor}.`));
+  const known = clusterVersions.findLastIndex((each) => each.startsWith(`${major}.${minor}.`));
   if (known >= 0) return known;
   const [newestMajor = 0, newestMinor = 0] = clusterVersions[clusterVersionKnown]!.split(".").map(Number);
   const isNewer = major > newestMajor || (major === newestMajor && minor > newestMinor);

@@ -41,7 +41,7 @@ describe("The cluster version", () => {
   });
 
   it("waits for every member, learners too: who is down or older holds it", () => {
-    const { agreement, proposed, known } = worldOf([2n, 3n], { 2: 1 });
+    const { agreement, proposed, known } = worldOf([2n, 3n], { 2: clusterVersionKnown });
     agreement.look();
     known.set(3n, 0);
     agreement.look();
@@ -49,6 +49,12 @@ describe("The cluster version", () => {
     known.set(3n, 5);
     agreement.look();
     assert.deepEqual(proposed, [clusterVersionKnown]);
+  });
+
+  it("goes as far as the oldest member knows", () => {
+    const { agreement, proposed } = worldOf([2n, 3n], { 2: 1, 3: clusterVersionKnown });
+    agreement.look();
+    assert.deepEqual(proposed, [1]);
   });
 
   it("is proposed by the leader alone, and not while a change of the members is under way", () => {

@@ -210,8 +210,8 @@ describe("The data directory", () => {
 
   it("of a newer MetaStore is refused", async () => {
     const fs = await initialized();
-    fs.place(`${path}/member/metadata`, Buffer.from('{"format":3,"shape":"unknown"}'));
-    await assert.rejects(DataDir.open(fs, path, silentLog), /format 3, this MetaStore reads up to 2/);
+    fs.place(`${path}/member/metadata`, Buffer.from('{"format":4,"shape":"unknown"}'));
+    await assert.rejects(DataDir.open(fs, path, silentLog), /format 4, this MetaStore reads up to 3/);
   });
 
   it("takes a newer format, in one step wherever a crash comes, and none that is older", async () => {

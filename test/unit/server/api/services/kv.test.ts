@@ -15,6 +15,8 @@ import {
 } from "../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../src/lib/errors.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { features } from "../../../../../src/server/state/index.ts";
 import { FakeApi } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../requests.ts";
@@ -44,6 +46,18 @@ describe("KV service", () => {
       node.commands.map((command) => command.kind),
       ["put"],
     );
+  });
+
+  it("lets no transaction into the log that a member of an earlier build would pass over as too deep", async () => {
+    const nested = (levels: number): TxnRequest =>
+      txnRequest({ success: levels === 1 ? [] : [{ case: "txn", request: nested(levels - 1) }] });
+    const txn = (levels: number) => api.call(`${KV}/Txn`, encodeTxnRequest(nested(levels)));
+    node.clusterVersion = features.deepTxns - 1;
+    await assert.rejects(txn(limits.txnDepthEarlierMax + 1), { code: "tooManyOps" });
+    assert.deepEqual(node.commands, []);
+    await txn(limits.txnDepthEarlierMax);
+    node.clusterVersion = features.deepTxns;
+    decodeTxnResponse(await txn(limits.txnDepthMax));
   });
 
   it("asks a quorum before it calls the revision of a serializable read a future one", async () => {

@@ -82,7 +82,7 @@ describe("A backup of etcd that is read", () => {
     assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [
       0,
       0,
-      1,
+      clusterVersionKnown,
       clusterVersionKnown + 1,
       clusterVersionKnown + 1,
       0,
