@@ -81,7 +81,6 @@ function readAlarmResponse(reader: Reader): AlarmResponse {
 export const encodeAlarmResponse = encoder(writeAlarmResponse);
 export const decodeAlarmResponse = decoder(readAlarmResponse);
 
-/** downgradeInfo (field 13) is not written while no downgrade can be under way, and passed over when read. */
 function writeDowngradeInfo(writer: Writer, message: DowngradeInfo): void {
   writer.text(0x12, message.targetVersion);
   writer.bool(0x08, message.enabled);
