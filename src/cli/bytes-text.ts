@@ -1,11 +1,11 @@
 import { isUtf8 } from "node:buffer";
 
+/** A zero byte is \x00: \0 and the digits behind it would be read as one octal number. */
 const escapes = new Map([
   ["\\", "\\\\"],
   ["\t", "\\t"],
   ["\n", "\\n"],
   ["\r", "\\r"],
-  ["\0", "\\0"],
 ]);
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what must be escaped

@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { UsageError } from "../lib/errors.ts";
 import { isSwitchedOn } from "./switches.ts";
 import type { CompareSpec, OperationSpec, TxnSpec } from "./txn-spec.ts";
@@ -164,7 +165,8 @@ function splitFlags(
   let areFlagsOver = false;
   for (let index = 0; index < words.length; index++) {
     const word = words[index]!;
-    if (areFlagsOver || !word.startsWith("--")) {
+    const isNumberToPut = name === "put" && positional.length === 1 && /^-\.?\d/.test(word);
+    if (areFlagsOver || !word.startsWith("-") || word === "-" || isNumberToPut) {
       positional.push(word);
       continue;
     }
@@ -172,7 +174,14 @@ function splitFlags(
       areFlagsOver = true;
       continue;
     }
-    const [flag, inline] = splitOnce(word.slice(2), "=");
+    if (!word.startsWith("--")) {
+      throw new UsageError(
+        `${name} has no flag ${word}`,
+        `one of ${flagList(known)}; write -- before a key or value that begins with a dash`,
+      );
+    }
+    const [flag, written] = splitOnce(word.slice(2), "=");
+    const inline = written?.replace(/^(["'])(.*)\1$/, "$2");
     const kind = Object.hasOwn(known, flag) ? known[flag] : undefined;
     if (kind === undefined)
       throw new UsageError(`${name} has no flag --${flag}`, `one of ${flagList(known)}`);
@@ -211,8 +220,8 @@ const simpleEscapes = new Map([
 /** No other white space: a no-break space is part of a key. A line end is none of ours, but YAML leaves one behind its texts. */
 const separators = " \t\n";
 
-/** For etcdctl a word that begins without a quote has quotes as all other characters: `put k {"a":1}`. A flag's value may be in quotes. */
-const keptInside = /(?!--[a-z-]+=["'])[^ \t\n"'][^ \t\n]*/y;
+/** For etcdctl a word that begins without a quote has quotes as all other characters: `put k {"a":1}`. */
+const keptInside = /[^ \t\n"'][^ \t\n]*/y;
 
 /**
  * Splits at blanks outside quotes. Double quotes know \n, \t, \r, \0, \\, \", \x1b, \033 and \u00e9; single quotes keep all as it is.
@@ -259,11 +268,10 @@ function wordAt(line: string, index: number, kept: RegExp): string | undefined {
   throw new UsageError(`a quote is not closed: ${line}`, `put the whole word in quotes: ${word}`);
 }
 
-/**
- * \x1b, \033 and \u00e9; a capital U has more digits in etcdctl. From \x80 on it would be a part of a character, or none, and so
- * would the halves from \ud800 to \udfff.
- */
+/** \x1b, \033 and \u00e9; a capital U has more digits in etcdctl. From \ud800 to \udfff they would be halves of characters. */
 const numberedEscape = /^(?:x[0-7][\da-fA-F]|[01][0-7]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4})/;
+/** From \x80 on bytes are parts of characters: known where they make whole ones, as \xc2\x85 does. */
+const highBytes = /^x[89a-fA-F][\da-fA-F](?:\\x[89a-fA-F][\da-fA-F])*/;
 
 /** What stands behind a backslash, and how many characters that are. */
 function escapeAt(line: string, index: number): { readonly text: string; readonly length: number } {
@@ -274,10 +282,14 @@ function escapeAt(line: string, index: number): { readonly text: string; readonl
     const number = /^\d/.test(code) ? Number.parseInt(code, 8) : Number.parseInt(code.slice(1), 16);
     return { text: String.fromCharCode(number), length: code.length };
   }
-  const simple = simpleEscapes.get(next);
-  if (simple !== undefined && !/^0\d/.test(line.slice(index))) return { text: simple, length: 1 };
+  const run = highBytes.exec(line.slice(index))?.[0] ?? "";
+  const bytes = Buffer.from(run.replace(/\\?x/g, ""), "hex");
+  if (run !== "" && isUtf8(bytes)) return { text: bytes.toString("utf8"), length: run.length };
+  const written = run || (/^\d{1,3}/.exec(line.slice(index))?.[0] ?? next);
+  const simple = simpleEscapes.get(written);
+  if (simple !== undefined) return { text: simple, length: 1 };
   throw new UsageError(
-    `\\${next} is not known between double quotes: ${line}`,
-    'known are \\n, \\t, \\r, \\0, \\\\, \\", \\x00 to \\x7f and the like of \\u00e9; write a backslash as \\\\, or take single quotes',
+    `\\${written} is not known between double quotes: ${line}`,
+    'known are \\n, \\t, \\r, \\0 (\\x00 before a digit), \\\\, \\", \\000 to \\177, bytes like \\x1b that make UTF-8, and the like of \\u00e9; write a backslash as \\\\, or take single quotes',
   );
 }

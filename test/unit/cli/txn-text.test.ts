@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
+import { toLine } from "../../../src/cli/bytes-text.ts";
 import { parseTxn, readTxnText } from "../../../src/cli/txn-document.ts";
 import { toTxnRequest } from "../../../src/cli/txn-spec.ts";
 import { parseCompare, parseOperation, parseTxnText, splitWords } from "../../../src/cli/txn-text.ts";
@@ -81,6 +83,19 @@ describe("the text of a transaction", () => {
     assert.throws(() => parseOperation("del a --prefix=no"), /--prefix takes no value: "no"/);
   });
 
+  it("takes no word with one dash for a key: del -prefix tmp/ deleted from -prefix up to tmp/", () => {
+    for (const line of ["del -prefix tmp/", "del -p tmp/", "get a -p", "del -5 a", "put k -ignore-value"])
+      assert.throws(() => parseOperation(line), /has no flag -\w/, line);
+    for (const [line, key, value] of [
+      ["put k -5", "k", "-5"],
+      ["put - -", "-", "-"],
+      ["put -- -k -v", "-k", "-v"],
+    ] as const) {
+      const put = parseOperation(line);
+      assert.deepEqual(put.kind === "put" && [put.key, put.value], [key, value]);
+    }
+  });
+
   it("knows no operation and no flag by the name of what every object has", () => {
     assert.throws(() => parseOperation("toString a"), /not an operation/);
     assert.throws(() => parseOperation("del a --constructor b"), /no flag --constructor/);
@@ -104,6 +119,8 @@ describe("the text of a transaction", () => {
     const put = parseOperation('put k "a"\'b\' --lease="1f"');
     assert.deepEqual(put.kind === "put" && [put.value, put.lease], ["ab", "1f"]);
     assert.equal(storedBy('put k -- --x"y"'), '--x"y"');
+    assert.equal(storedBy('put k -- --name="y"'), '--name="y"');
+    assert.equal(parseCompare('value(k) = --name="y"').operand, '--name="y"');
     assert.throws(() => parseOperation('put k {"a": 1}'), /wrong number of arguments/);
     assert.throws(() => parseOperation('del a/"b c"'), /a quote is not closed/);
     assert.deepEqual(splitWords('put "a b"c d"e f"'), ["put", "a bc", "de f"]);
@@ -116,6 +133,29 @@ describe("the text of a transaction", () => {
     assert.deepEqual(splitWords('"\\033[1m\\0011"'), ["\x1b[1m\x011"]);
     for (const unknown of ["\\xff", "\\x4", "\\ud83d", "\\u00e", "\\q", "\\U0001f600", "\\01", "\\377"])
       assert.throws(() => splitWords(`"a${unknown}"`), /not known between double quotes/);
+  });
+
+  it("reads a key as it was listed as the same bytes, and refuses one that is not UTF-8", () => {
+    const texts = [..."\0\t\n\r\x1b\x7f\x85\u2028\ufeff\u00e9\\\"' 0157xu"].map((text) => Buffer.from(text));
+    const pieces = fc.constantFrom(...texts, Buffer.of(0xc3), Buffer.of(0xa9));
+    const readsBack = (key: Buffer): void => {
+      const read = () =>
+        splitWords(`"${toLine(key).replaceAll('"', '\\"')}"`).map((word) => Buffer.from(word));
+      if (isUtf8(key)) assert.deepEqual(read(), [key]);
+      else assert.throws(read, /not known between double quotes/);
+    };
+    readsBack(Buffer.from("idx\x0053"));
+    fc.assert(
+      fc.property(fc.array(pieces, { maxLength: 8 }), (key) => readsBack(Buffer.concat(key))),
+      { numRuns: 3_000 },
+    );
+  });
+
+  it("does not call \\0 unknown where the digit behind it is the trouble", () => {
+    assert.throws(() => splitWords('"\\07"'), {
+      message: /^\\07 is not known/,
+      hint: /\\x00 before a digit/,
+    });
   });
 
   it("gives back every text that was put in double quotes", () => {

@@ -269,7 +269,7 @@ describe("the CLI against a server of its own, as processes", function () {
   it("prints a range as lines that can be taken apart, and as records", async () => {
     await client.kv.put("r/1", "a\tb\nc");
     await client.kv.put("r/2", Buffer.from([0xff, 0x00]));
-    assert.equal(await text(["get", "r/", "--prefix"]), "r/1\ta\\tb\\nc\nr/2\t\\xff\\0\n");
+    assert.equal(await text(["get", "r/", "--prefix"]), "r/1\ta\\tb\\nc\nr/2\t\\xff\\x00\n");
     const records = (await text(["get", "r/", "--prefix", "-o", "jsonl"]))
       .trim()
       .split("\n")
