@@ -51,6 +51,17 @@ export function checkArgument(call: string, name: string, value: unknown, kind: 
 }
 
 /**
+ * For names and passwords, which the error does not tell.
+ *
+ * @throws TypeError when it is no string, or holds half of a character: all such halves have the same bytes
+ */
+export function checkText(call: string, name: string, value: unknown): void {
+  checkArgument(call, name, value, kinds.text);
+  if (!(value as string).isWellFormed())
+    throw new TypeError(`${call}: ${name} holds half of a character, as of an emoji that was cut in two`);
+}
+
+/**
  * A misspelt option would be ignored without a word, and its default used.
  *
  * @throws TypeError when an option is unknown, or its value not of its kind

@@ -17,7 +17,7 @@ import {
   userRevokeRoleRequest,
 } from "../codec/index.ts";
 import { toBytes } from "../lib/bytes.ts";
-import { checkArgument, checkOptions, kinds, oneOf } from "./arguments.ts";
+import { checkArgument, checkOptions, checkText, oneOf } from "./arguments.ts";
 import { type KeyTarget, toInterval } from "./key.ts";
 import { type Header, toHeader } from "./key-value.ts";
 import type { UnaryMethod } from "./methods.ts";
@@ -190,8 +190,7 @@ export class AuthClient {
     options: CallOptions,
   ): Promise<R> {
     for (const [field, value] of Object.entries(request))
-      if (["name", "role", "user", "password"].includes(field))
-        checkArgument(`auth.${name}`, field, value, kinds.text);
+      if (["name", "role", "user", "password"].includes(field)) checkText(`auth.${name}`, field, value);
     checkOptions(`auth.${name}`, options, callOptionKinds);
     const method: UnaryMethod<T, R> = { path: `/etcdserverpb.Auth/${name}`, isRead, encode, decode };
     return this.#caller.call(method, request, options);

@@ -1,5 +1,5 @@
 import { TIMER_MS_MAX } from "../lib/clock.ts";
-import { checkArgument, checkOptions, kinds, type OptionKinds } from "./arguments.ts";
+import { checkOptions, checkText, kinds, type OptionKinds } from "./arguments.ts";
 
 export interface TlsOptions {
   /** PEM of the authorities to trust; the system's when absent. */
@@ -73,8 +73,8 @@ export function resolveOptions(options: ConnectOptions): ResolvedOptions {
   if (options.tls) checkOptions("connect: tls", options.tls, tlsOptionKinds);
   if (options.user) {
     checkOptions("connect: user", options.user, userKinds);
-    checkArgument("connect: user", "name", options.user.name, kinds.text);
-    checkArgument("connect: user", "password", options.user.password, kinds.text);
+    checkText("connect: user", "name", options.user.name);
+    checkText("connect: user", "password", options.user.password);
   }
   return {
     timeoutMs: Math.min(options.timeoutMs ?? 5_000, TIMER_MS_MAX),

@@ -63,6 +63,20 @@ describe("Wrong arguments", () => {
     for (const [call, message] of calls) await assert.rejects(call, { name: "TypeError", message });
   });
 
+  it("are names and passwords with half of a character: all halves would be one, and no password is told", async () => {
+    const half = "secret\ud83d";
+    const refusal = { name: "TypeError", message: /^(?!.*secret).* holds half of a character/ };
+    for (const user of [
+      { name: half, password: "p" },
+      { name: "n", password: half },
+    ]) {
+      assert.throws(() => connect({ user }), refusal);
+      await assert.rejects(async () => auth.userAdd(user.name, user.password), refusal);
+    }
+    await assert.rejects(async () => auth.roleAdd(half), refusal);
+    await assert.rejects(async () => auth.userGrant("n", half), refusal);
+  });
+
   it("of what answers at once are thrown at once", () => {
     const calls: [() => unknown, RegExp][] = [
       [
