@@ -14,8 +14,6 @@ import type { ResumingStream, StreamHandlers } from "./resuming-stream.ts";
 const firstRenewalMsMax = 6_000;
 /** Longest wait for the answer to a renewal before another member is asked. */
 const answerMsMax = 5_000;
-/** The same while the member before has yet to answer too: all may be slow, and who leaves each of them too soon hears none. */
-const slowAnswerMsMax = 20_000;
 /** Leases granted by this client and not kept alive that are remembered with their time. */
 const grantsRemembered = 1_000;
 
@@ -32,13 +30,20 @@ interface Lease {
   isAsked: boolean;
   /** When the last renewal was asked for, by performance.now(). */
   askedMs: number;
+  /** How many renewals were asked for. */
+  asked: number;
+  /** Of so many of them the answers count no more: a later one was answered, or the lease was revoked or granted since. */
+  outdated: number;
+  /** When this client last asked for its grant, by performance.now(): what had its id before has ended. */
+  grantedMs: number;
   timer: NodeJS.Timeout | undefined;
 }
 
 /** A renewal that was asked for. */
 interface Renewal {
-  /** Not its id alone: it may have been revoked meanwhile, and granted anew for another time. */
   readonly lease: Lease;
+  /** Which of those of its lease, from 1 on. */
+  readonly number: number;
   /** By performance.now(). */
   readonly askedMs: number;
 }
@@ -54,8 +59,6 @@ export class KeepAliveStream {
    * a proxy in that of each lease: so it is known which request an answer belongs to.
    */
   #unanswered: Renewal[] = [];
-  /** The same of the call before it, if that was given up only because an answer was late: it is still heard. */
-  #late: Renewal[] = [];
   /** How many renewals may be without an answer at a time. */
   #unansweredMax = Number.POSITIVE_INFINITY;
   /** Whether any was asked for since the last refusal: else it was about no lease. */
@@ -70,14 +73,25 @@ export class KeepAliveStream {
 
   /** A lease was granted for `ttl` seconds after `askedMs`, by performance.now(). */
   granted(id: bigint, ttl: number, askedMs: number): void {
-    const ttlMs = ttl * 1_000;
-    this.#remember({ ...unknownLease(id), ttlMs, expiresMs: askedMs + ttlMs });
+    const lease = this.#known(id) ?? unknownLease(id);
+    lease.grantedMs = askedMs;
+    lease.outdated = lease.asked;
+    lease.ttlMs = ttl * 1_000;
+    lease.expiresMs = askedMs + lease.ttlMs;
+    if (!this.#kept.has(id)) this.#remember(lease);
+    for (const keeper of [...lease.keepers]) {
+      if (keeper.vouchesSinceMs < askedMs) keeper.loseEnded();
+      else keeper.granted(lease.expiresMs);
+    }
+    // For those that were begun beside the grant.
+    if (this.#kept.has(id)) this.#renew(lease);
   }
 
   /** The lease was revoked. */
   revoked(id: bigint): void {
-    const lease = this.#kept.get(id) ?? this.#granted.get(id);
+    const lease = this.#known(id);
     if (lease === undefined) return;
+    lease.outdated = lease.asked;
     lease.expiresMs = performance.now();
     for (const keeper of [...lease.keepers]) keeper.loseEnded();
   }
@@ -90,11 +104,12 @@ export class KeepAliveStream {
       stopped: () => this.#stopped(lease, keeper),
       held: () => {
         lease.keepers.add(keeper);
-        return lease.expiresMs;
+        return keeper.vouchesSinceMs < lease.grantedMs ? lease.grantedMs : lease.expiresMs;
       },
       isAsked: () => lease.isAsked,
       endpoint: () => this.#stream?.endpoint ?? "",
     });
+    if (lease.ttlMs !== undefined) keeper.vouchesSinceMs = performance.now();
     lease.keepers.add(keeper);
     this.#kept.set(id, lease);
     this.#stream ??= this.#open();
@@ -108,7 +123,6 @@ export class KeepAliveStream {
   }
 
   #open(): ResumingStream {
-    this.#late = [];
     return this.#openStream({
       isWriting: true,
       onOpen: () => {
@@ -121,7 +135,7 @@ export class KeepAliveStream {
           if (lease !== undefined) this.#renew(lease);
         }
       },
-      onMessage: (message, isLate) => this.#receive(message, isLate),
+      onMessage: (message) => this.#receive(message, this.#unanswered),
       onLost: (error) => this.#forEach((each) => each.interrupted(error)),
       onHalt: (error) => {
         // A listener that keeps its lease again needs another call.
@@ -160,10 +174,9 @@ export class KeepAliveStream {
     this.#wasAsked = true;
     lease.isAsked = true;
     lease.askedMs = performance.now();
-    this.#unanswered.push({ lease, askedMs: lease.askedMs });
+    this.#unanswered.push({ lease, number: ++lease.asked, askedMs: lease.askedMs });
     this.#stream.send(encodeLeaseKeepAliveRequest({ id: lease.id }));
-    const longestMs = this.#late.length > 0 ? slowAnswerMsMax : answerMsMax;
-    const patienceMs = Math.min((lease.ttlMs ?? firstRenewalMsMax) / 3, longestMs);
+    const patienceMs = Math.min((lease.ttlMs ?? firstRenewalMsMax) / 3, answerMsMax);
     lease.timer = setTimeout(() => this.#renewElsewhere(lease), patienceMs);
   }
 
@@ -173,12 +186,14 @@ export class KeepAliveStream {
       this.#renew(lease);
       return;
     }
-    this.#late = this.#unanswered;
+    const asked = this.#unanswered;
     this.#unanswered = [];
-    this.#stream.moveOn(new CallFailure(grpcCode.unavailable, "a renewal was not answered in time", true));
+    const failure = new CallFailure(grpcCode.unavailable, "a renewal was not answered in time", true);
+    this.#stream.moveOn(failure, (message) => this.#receive(message, asked));
   }
 
-  #receive(message: Buffer, isLate: boolean): void {
+  /** @param asked what the call that it came over has yet to answer */
+  #receive(message: Buffer, asked: Renewal[]): void {
     let response: LeaseKeepAliveResponse;
     try {
       response = decodeLeaseKeepAliveResponse(message);
@@ -192,12 +207,11 @@ export class KeepAliveStream {
       this.#forEach((keeper) => keeper.lose(failure));
       return;
     }
-    const asked = isLate ? this.#late : this.#unanswered;
     const index = asked.findIndex(({ lease }) => lease.id === response.id);
     if (index === -1) return;
     const [renewal] = asked.splice(index, 1);
-    if (!isLate) this.#late = this.#late.filter(({ lease }) => lease.id !== response.id);
-    if (this.#late.length === 0) this.#stream?.leaveLate();
+    // The present call was asked about every lease that is kept: the calls before it have no more to tell.
+    if (asked === this.#unanswered && asked.length + this.#waiting.size === 0) this.#stream?.leaveLate();
     this.#answered(renewal!, response.ttl);
     this.#unansweredMax *= 2;
     const waiting = [...this.#waiting];
@@ -206,9 +220,10 @@ export class KeepAliveStream {
   }
 
   /** @param ttl seconds; 0 or less: there is no such lease */
-  #answered({ lease, askedMs }: Renewal, ttl: number): void {
+  #answered({ lease, number, askedMs }: Renewal, ttl: number): void {
     const { id } = lease;
-    if (lease !== (this.#kept.get(id) ?? this.#granted.get(id))) return;
+    if (lease !== this.#known(id) || number <= lease.outdated) return;
+    lease.outdated = number;
     if (ttl <= 0) {
       this.revoked(id);
       return;
@@ -244,6 +259,10 @@ export class KeepAliveStream {
     this.#stream = undefined;
   }
 
+  #known(id: bigint): Lease | undefined {
+    return this.#kept.get(id) ?? this.#granted.get(id);
+  }
+
   /** Keeps what is known of a lease that nobody wants renewed. */
   #remember(lease: Lease): void {
     this.#granted.set(lease.id, lease);
@@ -267,6 +286,9 @@ function unknownLease(id: bigint): Lease {
     expiresMs: undefined,
     isAsked: false,
     askedMs: 0,
+    asked: 0,
+    outdated: 0,
+    grantedMs: 0,
     timer: undefined,
   };
 }

@@ -31,6 +31,8 @@ export interface LeaseKeeperFeed {
  */
 export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
   readonly id: bigint;
+  /** @internal Since when it knows that its lease is there, by performance.now(): a grant asked for after that is of another. */
+  vouchesSinceMs = Number.POSITIVE_INFINITY;
   readonly #feed: LeaseKeeperFeed;
   readonly #abort = new AbortController();
   #signal: AbortSignal | undefined;
@@ -86,9 +88,18 @@ export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
   /** @internal Called by the stream: the server renewed the lease for `ttl` seconds. */
   renewed(ttl: number, expiresMs: number): void {
     this.#lastDisconnect = undefined;
+    this.vouchesSinceMs = Math.min(this.vouchesSinceMs, performance.now());
     this.#expiresMs = expiresMs;
     this.#arm();
     if (this.isActive) this.tell("renewed", ttl);
+  }
+
+  /** @internal Called by the stream: the lease was granted after this keeper was begun. */
+  granted(expiresMs: number): void {
+    this.vouchesSinceMs = performance.now();
+    // Who waits for one renewal has a time-out of its own.
+    if (Number.isFinite(this.#expiresMs)) this.#expiresMs = expiresMs;
+    this.#arm();
   }
 
   /** @internal Called by the stream when its call breaks. */

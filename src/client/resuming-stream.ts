@@ -12,14 +12,15 @@ import { backoffMs } from "./retry.ts";
  * cluster gives none, and nobody hears of the stream meanwhile.
  */
 const tokenMsMax = 4_000;
+/** Calls that were given up and are still heard. */
+const lateCallsMax = 16;
 
 export interface StreamHandlers {
   /** Whether what is sent changes something: where a call breaks, nobody knows whether it did. */
   readonly isWriting?: boolean;
   /** A call is open: send what the server must know. */
   onOpen(): void;
-  /** @param isLate whether it comes over a call that was given up by moveOn() */
-  onMessage(message: Buffer, isLate: boolean): void;
+  onMessage(message: Buffer): void;
   /** The call broke or could not be opened; another is on its way. */
   onLost(error: MetaStoreError): void;
   /** The server refused for good; the stream is closed. */
@@ -35,8 +36,8 @@ export class ResumingStream {
   readonly #handlers: StreamHandlers;
   #connection: Connection;
   #call: DuplexCall | undefined;
-  /** Given up by moveOn(), but still heard: the member after theirs may be as slow. */
-  #late: DuplexCall | undefined;
+  /** Given up by moveOn(), the oldest first, each with who still hears it: the members after theirs may be as slow. */
+  readonly #late = new Map<DuplexCall, (message: Buffer) => void>();
   #metadata: Metadata | undefined;
   #isClosed = false;
   #failures = 0;
@@ -81,11 +82,11 @@ export class ResumingStream {
     return this.#call !== undefined && this.#pool.size > 1;
   }
 
-  /** Gives up the open call for one at another endpoint, but hears what it answers until leaveLate(), or the next time. */
-  moveOn(failure: CallFailure): void {
+  /** Gives up the open call for one at another endpoint. What it still answers goes to `onLate`, until leaveLate(). */
+  moveOn(failure: CallFailure, onLate: (message: Buffer) => void): void {
     if (this.#call === undefined) return;
-    this.leaveLate();
-    this.#late = this.#call;
+    this.#late.set(this.#call, onLate);
+    this.leaveLate(lateCallsMax);
     this.#broken(failure);
   }
 
@@ -112,9 +113,13 @@ export class ResumingStream {
     this.leaveLate();
   }
 
-  leaveLate(): void {
-    this.#late?.cancel();
-    this.#late = undefined;
+  /** Ends the calls that were given up, but for so many of the newest. */
+  leaveLate(spared = 0): void {
+    for (const call of this.#late.keys()) {
+      if (this.#late.size <= spared) return;
+      this.#late.delete(call);
+      call.cancel();
+    }
   }
 
   async #open(): Promise<void> {
@@ -131,8 +136,7 @@ export class ResumingStream {
       const call = connection.duplex(this.#path, metadata, {
         onMessage: (message) => this.#receive(call, message),
         onEnd: (failure) => {
-          if (call === this.#late) this.#late = undefined;
-          else this.#broken(failure);
+          if (!this.#late.delete(call)) this.#broken(failure);
         },
       });
       this.#call = call;
@@ -145,9 +149,13 @@ export class ResumingStream {
   }
 
   #receive(call: DuplexCall, message: Buffer): void {
-    const isLate = call === this.#late;
-    if (!isLate) this.#failures = 0;
-    this.#handlers.onMessage(message, isLate);
+    const onLate = this.#late.get(call);
+    if (onLate !== undefined) {
+      onLate(message);
+      return;
+    }
+    this.#failures = 0;
+    this.#handlers.onMessage(message);
   }
 
   #broken(failure: CallFailure): void {

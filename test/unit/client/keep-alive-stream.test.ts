@@ -13,9 +13,7 @@ import { grpcCode } from "../../../src/lib/errors.ts";
 /** A call whose server answers in order, when a test says so. */
 class FakeCall {
   isOpen = false;
-  /** Whether there is another endpoint. */
-  isMovable = false;
-  moves = 0;
+  readonly isMovable = false;
   readonly endpoint = "127.0.0.1:2379";
   readonly unanswered: bigint[] = [];
   readonly handlers: StreamHandlers;
@@ -33,11 +31,6 @@ class FakeCall {
     this.unanswered.push(decodeLeaseKeepAliveRequest(message).id);
   }
 
-  moveOn(): void {
-    this.moves += 1;
-    this.open();
-  }
-
   leaveLate(): void {}
 
   close(): void {}
@@ -49,11 +42,11 @@ class FakeCall {
   }
 
   /** Answers the oldest request that has no answer yet. */
-  answer(ttl: number, isLate = false): void {
+  answer(ttl: number): void {
     const id = this.unanswered.shift();
     assert.ok(id !== undefined, "the server was asked nothing");
     const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
-    this.handlers.onMessage(encodeLeaseKeepAliveResponse({ header, id, ttl }), isLate);
+    this.handlers.onMessage(encodeLeaseKeepAliveResponse({ header, id, ttl }));
   }
 }
 
@@ -136,25 +129,6 @@ describe("The call that renews all leases of a client", () => {
     }
   });
 
-  it("keeps a lease of a minute whose members take 12 s for each answer: the last two that were asked are heard", () => {
-    const { signal } = leases.keep(7n);
-    const call = calls[0]!;
-    call.isMovable = true;
-    call.open();
-    call.answer(60);
-    const asked: { readonly dueMs: number; readonly move: number }[] = [];
-    for (const endMs = nowMs + 65_000; nowMs < endMs; pass(100)) {
-      for (const _ of call.unanswered.splice(0)) asked.push({ dueMs: nowMs + 12_000, move: call.moves });
-      while (asked[0] !== undefined && asked[0].dueMs <= nowMs) {
-        const { move } = asked.shift()!;
-        if (move < call.moves - 1) continue;
-        call.unanswered.unshift(7n);
-        call.answer(60, move < call.moves);
-      }
-    }
-    assert.equal(signal.aborted, false);
-  });
-
   it("loses the one lease that the user may not renew, and goes on with the others", () => {
     const lost: bigint[] = [];
     for (let id = 1n; id <= 50n; id++) leases.keep(id).on("lost", () => lost.push(id));
@@ -234,6 +208,70 @@ describe("The call that renews all leases of a client", () => {
       assert.equal(signal.aborted, true);
       leases.close();
     }
+  });
+
+  /** Lease 7 is kept for a minute, and a second later another client revokes it unseen. */
+  function keepOld() {
+    const old = leases.keep(7n);
+    leases.keep(8n);
+    const call = calls.at(-1)!;
+    call.open();
+    while (call.unanswered.length > 0) call.answer(60);
+    pass(1_000);
+    return { call, old };
+  }
+
+  it("takes a grant for the end of the lease that had its id, and vouches for the new one by its own TTL", () => {
+    const { old } = keepOld();
+    const stopped = leases.keep(7n);
+    stopped.stop();
+    pass(1);
+    leases.granted(7n, 3, nowMs);
+    assert.equal(old.signal.reason?.etcdCode, "leaseNotFound");
+    assert.equal(stopped.signal.aborted, true);
+    const { signal } = leases.keep(7n);
+    pass(2_999);
+    assert.equal(signal.aborted, false);
+    pass(1);
+    assert.equal(signal.aborted, true);
+  });
+
+  it("keeps on what was begun beside a grant, whatever is answered late about the lease before it", () => {
+    for (const oldAnswer of [0, 60]) {
+      const { call } = keepOld();
+      const askedMs = nowMs;
+      pass(1);
+      const { signal } = leases.keep(7n);
+      pass(1);
+      leases.granted(7n, 3, askedMs);
+      call.answer(oldAnswer);
+      assert.deepEqual(call.unanswered, [7n]);
+      pass(2_997);
+      assert.equal(signal.aborted, false);
+      pass(1);
+      assert.equal(signal.aborted, true);
+      leases.close();
+    }
+  });
+
+  it("keeps on what was begun just before a grant, and renewed before the grant was answered", () => {
+    const { signal } = leases.keep(7n);
+    pass(1);
+    const askedMs = nowMs;
+    calls[0]!.open();
+    pass(1);
+    calls[0]!.answer(3);
+    leases.granted(7n, 3, askedMs);
+    assert.equal(signal.aborted, false);
+  });
+
+  it("lets no late answer revive a lease that was revoked", () => {
+    const { call, old } = keepOld();
+    leases.keep(7n).stop();
+    old.stop();
+    leases.revoked(7n);
+    call.answer(60);
+    assert.equal(old.signal.aborted, true);
   });
 
   /** Lease 8 is left before the server has answered, on a call that lease 7 keeps open. */

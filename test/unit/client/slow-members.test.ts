@@ -1,0 +1,104 @@
+import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { Metadata } from "@grpc/grpc-js";
+import type { Authenticator } from "../../../src/client/authenticator.ts";
+import type { DuplexCall } from "../../../src/client/connection.ts";
+import type { EndpointPool } from "../../../src/client/endpoint-pool.ts";
+import { KeepAliveStream } from "../../../src/client/keep-alive-stream.ts";
+import { resolveOptions } from "../../../src/client/options.ts";
+import { ResumingStream } from "../../../src/client/resuming-stream.ts";
+import { encodeLeaseKeepAliveResponse } from "../../../src/codec/index.ts";
+
+const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
+const never = Number.POSITIVE_INFINITY;
+
+describe("A lease whose three members are slow", () => {
+  let nowMs: number;
+  let leases: KeepAliveStream;
+  const openCalls = new Set<DuplexCall>();
+
+  beforeEach(() => {
+    nowMs = 0;
+    mock.timers.enable({ apis: ["setTimeout"] });
+    mock.method(performance, "now", () => nowMs);
+  });
+
+  afterEach(() => {
+    leases.close();
+    mock.timers.reset();
+    mock.restoreAll();
+    assert.equal(openCalls.size, 0);
+  });
+
+  /** @param delayMs how long the answer takes to a renewal that is asked for now */
+  function keep(ttl: number, delayMs: () => number): AbortSignal {
+    const answer = encodeLeaseKeepAliveResponse({ header, id: 7n, ttl });
+    const duplex = (_path: string, _metadata: Metadata, handlers: { onMessage(message: Buffer): void }) => {
+      const call: DuplexCall = {
+        send: () => {
+          if (delayMs() !== never)
+            setTimeout(() => openCalls.has(call) && handlers.onMessage(answer), delayMs());
+        },
+        cancel: () => openCalls.delete(call),
+      };
+      openCalls.add(call);
+      return call;
+    };
+    const connection = { endpoint: { name: "" }, settle: () => {}, duplex };
+    const pool = { size: 3, current: () => connection, leave: () => {} } as unknown as EndpointPool;
+    const tokens = { metadata: () => new Metadata(), forgetIfStale: () => false } as unknown as Authenticator;
+    leases = new KeepAliveStream(
+      (handlers) => new ResumingStream("", pool, tokens, resolveOptions({}), handlers),
+    );
+    leases.granted(7n, ttl, nowMs);
+    return leases.keep(7n).signal;
+  }
+
+  async function passUntil(endMs: number): Promise<void> {
+    while (nowMs < endMs) {
+      await new Promise(setImmediate);
+      nowMs += 100;
+      mock.timers.tick(100);
+    }
+  }
+
+  it("is kept where they swallow all renewals from 19 s to 47 s of its minute", async () => {
+    const signal = keep(60, () => (nowMs > 19_000 && nowMs < 47_000 ? never : 0));
+    await passUntil(120_000);
+    assert.equal(signal.aborted, false);
+    assert.equal(openCalls.size, 1);
+  });
+
+  for (const [ttl, seconds] of [
+    [60, 12],
+    [60, 35],
+    [300, 70],
+  ] as const) {
+    it(`is kept where each answer takes ${seconds} s of its ${ttl}`, async () => {
+      const signal = keep(ttl, () => seconds * 1_000);
+      await passUntil(600_000);
+      assert.equal(signal.aborted, false);
+    });
+  }
+
+  it("is vouched for from the newest renewal on, also where an older one is answered after it", async () => {
+    // Asked at 20 s, 25 s and 30 s: the second is answered at 32 s, the first at 34 s, and none after them.
+    const signal = keep(60, () =>
+      nowMs < 1_000 ? 0 : nowMs < 22_000 ? 14_000 : nowMs < 27_000 ? 7_000 : never,
+    );
+    await passUntil(84_000);
+    assert.equal(signal.aborted, false);
+    await passUntil(86_000);
+    assert.equal(signal.aborted, true);
+  });
+
+  it("costs 17 calls at most, however long none is answered", async () => {
+    keep(3_600, () => never);
+    let most = 0;
+    while (nowMs < 300_000) {
+      await passUntil(nowMs + 1_000);
+      most = Math.max(most, openCalls.size);
+    }
+    assert.equal(most, 17);
+  });
+});
