@@ -33,11 +33,17 @@ export class ProxyMembers {
     }
   }
 
-  /** Where those are that serve, when that has changed: a learner, or a member that has not been started, would refuse. */
-  async news(): Promise<readonly Endpoint[] | undefined> {
+  /**
+   * Where those are that serve, when that has changed: a learner, or a member that has not been started, would refuse.
+   *
+   * @param isProxy members may advertise the address of their proxy, which must not call itself
+   */
+  async news(isProxy: (endpoint: Endpoint) => Promise<boolean>): Promise<readonly Endpoint[] | undefined> {
     const { members } = await this.#client.cluster.memberList();
     const serving = members.filter(({ name, isLearner }) => name !== "" && !isLearner);
-    const urls = serving.flatMap(({ clientUrls }) => clientUrls).sort();
+    const urls: string[] = [];
+    for (const url of serving.flatMap(({ clientUrls }) => clientUrls).sort())
+      if (!(await isProxy(this.#library.parseEndpoints([url])[0]!))) urls.push(url);
     if (urls.length === 0 || urls.join() === this.#known.join()) return undefined;
     this.#known = urls;
     this.#client.setEndpoints(urls);

@@ -1,6 +1,7 @@
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { descriptorsMax } from "../lib/descriptors.ts";
 import { listenOn } from "./listen-address.ts";
+import { comesTo } from "./own-address.ts";
 
 /** Where connections go: a server, by address or by the path of its socket. */
 export type GatewayTarget = { readonly host: string; readonly port: number } | { readonly path: string };
@@ -60,6 +61,10 @@ export class TcpGateway {
     const server = connect({ ...target, allowHalfOpen: true, noDelay: true });
     this.#track(server);
     server.setTimeout(DIAL_TIMEOUT_MS, () => server.destroy(new Error("it does not answer")));
+    // A name may have come to mean the gateway since its start.
+    server.on("lookup", (error, address) => {
+      if (!error && this.#isOwn(target, address)) server.destroy(new Error("it is the gateway itself"));
+    });
     const onRefused = (error: Error): void => {
       this.#awayUntilMs.set(target, performance.now() + this.#options.retryMs);
       this.#options.onAway(target, error.message);
@@ -75,6 +80,11 @@ export class TcpGateway {
       client.pipe(server);
       server.pipe(client);
     });
+  }
+
+  #isOwn(target: GatewayTarget, address: string): boolean {
+    const own = this.#server.address() as AddressInfo | null;
+    return "port" in target && target.port === own?.port && comesTo(own.address, address);
   }
 
   #track(socket: Socket): void {

@@ -1,6 +1,7 @@
 import { Args, Flags } from "@oclif/core";
 import { BaseCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/listen-address.ts";
+import { refuseOwn } from "../cli/own-address.ts";
 import { type GatewayTarget, TcpGateway } from "../cli/tcp-gateway.ts";
 import { UsageError } from "../lib/errors.ts";
 
@@ -52,6 +53,7 @@ The word start may stand behind it, as in etcd.`;
       onAway: (target, reason) => out.notice(`${nameOf(target)} is left out for a while: ${reason}`),
     });
     const { host, port } = parseListenAddress(flags["listen-addr"]);
+    await refuseOwn(endpoints, { host, port });
     const listening = await gateway.listen(host, port).catch((error: Error) => {
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");
     });

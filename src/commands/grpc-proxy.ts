@@ -2,6 +2,7 @@ import { Args, Flags } from "@oclif/core";
 import { GrpcProxy } from "../cli/grpc-proxy.ts";
 import { ConnectedCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/listen-address.ts";
+import { isOwn, refuseOwn } from "../cli/own-address.ts";
 import { ignoredFlags, ignoredOf, withoutMissing } from "../cli/proxy-flags.ts";
 import { ProxyMembers } from "../cli/proxy-members.ts";
 import { refuseNamed, renewCertificates, tlsOf, tlsVersions } from "../cli/proxy-tls.ts";
@@ -75,6 +76,8 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
     refuseNamed(options);
     const stopped = stopRequested();
     const endpoints = library.parseEndpoints(options.endpoints ?? "127.0.0.1:2379");
+    const { host, port } = parseListenAddress(flags["listen-addr"]);
+    await refuseOwn(endpoints, { host, port });
     const members = new ProxyMembers(library, options, endpoints);
     const upstream = new ProxyUpstream(endpoints, options.tls);
     const advertised = flags["advertise-client-url"] ?? flags["listen-addr"];
@@ -82,14 +85,13 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
       ...{ upstream, tls, advertisedUrl: advertised === "" ? undefined : advertised },
       trouble: () => members.trouble(),
     });
-    const { host, port } = parseListenAddress(flags["listen-addr"]);
     const listening = await proxy.listen(host, port).catch((error: Error) => {
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");
     });
     out.notice(`started gRPC proxy on ${host}:${listening}`);
     void tellSystemdReady((text) => out.notice(text));
     const sync = async (): Promise<void> => {
-      const news = await members.news();
+      const news = await members.news((endpoint) => isOwn(endpoint, { host, port: listening }));
       if (news === undefined) return;
       upstream.setEndpoints(news);
       out.notice(`the members are at ${news.map(({ name }) => name).join()}`);

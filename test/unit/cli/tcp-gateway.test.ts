@@ -55,6 +55,24 @@ describe("The gateway", () => {
     }
   });
 
+  it("passes over a name that has come to mean itself (CVE-2020-15114)", async () => {
+    const [own = 0, a = 0] = await freePorts(2);
+    const reasons: string[] = [];
+    const targets = [
+      { host: "localhost", port: own },
+      { host, port: a },
+    ];
+    const gateway = new TcpGateway({ targets, retryMs: 1, onAway: (_, reason) => reasons.push(reason) });
+    const server = await named("a", a);
+    try {
+      assert.equal(await ask(await gateway.listen(host, own), "1"), "a:1");
+      assert.deepEqual(reasons, ["it is the gateway itself"]);
+    } finally {
+      gateway.close();
+      server.close();
+    }
+  });
+
   it("ends a connection when no server answers", async () => {
     const [dead = 0] = await freePorts(1);
     const gateway = new TcpGateway({ targets: [{ host, port: dead }], retryMs: 1, onAway: () => {} });

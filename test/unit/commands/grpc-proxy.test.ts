@@ -252,6 +252,29 @@ describe("metastore grpc-proxy", function () {
     assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
   });
 
+  it("does not start with itself as an endpoint, and neither does the gateway (CVE-2020-15114)", async () => {
+    const port = await freePort();
+    for (const command of ["gateway", "grpc-proxy"]) {
+      const flags = [`--endpoints=${server.endpoint},localhost:${port}`, `--listen-addr=127.0.0.1:${port}`];
+      const { exitCode, stderr } = await metastore([command, "start", ...flags]);
+      assert.equal(exitCode, 2);
+      assert.match(stderr, /^Error: the endpoint localhost:\d+ is where this process would listen itself/);
+    }
+  });
+
+  it("does not take itself for a member that advertises its address (CVE-2020-15114)", async () => {
+    const at = `127.0.0.1:${await freePort()}`;
+    const behind = await startTestServer({
+      flags: ["--listen-peer-urls=http://127.0.0.1:0", `--advertise-client-urls=http://${at}`],
+    });
+    const { members } = await through(behind.endpoint).cluster.memberList();
+    assert.deepEqual(members[0]?.clientUrls, [`http://${at}`]);
+    const program = join(await buildCli(), "bin", "run.js");
+    const flags = `--listen-addr ${at} --endpoints ${behind.endpoint} --endpoints-auto-sync-interval 100ms`;
+    const { stdout } = await shell(`timeout 5 "${process.execPath}" "${program}" grpc-proxy ${flags} 2>&1`);
+    assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
+  });
+
   it("takes the flags of etcd's proxy that do nothing here, and refuses those that would do something", async () => {
     const at = await startProxy("--endpoints", server.endpoint, "--debug", "--max-send-bytes", "100");
     await through(at).kv.get("a");
