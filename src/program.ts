@@ -41,6 +41,7 @@ export const commands: CommandTable = {
   "role revoke": () => import("./commands/role/revoke.ts"),
   "role show": () => import("./commands/role/show.ts"),
   serve: () => import("./commands/serve.ts"),
+  "snapshot ls": () => import("./commands/snapshot/ls.ts"),
   "snapshot restore": () => import("./commands/snapshot/restore.ts"),
   "snapshot save": () => import("./commands/snapshot/save.ts"),
   "snapshot status": () => import("./commands/snapshot/status.ts"),

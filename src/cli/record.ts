@@ -9,7 +9,10 @@ export function toHexId(id: bigint): string {
 }
 
 /** The record that get, watch and (later) export share, one line of jsonl each. */
-export function toPutRecord(kv: KeyValue, fields: { readonly isKeysOnly?: boolean } = {}): JsonRecord {
+export function toPutRecord(
+  kv: Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision" | "version" | "lease">,
+  fields: { readonly isKeysOnly?: boolean } = {},
+): JsonRecord {
   return {
     type: "put",
     ...toJsonField("key", kv.key),

@@ -7,6 +7,8 @@ export {
   backupOfStopped,
   checkDigest,
   inspectBackup,
+  type ListedKey,
+  listBackup,
   type RestoredMember,
   type RestoreOptions,
   restoreSnapshot,

@@ -1,7 +1,7 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import type { StateMeta } from "../state/index.ts";
-import { blocksOf, type SnapshotHeader } from "../storage/index.ts";
+import { blocksOf, type SnapshotHeader, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { isBolt, metaPageBytes } from "./bolt/index.ts";
 import { Census } from "./census.ts";
@@ -69,9 +69,9 @@ export class BackupReader {
 
   /**
    * The encoded chunks behind the meta data, each checked; then, as the value that it returns, what the backup holds. To be
-   * iterated once. Throws StorageFailure.
+   * iterated once. `onRecord` is shown each record, the oldest first. Throws StorageFailure.
    */
-  async *chunks(): AsyncGenerator<Uint8Array, BackupReport> {
+  async *chunks(onRecord?: (record: VersionedRecord) => void): AsyncGenerator<Uint8Array, BackupReport> {
     const census = new Census(this.meta);
     const { chunks } = this.#source;
     let hash = 0;
@@ -87,6 +87,7 @@ export class BackupReader {
         const objection = census.add(state);
         if (objection !== undefined) throw damaged(this.#name, objection);
         if (state.records.length > 0) hash = crc32c(bytes, hash);
+        if (onRecord !== undefined) for (const record of state.records) onRecord(record);
         yield bytes;
       }
     } finally {
@@ -112,8 +113,11 @@ export class BackupReader {
 }
 
 /** Reads and checks a backup. Throws as BackupReader does. */
-export async function inspectBackup(file: BackupFile): Promise<BackupReport> {
-  const chunks = (await BackupReader.open(file)).chunks();
+export async function inspectBackup(
+  file: BackupFile,
+  onRecord?: (record: VersionedRecord) => void,
+): Promise<BackupReport> {
+  const chunks = (await BackupReader.open(file)).chunks(onRecord);
   for (;;) {
     const next = await chunks.next();
     if (next.done === true) return next.value;

@@ -135,6 +135,12 @@ describe("Backups in etcd's place, and etcd in ours", function () {
     const folder = temporaryFolder();
     const dataDirOf = (line: string): string => join(folder, /--data-dir (\S+)/.exec(line)![1]!);
     await type(there, folder, first.endpoint);
+    const live = `metastore get key/ --prefix -o jsonl | sed 's/"value":"[0-9v]*",//'`;
+    await type(
+      `metastore snapshot ls move.db key/ -o jsonl > listed && ${live} | cmp - listed`,
+      folder,
+      first.endpoint,
+    );
     renameSync(dataDirOf(serve), join(folder, "data"));
     const ours = await startTestServer({ dataDir: folder });
     running.push(ours);

@@ -94,6 +94,25 @@ describe("The snapshot commands, as processes", function () {
     assert.deepEqual([saved.file, saved.endpoint, saved.hash], [path, server.endpoint, record.hash]);
   });
 
+  it("list the keys of a backup as get lists those of the server, and none of a damaged one", async () => {
+    for (const [start, format] of [
+      ["", "simple"],
+      ["key/1", "jsonl"],
+      ["", "json"],
+      ["none", "simple"],
+    ] as const) {
+      const live = await succeeds(["get", start, "--prefix", "-o", format], server.endpoint);
+      const withoutValues = live.replace(/\t.*|"value":"[^"]*",/g, "");
+      assert.equal(await succeeds(["snapshot", "ls", backup, start, "-o", format]), withoutValues);
+    }
+    const bytes = readFileSync(backup);
+    const table = await succeeds(["snapshot", "ls", "-", "-o", "table"], "", bytes);
+    assert.match(table, /^KEY +REV +VERSION +LEASE\nkey\/0 +27 +2 +-\n[\s\S]*\nleased +43 +1 +[0-9a-f]+\n$/);
+    bytes[bytes.length >> 1]! ^= 1;
+    const damaged = await run(["snapshot", "ls", "-"], "", bytes);
+    assert.deepEqual([damaged.exitCode, damaged.out], [74, ""]);
+  });
+
   it("stream through pipes, with the remarks on stderr", async () => {
     const env = { METASTORE_ENDPOINTS: server.endpoint };
     const piped = await shell("metastore snapshot save - | gzip | gunzip | metastore snapshot status -", env);

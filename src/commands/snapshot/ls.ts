@@ -1,0 +1,56 @@
+import { Args } from "@oclif/core";
+import {
+  BaseCommand,
+  countText,
+  type JsonRecord,
+  takeStdin,
+  toHexId,
+  toLine,
+  toPutRecord,
+} from "../../cli/index.ts";
+import { fromUtf8, toBytes } from "../../lib/bytes.ts";
+import { NodeFs } from "../../lib/fs.ts";
+import type { ListedKey } from "../../server/index.ts";
+
+export default class SnapshotLs extends BaseCommand {
+  static override summary = "List the keys in a backup.";
+  static override description =
+    `The keys that are there at its revision, in byte order; the backup is ours or that of an etcd. No server is asked. All of it is checked before a key is printed: one wrong bit ends with exit code 74.
+
+In a pipe it is a key a line, escaped as get does it; -o json and jsonl have the records of get, without values. A prefix without keys is no error.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> backup.snap",
+    "<%= config.bin %> <%= command.id %> backup.snap /config/ -o jsonl | jq .modRevision",
+    "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> -",
+  ];
+  static override args = {
+    file: Args.string({ required: true, ignoreStdin: true, description: "A backup; - is stdin" }),
+    prefix: Args.string({ ignoreStdin: true, description: "Only the keys that begin with this" }),
+  };
+
+  protected override endsWithReader = true;
+
+  protected override async execute(): Promise<void> {
+    const { args, flags } = await this.parse(SnapshotLs);
+    const out = this.outputFor(flags);
+    const server = await import("../../server/index.ts");
+    const backup = await server.BackupFile.named(new NodeFs(), args.file, takeStdin);
+    const { revision, keys } = await server
+      .listBackup(backup, fromUtf8(args.prefix ?? ""))
+      .finally(() => backup.close());
+    if (out.format === "json")
+      await out.json({ revision, count: keys.length, more: false, kvs: keys.map(toRecord) });
+    else if (out.format === "jsonl") for (const each of keys) await out.record(toRecord(each));
+    else if (out.format === "table") await out.table(["KEY", "REV", "VERSION", "LEASE"], keys.map(toRow));
+    else for (const { key } of keys) await out.line(toLine(toBytes(key)));
+    out.remark(`${countText(keys.length, "key")} · rev ${revision}`);
+  }
+}
+
+function toRecord(listed: ListedKey): JsonRecord {
+  return toPutRecord({ ...listed, key: toBytes(listed.key), value: Buffer.alloc(0) }, { isKeysOnly: true });
+}
+
+function toRow({ key, modRevision, version, lease }: ListedKey): string[] {
+  return [toLine(toBytes(key)), String(modRevision), String(version), lease === 0n ? "-" : toHexId(lease)];
+}
