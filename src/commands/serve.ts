@@ -1,11 +1,8 @@
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
 import { BaseCommand, stopRequested, tellSystemdReady } from "../cli/index.ts";
-import { SystemClock } from "../lib/clock.ts";
 import { leaveMarkingToHelpers, leaveMarkingToV8, limitHeapGrowth } from "../lib/heap-marking.ts";
 import {
-  type Config,
-  createServerLog,
   ETCD_API_VERSION,
   loadConfig,
   type RunningServer,
@@ -87,9 +84,11 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
     limitHeapGrowth(process.execArgv);
     // Who asks for JSON gets nothing else; the log has the addresses too.
     if (given.flags["log-format"] !== "json") printAddresses(server);
-    void tellSystemdReady((text, level) => logLine(config, text, level));
+    const told = tellSystemdReady((text, level) => server.log[level](text));
     const failure = await Promise.race([stop, server.fatal, uncaught()]);
     if (failure !== undefined) throw failure;
+    // Before the log is closed.
+    await told;
     await server.close();
   }
 
@@ -109,18 +108,6 @@ function printAddresses({ addresses }: RunningServer): void {
   if (addresses.keys !== undefined) lines.push(`serving plain HTTP keys on ${addresses.keys}`);
   if (addresses.metrics.length > 0) lines.push(`serving metrics on ${addresses.metrics.join(", ")}`);
   process.stderr.write(`${lines.join("\n")}\n`);
-}
-
-/** One line where the member's log goes, and in its form. */
-function logLine(config: Config, text: string, level: "info" | "warn"): void {
-  try {
-    const log = createServerLog({ ...config.log, clock: new SystemClock() });
-    log[level](text);
-    log.close();
-  } catch {
-    // A file that cannot be opened once more is no reason to end a member that serves.
-    process.stderr.write(`${text}\n`);
-  }
 }
 
 /** A defect: what it left half done is in nobody's hands, so the process ends, with exit code 70 for an assertion. */

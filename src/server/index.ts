@@ -16,5 +16,4 @@ export {
 } from "./backup/index.ts";
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
 export { type Config, loadConfig, readGoFlags, serveFlags } from "./config/index.ts";
-export { createServerLog } from "./log/index.ts";
 export { type RunningServer, startServer } from "./server.ts";

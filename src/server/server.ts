@@ -31,6 +31,7 @@ export interface RunningServer {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly addresses: ServerAddresses;
+  readonly log: Log;
   /** Resolves when the member must not go on: a broken disk, a bug. It answers nothing any more; end the process. */
   readonly fatal: Promise<Error>;
   /** Lets requests that run end, closes everything and unlocks the data directory. */
@@ -132,6 +133,7 @@ async function start(
     return {
       ...identity,
       addresses,
+      log,
       fatal: fatal.promise,
       close: () => {
         closing ??= closeGracefully(parts);
