@@ -99,7 +99,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     await removeOthers(snapshots, opened, log);
     const { state, durable, close: closeState } = await options.openState(paths.database, engine);
     parts.add(() => closeState(isStateKept));
-    await recover(state, durable, snapshots, opened);
+    await recover(state, durable, snapshots, opened, log);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
     parts.add(async () => check.cancel());
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
@@ -189,10 +189,12 @@ async function recover(
   durable: DurableState | undefined,
   snapshots: FileSnapshotStore,
   opened: OpenedWal,
+  log: Log,
 ): Promise<void> {
   assertNotAhead(state, opened);
   const mark = opened.snapshotMark;
   if (mark !== undefined && mark.index > state.appliedIndex) {
+    log.info("Recovering from snapshot backend", { index: mark.index, appliedIndex: state.appliedIndex });
     await load(state, snapshots, mark);
     await durable?.sync();
   } else {

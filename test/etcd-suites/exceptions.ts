@@ -48,9 +48,7 @@ export const exceptions: readonly Exception[] = [
   ),
   ...because("measures the batches in which bbolt removes", "TestReproduce19406"),
   ...because(
-    "knows by a line of the log, or a name, where bbolt's file of a snapshot is",
-    "TestRecoverSnapshotBackend",
-    "TestIssue20271",
+    "waits for a file *.snap.db, bbolt's database: a snapshot that is received is a *.snap here, as any other",
     "TestSnapDBReceiveCrashWindow",
   ),
   ...because(

@@ -99,10 +99,18 @@ function failingSnapshots(snapshots: MemberSnapshots, failpoints: Failpoints): M
     },
     async open(metadata) {
       await failpoints.pass("applyBeforeOpenSnapshot");
-      const content = await snapshots.open(metadata);
-      await failpoints.pass("applyAfterOpenSnapshot");
-      return content;
+      const { chunks } = await snapshots.open(metadata);
+      return { chunks: behindOpening(chunks, failpoints) };
     },
     removeBefore: (index, pace) => snapshots.removeBefore(index, pace),
   };
+}
+
+/** Whoever has opened the file knows that it is open, and has read nothing of it yet. */
+async function* behindOpening(
+  chunks: AsyncIterable<Uint8Array>,
+  failpoints: Failpoints,
+): AsyncGenerator<Uint8Array> {
+  await failpoints.pass("applyAfterOpenSnapshot");
+  yield* chunks;
 }

@@ -124,6 +124,7 @@ export class SnapshotExchange {
       await this.#wal.appendSnapshotMark(metadata);
       const restore = this.#state.beginRestore();
       const { chunks } = await this.#store.open(metadata);
+      this.#log.info("applySnapshot: opened snapshot backend", { index: metadata.index });
       for await (const chunk of chunks) await restore.load(chunk);
       await restore.prepare();
       restore.finish(metadata);
@@ -131,7 +132,7 @@ export class SnapshotExchange {
       // Before the file goes, which until then a start would load again.
       await this.#sync();
       this.#wal.release(metadata.index);
-      this.#log.info("installed a snapshot", { index: metadata.index, term: metadata.term });
+      this.#log.info("applied snapshot", { index: metadata.index, term: metadata.term });
     });
     this.#snapshotter.removeBefore(metadata.index);
   }

@@ -202,9 +202,10 @@ function logOf({ folder }: Member): string {
   return existsSync(path) ? readFileSync(path, "utf8") : "";
 }
 
+/** In the words of this build, and of earlier ones. */
 function snapshotsIn(cluster: Cluster): number {
   return cluster.members.reduce(
-    (sum, member) => sum + logOf(member).split("installed a snapshot").length - 1,
+    (sum, member) => sum + logOf(member).split(/applied snapshot|installed a snapshot/).length - 1,
     0,
   );
 }

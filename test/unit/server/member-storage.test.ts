@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../../src/lib/errors.ts";
-import { silentLog } from "../../../src/lib/log.ts";
+import { type Log, silentLog } from "../../../src/lib/log.ts";
 import {
   type MemberState,
   type MemberStorage,
@@ -24,6 +24,7 @@ function open(
     readonly identity?: typeof fresh;
     readonly identify?: () => Promise<typeof fresh>;
     readonly clock?: SimClock;
+    readonly log?: Log;
     readonly openState?: () => Promise<MemberState>;
     readonly onFailure?: (failure: StorageFailure) => void;
   } = {},
@@ -35,7 +36,7 @@ function open(
     engine: "memory",
     openState: options.openState ?? (async () => inMemory(options.state ?? createState())),
     clock: options.clock ?? new SimClock(),
-    log: silentLog,
+    log: options.log ?? silentLog,
     segmentBytes: 16_384,
     onSync: () => {},
     onFailure: options.onFailure ?? (() => {}),
@@ -131,6 +132,18 @@ describe("The storage of a member", () => {
     assert.deepEqual(opened.entries, []);
     assert.equal((await fs.readDirectory("/data/member/snap")).length, 1);
     await close();
+  });
+
+  it("says in etcd's words that it loads a snapshot, and only where it does", async () => {
+    const said: string[] = [];
+    const log = { ...silentLog, info: (message: string) => void said.push(message) };
+    const isSaid = (): boolean => said.includes("Recovering from snapshot backend");
+    const fs = new SimFs({ seed: 1 });
+    await (await open(fs, { log })).close();
+    assert.equal(isSaid(), false);
+    await withSnapshot(fs);
+    await (await open(fs, { log })).close();
+    assert.equal(isSaid(), true);
   });
 
   it("is refused to a second one, and free again once the first is closed", async () => {

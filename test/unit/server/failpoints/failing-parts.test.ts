@@ -80,6 +80,13 @@ describe("A part of a member with failpoints", () => {
     await assert.rejects(snapshots.open(metadata), /^Error: gone$/);
   });
 
+  it("has a snapshot open, and nothing of it read, at applyAfterOpenSnapshot", async () => {
+    const { snapshots, failpoints } = setUp();
+    failpoints.set("applyAfterOpenSnapshot", 'return("unreadable")');
+    const { chunks } = await snapshots.open(metadata);
+    await assert.rejects(chunks[Symbol.asyncIterator]().next(), /^Error: unreadable$/);
+  });
+
   it("crashes beside what is applied, compacted and defragmented", async () => {
     const { parts, failpoints, crashes } = setUp();
     failpoints.setAll(

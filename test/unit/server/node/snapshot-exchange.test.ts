@@ -28,6 +28,7 @@ function setUp() {
   const state = createState();
   const stored: Uint8Array[] = [];
   const sent: Message[] = [];
+  const said: string[] = [];
   const world = {
     committed: 5,
     term: 0,
@@ -36,7 +37,7 @@ function setUp() {
     objection: undefined as string | undefined,
   };
   const exchange = new SnapshotExchange({
-    log: silentLog,
+    log: { ...silentLog, info: (text) => void said.push(`${text} at ${state.appliedIndex}`) },
     network: {
       ...noPeers,
       sendSnapshot: (each, _state, contentBytes) => {
@@ -75,7 +76,7 @@ function setUp() {
     sync: async () => void events.push("synced"),
     onRestored: () => events.push(`restored ${state.appliedIndex}, revision ${state.store.currentRevision}`),
   });
-  return { exchange, events, state, sent, world };
+  return { exchange, events, state, sent, said, world };
 }
 
 function otherState(): Uint8Array[] {
@@ -181,6 +182,13 @@ describe("Snapshots between members", () => {
       "removed before 9",
     ]);
     assert.equal(state.store.stats().liveKeys, 1);
+  });
+
+  it("are told in etcd's words when they are open, and when they are the state", async () => {
+    const { exchange, said } = setUp();
+    await exchange.receive(message, stream(otherState()));
+    await exchange.install(metadata);
+    assert.deepEqual(said.slice(1), ["applySnapshot: opened snapshot backend at 0", "applied snapshot at 9"]);
   });
 
   it("without a snapshot in the message are a defect", async () => {
