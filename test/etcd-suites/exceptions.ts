@@ -42,10 +42,6 @@ export const exceptions: readonly Exception[] = [
     "TestLeaseRevoke_IgnoreOldLeader",
     "TestLeaseRevoke_ClientSwitchToOtherMember",
   ),
-  ...because(
-    "twenty entries behind, a member catches up by the log, not by a snapshot",
-    "TestSnapDBDirSyncErrorRecovery",
-  ),
   ...because("measures the batches in which bbolt removes", "TestReproduce19406"),
   ...because(
     "waits for a file *.snap.db, bbolt's database: a snapshot that is received is a *.snap here, as any other",

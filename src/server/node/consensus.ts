@@ -402,7 +402,7 @@ export class Consensus {
   #cutLog(applied: number): void {
     const kept = this.#entriesKept();
     const held = applied - this.#stable.firstIndex();
-    if (held > 2 * kept && held > CUT_ENTRIES_MIN) {
+    if (kept > 0 ? held >= 2 * kept : held > CUT_ENTRIES_MIN) {
       this.#stable.compact(this.#holds.droppable(applied - kept));
     }
     if (this.#stable.sizeBytes > this.#appliedLogBytesMax) {
@@ -411,5 +411,5 @@ export class Consensus {
   }
 }
 
-/** Few, so that entries of a lone member die before the garbage collector has copied them twice. */
+/** The stride where none are kept. Few, so that entries of a lone member die before the garbage collector has copied them twice. */
 const CUT_ENTRIES_MIN = 100;

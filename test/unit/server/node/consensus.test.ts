@@ -41,7 +41,7 @@ class FakeLog implements LogWriter {
   }
 }
 
-function setUp(options: { raw?: RawNode; nowStepMs?: number } = {}) {
+function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: number } = {}) {
   const clock = new (class extends SimClock {
     #readMs = 0;
     /** Each look at the clock takes that long. */
@@ -102,7 +102,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number } = {}) {
     memberId: ID,
     durableCommit: 0,
     changeIndex: 0,
-    entriesKept: () => 0,
+    entriesKept: () => options.entriesKept ?? 0,
     onFailure: (error) => failures.push(error),
   });
   const texts = (): string[] =>
@@ -315,6 +315,18 @@ describe("Consensus", () => {
     world.propose("z");
     world.settle();
     assert.equal(world.texts().at(-1), "z");
+  });
+
+  it("keeps as many applied entries as it is told to and twice that at most, however few that is", () => {
+    const world = setUp({ entriesKept: 10 });
+    world.lead();
+    const held: number[] = [];
+    for (let i = 0; i < 60; i++) {
+      world.propose("x");
+      world.settle();
+      held.push(world.raw.committed - world.stable.firstIndex() + 1);
+    }
+    assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
   });
 
   it("stops for good at a duty that throws, and says so once", () => {
