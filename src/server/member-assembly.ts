@@ -83,7 +83,7 @@ export function createNode(
       ? {}
       : {
           ...{ beforeApply: failing.beforeApply, beforeDefragment: failing.beforeDefragment },
-          beforeRenewal: failing.beforeRenewal,
+          ...{ beforeReady: failing.beforeReady, beforeRenewal: failing.beforeRenewal },
         }),
     recovered: { hardState, entries, snapshot: opened.snapshotMark },
     bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,

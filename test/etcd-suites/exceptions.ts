@@ -30,17 +30,12 @@ export const exceptions: readonly Exception[] = [
     "TestEtcdPeerLocalAddr",
   ),
   ...because(
-    "has a log hang, or bbolt's buffer: reads wait for neither here",
-    /^TestHTTP(Health|LivezReadyz)Handler\/(raft_loop_deadlock|slow_buffer_write_back_with_auth_enabled)$/,
+    "has bbolt's buffer hang: there is none here",
+    /^TestHTTP(Health|LivezReadyz)Handler\/slow_buffer_write_back_with_auth_enabled$/,
   ),
   ...because(
     "wants a third of the requests to fail beside a defragmentation: they go on here",
     /^TestFailoverOnDefrag\/defrag_blocks_one-third_of_requests/,
-  ),
-  ...because(
-    "a leader whose log hangs leads on until it has something to write",
-    "TestLeaseRevoke_IgnoreOldLeader",
-    "TestLeaseRevoke_ClientSwitchToOtherMember",
   ),
   ...because("measures the batches in which bbolt removes", "TestReproduce19406"),
   ...because(

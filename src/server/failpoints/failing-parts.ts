@@ -24,6 +24,9 @@ export class FailingParts {
     return failingSnapshots(snapshots, this.#failpoints);
   }
 
+  /** NodeOptions.beforeReady */
+  readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.pass("raftBeforeSave");
+
   /** NodeOptions.beforeApply */
   readonly beforeApply = (entries: readonly Entry[]): Promise<void> | undefined => {
     const isChange = entries.some(({ type }) => type !== entryType.normal);
@@ -59,26 +62,20 @@ export class FailingParts {
 function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
   // What comes later waits too: the order is what the log promises.
   let before: Promise<void> | undefined;
-  const append: MemberLog["append"] = (batch, done) => {
-    log.append(batch, () => {
-      const held = failpoints.pass("raftAfterSave");
-      if (held === undefined) done();
-      else void held.then(done);
+  const tell = (done: () => void): void => {
+    const held = failpoints.pass("raftAfterSave");
+    if (held === undefined && before === undefined) {
+      done();
+      return;
+    }
+    const turn = Promise.all([before, held]).then(done);
+    before = turn;
+    void turn.then(() => {
+      if (before === turn) before = undefined;
     });
   };
   return {
-    append(batch, done) {
-      const held = failpoints.pass("raftBeforeSave");
-      if (held === undefined && before === undefined) {
-        append(batch, done);
-        return;
-      }
-      const turn = Promise.all([before, held]).then(() => append(batch, done));
-      before = turn;
-      void turn.then(() => {
-        if (before === turn) before = undefined;
-      });
-    },
+    append: (batch, done) => log.append(batch, () => tell(done)),
     appendSnapshotMark: (metadata) => log.appendSnapshotMark(metadata),
     release: (index) => log.release(index),
   };

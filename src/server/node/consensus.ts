@@ -38,6 +38,8 @@ export interface ConsensusSink {
   leaderChanged(): void;
   /** Called at the start of each turn, so that what has gathered since the last is asked in one go. */
   beforeTurn(): void;
+  /** A failpoint before each Ready. Until its promise resolves the loop stands still, and its ticks too. */
+  readonly beforeReady?: (() => Promise<void> | undefined) | undefined;
   /** Messages to other members. */
   send(messages: readonly Message[]): void;
   /** A member needs the state itself, for the entries before it are gone. */
@@ -68,6 +70,8 @@ export class Consensus {
   #isWoken = false;
   #isInTurn = false;
   #isStopped = false;
+  /** Where the next Ready is with ConsensusSink.beforeReady. */
+  #failpoint: "ahead" | "holding" | "passed" = "ahead";
   #writesUnderWay = 0;
   #ticksWithoutWrite = 0;
   /** The newest hard state that nobody waits for: it rides with the next write. */
@@ -125,7 +129,7 @@ export class Consensus {
   }
 
   tick(): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped || this.#failpoint === "holding") return;
     if (this.#writesUnderWay > 0) this.#ticksWithoutWrite++;
     this.#raw.tick();
     if (this.#raw.hasReady()) this.wake();
@@ -161,7 +165,7 @@ export class Consensus {
     try {
       this.#sink.beforeTurn();
       const endMs = this.#clock.nowMs() + TURN_BUDGET_MS;
-      while (this.#raw.hasReady()) {
+      while (this.#raw.hasReady() && !this.#isHeldUp()) {
         const ready = this.#raw.ready();
         if (ready.softState !== undefined) this.#sink.leaderChanged();
         this.#work(ready.messages);
@@ -176,6 +180,17 @@ export class Consensus {
     } finally {
       this.#isInTurn = false;
     }
+  }
+
+  #isHeldUp(): boolean {
+    if (this.#failpoint === "holding") return true;
+    const held = this.#failpoint === "ahead" ? this.#sink.beforeReady?.() : undefined;
+    this.#failpoint = held === undefined ? "ahead" : "holding";
+    void held?.then(() => {
+      this.#failpoint = "passed";
+      this.turn();
+    });
+    return held !== undefined;
   }
 
   #fail(error: unknown): void {

@@ -107,6 +107,7 @@ export interface NodeOptions {
   readonly observer?: NodeObserver;
   /** Where faults are planted in a member that runs (failpoints/): what comes next waits, or fails. */
   readonly beforeApply?: (entries: readonly Entry[]) => Promise<void> | undefined;
+  readonly beforeReady?: () => Promise<void> | undefined;
   readonly beforeDefragment?: () => Promise<void>;
   readonly beforeRenewal?: () => Promise<void>;
 }
@@ -381,7 +382,7 @@ export class MemberNode implements ServerNode {
   }
 
   #newConsensus(stable: MemoryLog, { hardState, entries }: NodeOptions["recovered"]): Consensus {
-    const { wal, catchUpEntries, beforeApply } = this.#options;
+    const { wal, catchUpEntries, beforeApply, beforeReady } = this.#options;
     const apply = (committed: readonly Entry[]): Eventual<void> =>
       andThen(this.#applier.apply(committed), () => {
         this.#reads.applied();
@@ -401,6 +402,7 @@ export class MemberNode implements ServerNode {
         confirmed: (states) => this.#reads.confirmed(readsOfRun(this.#runId, states)),
         leaderChanged: () => this.#leaderChanged(),
         beforeTurn: () => this.#beforeTurn(),
+        beforeReady,
         send: (messages) => this.#network.send(messages),
         sendSnapshot: (message) => this.#exchange.send(message),
         install: (metadata) => this.#exchange.install(metadata),

@@ -52,22 +52,29 @@ describe("A part of a member with failpoints", () => {
     assert.deepEqual(events.slice(2), ["marked", "released", "saved", "removed"]);
   });
 
-  it("writes the log late and in order behind raftBeforeSave, and tells of it late behind raftAfterSave", async () => {
+  it("tells of writes late and in order behind raftAfterSave", async () => {
     const { log, events, failpoints, clock } = setUp();
-    failpoints.set("raftBeforeSave", '1*sleep("30s")');
+    failpoints.set("raftAfterSave", '1*sleep("30s")');
     log.append(batch, () => events.push("first"));
     log.append(batch, () => events.push("second"));
+    await settle();
+    assert.deepEqual(events, ["written", "written"]);
+    clock.advance(30_000);
+    await settle();
+    log.append(batch, () => events.push("third"));
+    assert.deepEqual(events.slice(2), ["first", "second", "written", "third"]);
+  });
+
+  it("holds the loop around raft at raftBeforeSave", async () => {
+    const { parts, events, failpoints, clock } = setUp();
+    failpoints.set("raftBeforeSave", '1*sleep("30s")');
+    void parts.beforeReady()?.then(() => events.push("on"));
     await settle();
     assert.equal(events.length, 0);
     clock.advance(30_000);
     await settle();
-    assert.deepEqual(events, ["written", "first", "written", "second"]);
-    failpoints.set("raftAfterSave", '1*sleep("1s")');
-    log.append(batch, () => events.push("third"));
-    assert.deepEqual(events.slice(4), ["written"]);
-    clock.advance(1_000);
-    await settle();
-    assert.deepEqual(events.slice(4), ["written", "third"]);
+    assert.deepEqual(events, ["on"]);
+    assert.equal(parts.beforeReady(), undefined);
   });
 
   it("fails to take in another member's snapshot, and saves its own", async () => {

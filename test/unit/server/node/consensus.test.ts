@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createDeferred } from "../../../../src/lib/deferred.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLog } from "../../../../src/lib/log.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -72,7 +73,11 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
   const sent: Message[] = [];
   const installs = { start: (_metadata: SnapshotMetadata): Promise<void> => Promise.resolve() };
   const counts = { turns: 0, leaderChanges: 0 };
-  const world = { applyFails: undefined as unknown, applying: undefined as Promise<void> | undefined };
+  const world = {
+    applyFails: undefined as unknown,
+    applying: undefined as Promise<void> | undefined,
+    heldUp: undefined as Promise<void> | undefined,
+  };
   const consensus = new Consensus({
     raw,
     stable,
@@ -95,6 +100,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
       beforeTurn: () => {
         counts.turns++;
       },
+      beforeReady: () => world.heldUp,
       send: (messages) => sent.push(...messages),
       sendSnapshot: (message) => sent.push(message),
       install: (metadata) => installs.start(metadata),
@@ -327,6 +333,29 @@ describe("Consensus", () => {
       held.push(world.raw.committed - world.stable.firstIndex() + 1);
     }
     assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
+  });
+
+  it("neither writes, confirms reads nor ticks while a failpoint holds it, and gets one step further with each", async () => {
+    const world = setUp();
+    world.lead();
+    const [first, second] = [createDeferred<void>(), createDeferred<void>()];
+    world.world.heldUp = first.promise;
+    world.propose("a");
+    world.raw.readIndex(Buffer.from("r"));
+    world.settle();
+    world.raw.tick = () => assert.fail("a tick");
+    world.consensus.tick();
+    world.consensus.turn();
+    assert.deepEqual([world.log.batches.length, world.reads.length], [0, 0]);
+    world.world.heldUp = second.promise;
+    first.resolve();
+    await first.promise;
+    world.settle();
+    assert.deepEqual([world.log.batches.length, world.reads.length, world.texts()], [1, 1, []]);
+    world.world.heldUp = undefined;
+    second.resolve();
+    await second.promise;
+    assert.deepEqual(world.texts(), ["a"]);
   });
 
   it("stops for good at a duty that throws, and says so once", () => {
