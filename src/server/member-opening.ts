@@ -27,9 +27,10 @@ export function openMember(
   { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember> {
-  const { engine, dataDir, cacheSizeBytes } = config;
+  const { engine, dataDir, cacheSizeBytes, compactionPace } = config;
   const observer: StoreObserver = {
     ...metrics.timings,
+    compactionBiteBegun: () => failing?.compactionBiteBegun(),
     compactionFinished(durationMs, recordsRemoved, compactRevision) {
       failing?.compactionFinished();
       metrics.timings.compactionFinished(durationMs, recordsRemoved, compactRevision);
@@ -46,6 +47,7 @@ export function openMember(
           kind: engine,
           path,
           cacheSizeBytes,
+          compactionPace,
           clock,
           observer,
           onWritten: metrics.timings.databaseWritten,

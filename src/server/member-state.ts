@@ -1,5 +1,6 @@
 import { getHeapStatistics } from "node:v8";
 import { type Clock, turnEnd } from "../lib/clock.ts";
+import type { Config } from "./config/index.ts";
 import { Lessor } from "./lease/index.ts";
 import type { MemberState } from "./member-storage.ts";
 import { Store, type StoreObserver } from "./mvcc/index.ts";
@@ -32,6 +33,7 @@ const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
+  readonly compactionPace?: Config["compactionPace"];
   /** StoreOptions.deletesPerTurnMax. */
   readonly deletesPerTurnMax?: number;
 }
@@ -116,18 +118,21 @@ export async function openDurableState(
   }
 }
 
-function stateOver(engine: Engine, { clock, observer, deletesPerTurnMax }: MemberStateOptions): StateMachine {
+function stateOver(engine: Engine, options: MemberStateOptions): StateMachine {
+  const { clock, observer, compactionPace, deletesPerTurnMax } = options;
+  const restMsMin = Math.max(REST_MS_MIN, compactionPace?.restMsMin ?? 0);
   const lessor = new Lessor();
   const rest = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
   const pauseCompaction = (biteMs: number, isBehind: boolean): Promise<void> => {
     const factor = isBehind ? COMPACTION_REST_FACTOR_BEHIND : COMPACTION_REST_FACTOR;
-    return rest(Math.min(REST_MS_MAX, Math.max(REST_MS_MIN, factor * biteMs)));
+    return rest(Math.max(restMsMin, Math.min(REST_MS_MAX, factor * biteMs)));
   };
   const store = new Store({
     engine,
     leases: lessor,
     yieldTurn: () => turnEnd(clock),
     pauseCompaction,
+    compactionBiteRecordsMax: compactionPace?.biteRecordsMax,
     observed: { clock, observer },
     ...(deletesPerTurnMax === undefined ? {} : { deletesPerTurnMax }),
   });

@@ -37,7 +37,6 @@ export const exceptions: readonly Exception[] = [
     "wants a third of the requests to fail beside a defragmentation: they go on here",
     /^TestFailoverOnDefrag\/defrag_blocks_one-third_of_requests/,
   ),
-  ...because("measures the batches in which bbolt removes", "TestReproduce19406"),
   ...because(
     "waits for a file *.snap.db, bbolt's database: a snapshot that is received is a *.snap here, as any other",
     "TestSnapDBReceiveCrashWindow",

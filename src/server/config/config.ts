@@ -39,6 +39,8 @@ export interface Config extends Topology {
   /** Whether the NOSPACE alarm goes by itself when there is room again. */
   readonly isQuotaAlarmClearing: boolean;
   readonly autoCompaction: AutoCompaction;
+  /** Makes compactions gentler than they are by themselves. */
+  readonly compactionPace: { readonly biteRecordsMax: number; readonly restMsMin: number };
   readonly corruptionChecks: CorruptionChecks;
   readonly txnOpsMax: number;
   readonly requestSizeBytesMax: number;
@@ -119,6 +121,7 @@ export function loadConfig(input: ConfigInput): Config {
       settings.choice("auto-compaction-mode"),
       settings.raw("auto-compaction-retention"),
     ),
+    compactionPace: compactionPaceOf(settings),
     corruptionChecks: corruptionChecksOf(settings, warnings),
     txnOpsMax: settings.integer("max-txn-ops", { min: 1, max: 1_000_000 }),
     requestSizeBytesMax: settings.integer("max-request-bytes", {
@@ -198,6 +201,14 @@ function keepaliveOf(settings: Settings): Config["keepalive"] {
     minTimeMs: settings.durationMs("grpc-keepalive-min-time"),
     intervalMs: settings.durationMs("grpc-keepalive-interval"),
     timeoutMs: settings.durationMs("grpc-keepalive-timeout"),
+  };
+}
+
+function compactionPaceOf(settings: Settings): Config["compactionPace"] {
+  const records = settings.integer("compaction-batch-limit", { min: 0, max: Number.MAX_SAFE_INTEGER });
+  return {
+    biteRecordsMax: records === 0 ? Number.POSITIVE_INFINITY : records,
+    restMsMin: settings.durationMs("compaction-sleep-interval"),
   };
 }
 

@@ -47,22 +47,6 @@ const inertFlags: readonly FlagSpec[] = [
   inert("STORAGE", "backend-bbolt-freelist-type", "string", "map", "Free list of bbolt.", noBolt),
   inert("STORAGE", "backend-batch-interval", "duration", "0s", "Commit interval of bbolt.", noBolt),
   inert("STORAGE", "backend-batch-limit", "integer", "0", "Commit batch of bbolt.", noBolt),
-  inert(
-    "STORAGE",
-    "compaction-batch-limit",
-    "integer",
-    "0",
-    "Records per bite.",
-    "bites are bounded by time",
-  ),
-  inert(
-    "STORAGE",
-    "compaction-sleep-interval",
-    "duration",
-    "0s",
-    "Pause of bites.",
-    "bites are bounded by time",
-  ),
   inert("CLUSTER", "raft-read-timeout", "duration", "5s", "Read time-out of peers.", ownPeerTimeouts),
   inert("CLUSTER", "raft-write-timeout", "duration", "5s", "Write time-out of peers.", ownPeerTimeouts),
   inert(

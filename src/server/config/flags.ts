@@ -339,6 +339,22 @@ const limitFlags: readonly FlagSpec[] = [
   served(
     "etcd",
     "STORAGE",
+    "compaction-batch-limit",
+    "integer",
+    "0",
+    "Records that a compaction looks at in one go, at most; 0 = a few hundred, which is never exceeded.",
+  ),
+  served(
+    "etcd",
+    "STORAGE",
+    "compaction-sleep-interval",
+    "duration",
+    "0s",
+    "Rest of a compaction after each batch, at least; it rests longer after a batch that took long.",
+  ),
+  served(
+    "etcd",
+    "STORAGE",
     "corrupt-check-time",
     "duration",
     "0s",

@@ -33,13 +33,13 @@ export class FailingParts {
     return this.#failpoints.pass(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
   };
 
-  /** All is removed, and nothing says so yet. Nobody waits here: of all that can be set, only a panic counts. */
+  compactionBiteBegun(): void {
+    this.#failpoints.passInTurn("compactAfterAcquiredBatchTxLock");
+  }
+
+  /** All is removed, and nothing says so yet. */
   compactionFinished(): void {
-    try {
-      void this.#failpoints.pass("compactBeforeSetFinishedCompact");
-    } catch {
-      // There is nobody to return anything to.
-    }
+    this.#failpoints.passInTurn("compactBeforeSetFinishedCompact");
   }
 
   /** NodeOptions.beforeDefragment */

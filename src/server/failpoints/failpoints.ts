@@ -9,6 +9,7 @@ export const failpointNames = [
   "beforeApplyOneConfChange",
   "beforeApplyOneEntryNormal",
   "beforeCheckpointInLeaseRenew",
+  "compactAfterAcquiredBatchTxLock",
   "compactBeforeSetFinishedCompact",
   "defragBeforeCopy",
   "defragOpenFileError",
@@ -27,6 +28,8 @@ export interface FailpointsOptions {
   readonly prng: Prng;
   /** Ends the process as a crash does: nothing is written any more. */
   readonly crash: () => void;
+  /** Holds the thread for so long. */
+  readonly block: (durationMs: number) => void;
 }
 
 /** What those who pass a failpoint meet. Nothing, until one is set. */
@@ -86,6 +89,14 @@ export class Failpoints {
       case "sleep":
         return new Promise((resolve) => clock.after(effect.durationMs, resolve));
     }
+  }
+
+  /** For a place within a turn: a sleep holds the thread, as slow work there would. There is nobody to return anything to. */
+  passInTurn(name: FailpointName): void {
+    const { prng, crash, block } = this.#options;
+    const effect = this.#terms.get(name)?.take(prng);
+    if (effect?.kind === "panic") crash();
+    else if (effect?.kind === "sleep") block(effect.durationMs);
   }
 }
 

@@ -15,7 +15,8 @@ export async function openFailpoints(
   log: Log,
 ): Promise<FailingParts> {
   const crash = (): void => void process.kill(process.pid, "SIGKILL");
-  const failpoints = new Failpoints({ clock, prng, crash });
+  const block = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  const failpoints = new Failpoints({ clock, prng, crash, block });
   try {
     const missing = failpoints.setKnown(terms);
     // As with an etcd that was built without them: its tests set some that they can do without.

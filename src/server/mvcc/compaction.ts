@@ -27,6 +27,8 @@ export interface CompactionHash {
 
 /** What a compactor reports of its work, for metrics and the log. Durations in milliseconds. */
 export interface CompactionObserver {
+  /** A bite of removal begins: the time that this takes is part of it. */
+  compactionBiteBegun?(): void;
   /** One bite of removal, as long as nothing else could interrupt it. */
   compactionPaused(durationMs: number): void;
   /** One whole compaction up to `revision`, its hash and the rests between bites included, and how many records it removed. */
@@ -44,6 +46,8 @@ export interface CompactorOptions {
    * compaction removes is waiting for the next one already. With long rests it would be more each time.
    */
   readonly pause: (biteMs: number, isBehind: boolean) => Promise<void>;
+  /** Makes bites smaller than they are by themselves. */
+  readonly biteRecordsMax?: number | undefined;
   readonly observed?:
     | { readonly clock: Pick<Clock, "nowMs">; readonly observer: CompactionObserver }
     | undefined;
@@ -164,7 +168,7 @@ export class Compactor {
   }
 
   async #compact(): Promise<void> {
-    const { engine, yieldTurn, pause, observed } = this.#options;
+    const { engine, yieldTurn, pause, observed, biteRecordsMax = Number.POSITIVE_INFINITY } = this.#options;
     const epoch = this.#epoch;
     // Never within the turn of the request: its answer does not wait for the first bite.
     await yieldTurn();
@@ -178,12 +182,16 @@ export class Compactor {
     const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
     const hash = isHashed ? await hashRecords(engine, scope, yieldTurn) : undefined;
     const unremoved = this.#unremoved;
-    const biteRecords = engine.loader === undefined ? BITE_RECORDS : DISK_BITE_RECORDS;
+    const biteRecords = Math.min(
+      biteRecordsMax,
+      engine.loader === undefined ? BITE_RECORDS : DISK_BITE_RECORDS,
+    );
     while (epoch === this.#epoch) {
       await this.#waitForHolds();
       if (epoch !== this.#epoch) return;
       const biteStartMs = observed?.clock.nowMs() ?? 0;
       const biteMs = (): number => (observed?.clock.nowMs() ?? 0) - biteStartMs;
+      observed?.observer.compactionBiteBegun?.();
       const step = engine.compactStep(revision, biteRecords);
       let tookMs = biteMs();
       observed?.observer.compactionPaused(tookMs);

@@ -64,6 +64,8 @@ export interface StoreOptions {
   readonly txnKeysMax?: number;
   /** The rest after a bite of a compaction (CompactorOptions.pause); yieldTurn when left out. */
   readonly pauseCompaction?: CompactorOptions["pause"];
+  /** CompactorOptions.biteRecordsMax. */
+  readonly compactionBiteRecordsMax?: number | undefined;
   /** Who is told of long work, and the clock that times it; nothing but rests is decided by it. */
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
@@ -127,7 +129,7 @@ export class Store implements KvReader, KvWriter {
 
   constructor(options: StoreOptions) {
     const { engine, leases, yieldTurn, observed } = options;
-    const { pauseCompaction: pause = yieldTurn } = options;
+    const { pauseCompaction: pause = yieldTurn, compactionBiteRecordsMax: biteRecordsMax } = options;
     this.loader = engine.loader;
     this.#engine = engine;
     this.#leases = leases;
@@ -136,7 +138,10 @@ export class Store implements KvReader, KvWriter {
     this.#txnKeysMax = options.txnKeysMax ?? limits.txnKeysMax;
     this.#observed = observed;
     const recordsWritten = (): number => this.#recordsWritten;
-    this.#compactor = new Compactor({ engine, recordsWritten, yieldTurn, pause, observed }, NEVER_COMPACTED);
+    this.#compactor = new Compactor(
+      { engine, recordsWritten, yieldTurn, pause, biteRecordsMax, observed },
+      NEVER_COMPACTED,
+    );
   }
 
   get currentRevision(): number {

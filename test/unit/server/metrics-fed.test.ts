@@ -110,6 +110,20 @@ describe("The metrics of a running server", () => {
     held.cancel();
   });
 
+  it("show a compaction in as small batches and with as long rests as its flags ask for", async () => {
+    const server = await world.start({ "compaction-batch-limit": "2", "compaction-sleep-interval": "50ms" });
+    const { kv } = world.connect(server);
+    for (let i = 0; i < 6; i++) await kv.put("a", `${i}`);
+    const { header } = await kv.put("a", "last");
+    await kv.compact(header.revision, { physical: true });
+    const text = await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
+    assert.match(text, /^etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds_count 4$/m);
+    const totalMs = /^etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_sum (.+)$/m.exec(
+      text,
+    )?.[1];
+    assert.ok(Number(totalMs) > 140, `three rests in ${totalMs} ms`);
+  });
+
   it("tell how long commands wait for their records where these are on disk", async function () {
     if (rocksSkipReason !== undefined) {
       console.log(`      ${rocksSkipReason}`);

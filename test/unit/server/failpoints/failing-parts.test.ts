@@ -10,7 +10,7 @@ const batch = { hardState: undefined, entries: [entry] };
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function setUp() {
-  const { failpoints, clock, crashes } = createFailpoints();
+  const { failpoints, clock, crashes, blocks } = createFailpoints();
   const events: string[] = [];
   const parts = new FailingParts(failpoints, undefined);
   const log: NodeOptions["wal"] = {
@@ -30,6 +30,7 @@ function setUp() {
     failpoints,
     clock,
     crashes,
+    blocks,
     events,
     log: parts.log(log),
     snapshots: parts.snapshots(snapshots),
@@ -92,6 +93,14 @@ describe("A part of a member with failpoints", () => {
     failpoints.set("applyAfterOpenSnapshot", 'return("unreadable")');
     const { chunks } = await snapshots.open(metadata);
     await assert.rejects(chunks[Symbol.asyncIterator]().next(), /^Error: unreadable$/);
+  });
+
+  it("holds the thread where it sleeps within a turn", () => {
+    const { parts, failpoints, blocks } = setUp();
+    failpoints.setAll("compactAfterAcquiredBatchTxLock=sleep(1);compactBeforeSetFinishedCompact=sleep(2)");
+    parts.compactionBiteBegun();
+    parts.compactionFinished();
+    assert.deepEqual(blocks, [1, 2]);
   });
 
   it("crashes beside what is applied, compacted and defragmented", async () => {

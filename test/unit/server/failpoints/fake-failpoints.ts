@@ -2,9 +2,16 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { Failpoints } from "../../../../src/server/failpoints/failpoints.ts";
 import { SimClock } from "../../../sim/clock.ts";
 
-export function createFailpoints(): { failpoints: Failpoints; clock: SimClock; crashes: () => number } {
+export function createFailpoints(): {
+  failpoints: Failpoints;
+  clock: SimClock;
+  crashes: () => number;
+  blocks: number[];
+} {
   const clock = new SimClock();
   let crashes = 0;
-  const failpoints = new Failpoints({ clock, prng: createPrng(1), crash: () => void crashes++ });
-  return { failpoints, clock, crashes: () => crashes };
+  const blocks: number[] = [];
+  const block = (durationMs: number): void => void blocks.push(durationMs);
+  const failpoints = new Failpoints({ clock, prng: createPrng(1), crash: () => void crashes++, block });
+  return { failpoints, clock, crashes: () => crashes, blocks };
 }
