@@ -71,6 +71,7 @@ export function createNode(
     ...{ source: store.watchSource, clock, prng, catchUp: watchCatchUpLimits },
     progressIntervalMs: config.watchProgressIntervalMs,
   });
+  if (failing !== undefined) store.onCommit(() => failing.revisionWritten());
   store.onCommit((revision, records) => watchHub.notify(revision, records));
   const node = new MemberNode({
     ...identity,

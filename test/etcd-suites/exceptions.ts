@@ -30,10 +30,6 @@ export const exceptions: readonly Exception[] = [
     "TestEtcdPeerLocalAddr",
   ),
   ...because(
-    "has bbolt's buffer hang: there is none here",
-    /^TestHTTP(Health|LivezReadyz)Handler\/slow_buffer_write_back_with_auth_enabled$/,
-  ),
-  ...because(
     "wants a third of the requests to fail beside a defragmentation: they go on here",
     /^TestFailoverOnDefrag\/defrag_blocks_one-third_of_requests/,
   ),

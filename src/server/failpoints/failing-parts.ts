@@ -33,6 +33,11 @@ export class FailingParts {
     return this.#failpoints.pass(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
   };
 
+  /** The changes of a revision are made, and no reader or watcher has seen them. */
+  revisionWritten(): void {
+    this.#failpoints.passInTurn("beforeWritebackBuf");
+  }
+
   compactionBiteBegun(): void {
     this.#failpoints.passInTurn("compactAfterAcquiredBatchTxLock");
   }

@@ -9,6 +9,7 @@ export const failpointNames = [
   "beforeApplyOneConfChange",
   "beforeApplyOneEntryNormal",
   "beforeCheckpointInLeaseRenew",
+  "beforeWritebackBuf",
   "compactAfterAcquiredBatchTxLock",
   "compactBeforeSetFinishedCompact",
   "defragBeforeCopy",

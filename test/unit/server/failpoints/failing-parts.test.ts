@@ -100,7 +100,9 @@ describe("A part of a member with failpoints", () => {
     failpoints.setAll("compactAfterAcquiredBatchTxLock=sleep(1);compactBeforeSetFinishedCompact=sleep(2)");
     parts.compactionBiteBegun();
     parts.compactionFinished();
-    assert.deepEqual(blocks, [1, 2]);
+    failpoints.set("beforeWritebackBuf", "sleep(3)");
+    parts.revisionWritten();
+    assert.deepEqual(blocks, [1, 2, 3]);
   });
 
   it("crashes beside what is applied, compacted and defragmented", async () => {
