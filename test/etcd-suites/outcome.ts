@@ -46,3 +46,23 @@ export function exceptionFor(name: string, exceptions: readonly Exception[]): Ex
       : exception.name.test(name),
   );
 }
+
+const standings = ["passed whole", "passed in part", "excepted", "skipped by themselves", "failed"] as const;
+
+/** Of one test function, by its cases. In part: others of them are excepted, or have skipped themselves. */
+function standingOf(cases: readonly Outcome[], exceptions: readonly Exception[]): (typeof standings)[number] {
+  const failed = cases.filter(({ result }) => result === "failed");
+  if (failed.some(({ name }) => exceptionFor(name, exceptions) === undefined)) return "failed";
+  const passed = cases.filter(({ result }) => result === "passed");
+  if (passed.length > 0) return passed.length === cases.length ? "passed whole" : "passed in part";
+  return failed.length > 0 ? "excepted" : "skipped by themselves";
+}
+
+/** How the test functions of a suite stand, each given by its cases: "passed" and "skipped" alone would hide the exceptions. */
+export function tallyOf(tests: readonly (readonly Outcome[])[], exceptions: readonly Exception[]): string {
+  const found = tests.map((cases) => standingOf(cases, exceptions));
+  const counts = standings.map(
+    (standing) => `${standing} ${found.filter((each) => each === standing).length}`,
+  );
+  return `functions ${tests.length}, ${counts.join(", ")}`;
+}

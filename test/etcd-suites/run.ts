@@ -12,7 +12,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram } from "../harness/index.ts";
 import { exceptions } from "./exceptions.ts";
-import { exceptionFor, type Outcome, outcomesOf } from "./outcome.ts";
+import { exceptionFor, type Outcome, outcomesOf, tallyOf } from "./outcome.ts";
 import { openPrograms, type Programs, type Suite } from "./programs.ts";
 
 const { values: flags } = parseArgs({
@@ -32,8 +32,8 @@ interface Test {
 }
 
 const counts = { passed: 0, failed: 0, skipped: 0 };
-/** Of all that ran. */
-const outcomes: Outcome[] = [];
+/** The cases of each test that ran, by the name of its suite. */
+const ran = new Map<string, Outcome[][]>();
 const failures: string[] = [];
 
 function testsOf(suite: Suite, programs: Programs): Test[] {
@@ -98,6 +98,7 @@ function tell({ suite, name }: Test, cases: readonly Outcome[]): void {
 
 /** The exceptions that nothing of this run needed, though it was there and passed. */
 function needless(): string[] {
+  const outcomes = [...ran.values()].flat(2);
   return exceptions
     .filter((exception) => {
       const covered = outcomes.filter(({ name }) => exceptionFor(name, [exception]) !== undefined);
@@ -125,7 +126,7 @@ async function runAll(programs: Programs): Promise<void> {
     }
     const cases = outcomesOf(output);
     if (cases.length === 0) throw new Error(`${test.name} did not run:\n${output}`);
-    outcomes.push(...cases);
+    ran.set(test.suite.name, [...(ran.get(test.suite.name) ?? []), cases]);
     tell(test, cases);
   }
 }
@@ -143,6 +144,7 @@ async function main(): Promise<number> {
     programs.remove();
   }
   for (const line of [...needless(), ...failures]) console.log(line);
+  for (const [suite, tests] of ran) console.log(`${suite}: ${tallyOf(tests, exceptions)}`);
   console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
   return counts.failed === 0 && counts.passed > 0 ? 0 : 1;
 }

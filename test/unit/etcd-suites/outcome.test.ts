@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { exceptionFor, outcomesOf } from "../../etcd-suites/outcome.ts";
+import { exceptionFor, type Outcome, outcomesOf, tallyOf } from "../../etcd-suites/outcome.ts";
 
 const output = `=== RUN   TestA
 === RUN   TestA/one_case
@@ -32,6 +32,23 @@ describe("What etcd's suites print", () => {
         "TestC/case passed 0.5",
         "TestD/first failed 0",
       ],
+    );
+  });
+
+  it("is counted so that what is excepted passes neither for passed nor for skipped", () => {
+    const test = (name: string, ...results: Outcome["result"][]): Outcome[] =>
+      results.map((result, i) => ({ name: `${name}/${i}`, result, seconds: 0 }));
+    const tally = (...tests: Outcome[][]): string => tallyOf(tests, [{ name: "Known", reason: "why" }]);
+    const standingOf = (cases: Outcome[]) => /, (\D+) 1/.exec(tally(cases))?.[1];
+    assert.equal(standingOf(test("Known", "passed", "passed")), "passed whole");
+    assert.equal(standingOf(test("Known", "passed", "failed")), "passed in part");
+    assert.equal(standingOf(test("Other", "passed", "skipped")), "passed in part");
+    assert.equal(standingOf(test("Known", "failed", "skipped")), "excepted");
+    assert.equal(standingOf(test("Known", "skipped")), "skipped by themselves");
+    assert.equal(standingOf(test("Other", "passed", "failed")), "failed");
+    assert.equal(
+      tally(test("A", "passed"), test("B", "passed"), test("Known", "failed")),
+      "functions 3, passed whole 2, passed in part 0, excepted 1, skipped by themselves 0, failed 0",
     );
   });
 
