@@ -16,6 +16,7 @@ const observer: PeerObserver = {
   sent: nothing,
   received: nothing,
   sendFailed: nothing,
+  heartbeatFailed: nothing,
   receiveFailed: nothing,
   roundTrip: nothing,
   snapshotSendStarted: nothing,

@@ -46,7 +46,7 @@ export const exceptions: readonly Exception[] = [
     "TestInPlaceRecovery",
   ),
   ...because(
-    "wants the names of Go's runtime, of bbolt and of the proxy too, which would tell nothing",
+    "wants the insides of Go's allocator (mspan, mcache) and of bbolt (spill, rebalance) too: their numbers would be invented",
     "TestNoMetricsMissing",
   ),
 ];

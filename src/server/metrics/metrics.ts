@@ -22,7 +22,7 @@ export interface ServerMetricsOptions {
  * All metrics of one member. Made first, because the WAL and the transport report into it; `attach` follows when
  * the node runs. Names are etcd's where they mean the same here; metastore_* are ours. Not exposed, because there
  * is nothing behind them: go_*, etcd_server_go_version, etcd_grpc_proxy_*, etcd_debugging_store_* (the v2 store),
- * the phases of etcd_disk_backend_commit_* (bbolt), etcd_debugging_auth_revision,
+ * the phases of etcd_disk_backend_commit_* (bbolt),
  * etcd_debugging_snap_save_marshalling_* and etcd_snap_fsync_* (snapshots are encoded and synced piece by piece).
  */
 export class ServerMetrics implements MetricsPage {

@@ -55,6 +55,7 @@ export function registerNodeMetrics(
     "Index of the last applied log entry.",
     () => node.appliedIndex,
   );
+  gauge("etcd_debugging_auth_revision", "Revision of the users and roles.", () => node.access.users.revision);
   gauge("etcd_server_quota_backend_bytes", "Storage quota in bytes.", () => node.quotaBytes);
   gauge(
     "etcd_server_id",
@@ -158,6 +159,21 @@ function registerCounters(registry: MetricsRegistry, { counters, operations }: M
     registry.pulledGauge(
       { name: "etcd_server_proposals_pending", help: "Proposals waiting for their answer." },
       () => counters().proposalsPending,
+    );
+    registry.pulledGauge({ name: "etcd_disk_defrag_inflight", help: "1 while a defragmentation runs." }, () =>
+      flag(counters().isDefragmenting),
+    );
+    registry.pulledGauge(
+      {
+        name: "etcd_server_snapshot_apply_in_progress_total",
+        help: "1 while a snapshot of the leader is applied.",
+      },
+      () => flag(counters().isInstallingSnapshot),
+    );
+    counter(
+      "etcd_server_learner_promote_successes",
+      "Learners that this member made voters as the leader.",
+      () => counters().learnersPromoted,
     );
     counter("etcd_server_proposals_failed_total", "Proposals that failed.", () => counters().proposalsFailed);
     counter(

@@ -36,7 +36,11 @@ export function registerPeerMetrics(registry: MetricsRegistry, memberId: bigint)
   const peers = new Map<bigint, PeerCells>();
   const cellsFor = registerCells(registry, local);
   registerGauges(registry, local, peers);
-  return new PeerCounts(peers, cellsFor);
+  const heartbeatFailures = registry.counter({
+    name: "etcd_server_heartbeat_send_failures_total",
+    help: "Heartbeats that this member dropped as the leader: the peer was not connected, or took no more.",
+  });
+  return new PeerCounts(peers, cellsFor, heartbeatFailures.cell());
 }
 
 /** Registers what is counted as it happens; returns what makes the cells of one peer, by its id in hexadecimal. */
@@ -163,10 +167,16 @@ function registerGauges(
 class PeerCounts implements PeerObserver {
   readonly #peers: Map<bigint, PeerCells>;
   readonly #cellsFor: (id: string) => PeerCells;
+  readonly #heartbeatFailures: CounterCell;
 
-  constructor(peers: Map<bigint, PeerCells>, cellsFor: (id: string) => PeerCells) {
+  constructor(
+    peers: Map<bigint, PeerCells>,
+    cellsFor: (id: string) => PeerCells,
+    heartbeatFailures: CounterCell,
+  ) {
     this.#peers = peers;
     this.#cellsFor = cellsFor;
+    this.#heartbeatFailures = heartbeatFailures;
   }
 
   known(ids: readonly bigint[]): void {
@@ -194,6 +204,10 @@ class PeerCounts implements PeerObserver {
 
   sendFailed(peer: bigint): void {
     this.#of(peer).sendFailures.value += 1;
+  }
+
+  heartbeatFailed(): void {
+    this.#heartbeatFailures.value += 1;
   }
 
   receiveFailed(peer: bigint): void {

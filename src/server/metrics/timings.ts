@@ -49,6 +49,13 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
     2,
     14,
   );
+  const write = histogram(
+    "etcd_disk_wal_write_duration_seconds",
+    "Time of one write to the log, in seconds: that of its sync, for both are one call here.",
+    0.001,
+    2,
+    14,
+  );
   const entriesPerSync = histogram(
     "metastore_wal_entries_per_sync",
     "Log entries that one sync of the log made durable (group commit).",
@@ -150,6 +157,7 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
   return {
     walSynced({ entries, bytes, durationMs }) {
       fsync.observe(durationMs / 1e3);
+      write.observe(durationMs / 1e3);
       // Marks and hard states sync without entries; they would blur what group commit does.
       if (entries > 0) entriesPerSync.observe(entries);
       walBytes.value += bytes;

@@ -128,6 +128,11 @@ export class Consensus {
     return this.#ticksWithoutWrite;
   }
 
+  /** A snapshot of another member is being made this one's state. */
+  get isInstalling(): boolean {
+    return this.#behindSnapshot !== undefined;
+  }
+
   tick(): void {
     if (this.#isStopped || this.#failpoint === "holding") return;
     if (this.#writesUnderWay > 0) this.#ticksWithoutWrite++;

@@ -81,6 +81,10 @@ export class Leadership {
     this.#remote = new RemoteLeader(network, timeoutMs);
   }
 
+  get promotedTotal(): number {
+    return this.#changes.promotedTotal;
+  }
+
   /** To be called when another member leads, or none. */
   leaderChanged(): void {
     this.#only.leaderChanged();

@@ -31,6 +31,8 @@ export interface MemberChangesOptions {
  */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
+  /** For metrics. */
+  promotedTotal = 0;
 
   constructor(options: MemberChangesOptions) {
     this.#options = options;
@@ -108,7 +110,9 @@ export class MemberChanges {
       const there = [...voters.map((voter) => voter.id), id].filter(isThere).length;
       if (there < quorum(voters.length + 1)) throw new RequestError("learnerNotReady");
     }
-    return await this.#change(confChangeType.addNode, id, change);
+    const members = await this.#change(confChangeType.addNode, id, change);
+    this.promotedTotal++;
+    return members;
   }
 
   /** Asks the state first: what it refuses now need not go through the log. */

@@ -182,6 +182,7 @@ export class MemberNode implements ServerNode {
   #leaderChanges = 0;
   #leasesGranted = 0;
   #leasesRevoked = 0;
+  #defragmentations = 0;
 
   constructor(given: NodeOptions) {
     // What was found in the log is megabytes, and not kept beside the log: every closure here holds `options`.
@@ -687,9 +688,14 @@ export class MemberNode implements ServerNode {
   /** The memory engine frees what compaction removes at once; what is left to wait for is that removal. */
   async defragment(): Promise<void> {
     const startMs = this.#clock.nowMs();
-    await this.#options.beforeDefragment?.();
-    await this.#state.store.compactionFinished();
-    await this.#options.durable?.defragment();
+    this.#defragmentations++;
+    try {
+      await this.#options.beforeDefragment?.();
+      await this.#state.store.compactionFinished();
+      await this.#options.durable?.defragment();
+    } finally {
+      this.#defragmentations--;
+    }
     this.#options.observer?.defragmented(this.#clock.nowMs() - startMs);
   }
 
@@ -705,6 +711,9 @@ export class MemberNode implements ServerNode {
       leasesRenewed: this.#leadership.leases.renewedTotal,
       leasesRevoked: this.#leasesRevoked,
       leasesExpired: this.#leadership.leases.expiredTotal,
+      learnersPromoted: this.#leadership.promotedTotal,
+      isDefragmenting: this.#defragmentations > 0,
+      isInstallingSnapshot: this.#consensus.isInstalling,
     };
   }
 

@@ -125,7 +125,7 @@ export interface NodeObserver {
   defragmented(durationMs: number): void;
 }
 
-/** Totals since the start of the process, and proposals waiting now: for metrics. */
+/** Totals since the start of the process, and what is under way now: for metrics. */
 export interface NodeStats {
   readonly proposalsPending: number;
   readonly proposalsFailed: number;
@@ -137,4 +137,7 @@ export interface NodeStats {
   readonly leasesRenewed: number;
   readonly leasesRevoked: number;
   readonly leasesExpired: number;
+  readonly learnersPromoted: number;
+  readonly isDefragmenting: boolean;
+  readonly isInstallingSnapshot: boolean;
 }

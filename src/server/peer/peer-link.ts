@@ -116,7 +116,9 @@ export class PeerLink {
     const channel = channelOf(message);
     const own = this.#streams[channel];
     const way = own.connectedSinceMs === undefined ? this.#dialledHere.get(channel) : own;
-    if (way?.send(message) !== true) this.dropped();
+    if (way?.send(message) === true) return;
+    if (message.type === messageType.heartbeat) this.#options.observer.heartbeatFailed(this.id);
+    this.dropped();
   }
 
   /** The peer has dialled a stream on which it takes messages. */

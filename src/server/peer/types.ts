@@ -77,6 +77,8 @@ export interface PeerObserver {
   received(peer: bigint, bytes: number): void;
   /** Messages were dropped, or a snapshot failed. */
   sendFailed(peer: bigint): void;
+  /** What was dropped was a heartbeat. */
+  heartbeatFailed(peer: bigint): void;
   /** What came was damaged or not allowed. */
   receiveFailed(peer: bigint): void;
   roundTrip(peer: bigint, durationMs: number): void;

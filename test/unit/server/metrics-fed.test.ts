@@ -17,11 +17,15 @@ const restingFamilies = new Set([
   "etcd_debugging_mvcc_slow_watcher_total",
   "etcd_debugging_mvcc_pending_events_total",
   "etcd_debugging_snap_save_total_duration_seconds",
+  "etcd_disk_defrag_inflight",
   "metastore_grpc_unknown_methods_total",
   // All records are at hand.
   "metastore_apply_load_duration_seconds",
   "etcd_disk_backend_commit_duration_seconds",
   // There is nobody to talk to.
+  "etcd_server_heartbeat_send_failures_total",
+  "etcd_server_learner_promote_successes",
+  "etcd_server_snapshot_apply_in_progress_total",
   "etcd_network_peer_sent_bytes_total",
   "etcd_network_peer_received_bytes_total",
   "etcd_network_peer_sent_failures_total",

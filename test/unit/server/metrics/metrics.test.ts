@@ -63,6 +63,9 @@ describe("All metrics of a member", () => {
     leasesRenewed: 0,
     leasesRevoked: 0,
     leasesExpired: 0,
+    learnersPromoted: 0,
+    isDefragmenting: false,
+    isInstallingSnapshot: false,
   };
 
   it("have the names that dashboards look for, and no Go runtime that is not there", () => {

@@ -26,6 +26,7 @@ describe("The metrics of the way to peers", () => {
       "etcd_network_snapshot_send_inflights_total",
       "etcd_network_snapshot_send_success",
       "etcd_network_snapshot_send_total_duration_seconds",
+      "etcd_server_heartbeat_send_failures_total",
     ]);
     observer.known([peer]);
     const text = await registry.render();
@@ -55,6 +56,7 @@ describe("The metrics of the way to peers", () => {
     observer.sent(1n, 20);
     observer.received(1n, 7);
     observer.sendFailed(2n);
+    observer.heartbeatFailed(2n);
     observer.receiveFailed(2n);
     observer.roundTrip(1n, 0.3);
     observer.snapshotSendStarted(1n);
@@ -72,6 +74,7 @@ describe("The metrics of the way to peers", () => {
       'etcd_network_peer_sent_bytes_total{To="1"} 120',
       'etcd_network_peer_received_bytes_total{From="1"} 7',
       'etcd_network_peer_sent_failures_total{To="2"} 1',
+      "etcd_server_heartbeat_send_failures_total 1",
       'etcd_network_peer_received_failures_total{From="2"} 1',
       'etcd_network_peer_round_trip_time_seconds_bucket{le="0.0004",To="1"} 1',
       'etcd_network_peer_round_trip_time_seconds_bucket{le="0.0002",To="1"} 0',

@@ -22,6 +22,7 @@ describe("The timings", () => {
     for (const line of [
       "etcd_disk_wal_fsync_duration_seconds_count 2",
       'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.004"} 2',
+      "etcd_disk_wal_write_duration_seconds_count 2",
       "metastore_wal_entries_per_sync_sum 32",
       "metastore_wal_entries_per_sync_count 1",
       "etcd_disk_wal_write_bytes_total 4160",

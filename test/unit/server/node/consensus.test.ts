@@ -461,8 +461,10 @@ describe("Consensus", () => {
     world.installs.start = () => new Promise((resolve) => (install = resolve));
     world.consensus.turn();
     assert.deepEqual(world.log.batches, []);
+    assert.equal(world.consensus.isInstalling, true);
     install();
     await new Promise((resolve) => setImmediate(resolve));
+    assert.equal(world.consensus.isInstalling, false);
     assert.equal(world.stable.lastIndex(), 7);
     assert.equal(world.stable.term(7), 2);
     assert.deepEqual(world.sent, []);

@@ -56,6 +56,13 @@ describe("The observer of a member", () => {
     assert.deepEqual(observer.durationsMs, [1, 1, 1]);
   });
 
+  it("can ask whether a defragmentation runs", async () => {
+    const running = world.node.defragment();
+    assert.equal(world.node.stats().isDefragmenting, true);
+    await world.settle(running);
+    assert.equal(world.node.stats().isDefragmenting, false);
+  });
+
   it("is told when the space of a compaction has been given back", async () => {
     for (let i = 0; i < 3; i++) await world.settle(world.put("a", `${i}`));
     await world.settle(

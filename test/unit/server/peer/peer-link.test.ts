@@ -34,6 +34,8 @@ describe("The link to a peer", () => {
     }
     assert.equal(a.handler.unreachables.length, 1);
     assert.equal(a.observer.count("sendFailed", 2n), 50);
+    a.network.send([{ ...heartbeat(), type: messageType.heartbeatResp }]);
+    assert.equal(a.observer.count("heartbeatFailed", 2n), 50, "of all that is dropped, the heartbeats");
     await until(() => {
       a.network.send([heartbeat()]);
       return a.handler.unreachables.length === 2;
