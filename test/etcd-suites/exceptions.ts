@@ -1,8 +1,6 @@
 import type { Exception } from "./outcome.ts";
 
 const bolt = "looks into the database file of etcd, or has etcdutl do it: MetaStore has none";
-const learnsFirst =
-  "a voter that joins a single member learns first, and etcdctl says so: the test wants other words";
 
 const because = (reason: string, ...names: readonly (string | RegExp)[]): Exception[] =>
   names.map((name) => ({ name, reason }));
@@ -24,7 +22,6 @@ export const exceptions: readonly Exception[] = [
     "TestPeriodicCheckDetectsCorruption",
     "TestRestoreCompactionRevBump",
   ),
-  ...because(learnsFirst, "TestCtlV3MemberAdd", "TestCtlV3MemberListSerializable"),
   ...because(
     "its certificates bear the name of their authority and no key id: OpenSSL, and so Node, takes them for self-signed",
     "TestEtcdPeerLocalAddr",

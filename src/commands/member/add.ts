@@ -32,10 +32,12 @@ Add one member at a time, and only to a healthy cluster; an unsafe change is ref
     const { client } = await this.connect(flags);
     const added = await client.cluster.memberAdd(peerUrls, { learner: flags.learner });
     const { environment, command, note } = joinGuide(added, args.name);
+    // The list tells what it is for now.
+    const member = added.members.find(({ id }) => id === added.member.id) ?? added.member;
     if (out.isJson) {
       await out.json({
         clusterId: toHexId(added.header.clusterId),
-        member: toMemberRecord(added.member),
+        member: toMemberRecord(member),
         members: added.members.map(toMemberRecord),
         environment,
         command,
@@ -43,7 +45,7 @@ Add one member at a time, and only to a healthy cluster; an unsafe change is ref
       return;
     }
     const manner = flags.learner ? " as learner" : "";
-    const isVoterToBe = added.member.isLearner && !flags.learner;
+    const isVoterToBe = member.isLearner && !flags.learner;
     await out.line(
       `Member ${toHexId(added.member.id)} added${manner} to cluster ${toHexId(added.header.clusterId)}`,
     );

@@ -131,6 +131,14 @@ describe("A server", () => {
     assert.deepEqual([own, storageVersion], ["3.7.4", "3.7.0"]);
   });
 
+  it("answers that it has added the voter that was asked for, and lists it as the learner that it is until it has come", async () => {
+    const { cluster } = world.connect(await world.start());
+    const { member, members } = await cluster.memberAdd(["http://127.0.0.1:46017"]);
+    assert.equal(member.isLearner, false);
+    for (const listed of [members, (await cluster.memberList()).members])
+      assert.equal(listed.find(({ id }) => id === member.id)?.isLearner, true);
+  });
+
   it("is not forced to go on alone with the data directory of another member, which stays as it is", async () => {
     const first = await world.start();
     const peerUrl = "http://127.0.0.1:46017";

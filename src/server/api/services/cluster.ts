@@ -25,12 +25,17 @@ export function createClusterService(context: ServiceContext): Record<string, Me
   const memberList: UnaryHandler = (bytes, call) =>
     operations.members(decodeMemberListRequest(bytes).linearizable, call).then(answer);
 
-  const memberAdd: UnaryHandler = (bytes, call) =>
-    operations
-      .memberAdd(decodeMemberAddRequest(bytes), call)
-      .then(({ member, members }) =>
-        encodeMemberAddResponse({ header: header(), member, members: byId(members) }),
-      );
+  /**
+   * `member` is what was asked for and will be, `members` what is now: a voter may learn first (node/voters-to-be.ts), and who
+   * is told of a learner takes it that it must be promoted.
+   */
+  const memberAdd: UnaryHandler = (bytes, call) => {
+    const request = decodeMemberAddRequest(bytes);
+    return operations.memberAdd(request, call).then((added) => {
+      const member = { ...added.member, isLearner: request.isLearner };
+      return encodeMemberAddResponse({ header: header(), member, members: byId(added.members) });
+    });
+  };
 
   const memberRemove: UnaryHandler = (bytes, call) =>
     operations.memberRemove(decodeMemberIdRequest(bytes).id, call).then(answer);
