@@ -108,7 +108,7 @@ function urlsOfOthers({ members, self }: InitialMembers): string[] {
 }
 
 /** Who the members of a new cluster are, in order of id, and which of them is this one. */
-export function newClusterOf(initial: InitialMembers): {
+export function newClusterOf(initial: Pick<InitialMembers, "self" | "members" | "token">): {
   readonly identity: MemberIdentity;
   readonly members: readonly MemberAddress[];
 } {

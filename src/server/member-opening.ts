@@ -1,5 +1,5 @@
 import { UsageError } from "../lib/errors.ts";
-import { refuseOtherMembers } from "./backup/index.ts";
+import { refuseOtherMembers, takeOver } from "./backup/index.ts";
 import { type ClusterStart, decideClusterStart, refuseLate, refuseOwnCluster } from "./cluster-bootstrap.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
 import { forceNewCluster, type RecoveredLog } from "./forced-cluster.ts";
@@ -10,7 +10,7 @@ import { type MemberStorage, openMemberStorage } from "./member-storage.ts";
 import type { StoreObserver } from "./mvcc/index.ts";
 import type { StartContext } from "./start-context.ts";
 import { pastInLog } from "./state/index.ts";
-import type { MemberIdentity } from "./storage/index.ts";
+import { DataDir, type MemberIdentity, wasTakenOver } from "./storage/index.ts";
 
 /** Small enough that a new member starts in a moment: its first segment is written out in zeros. */
 const SEGMENT_BYTES = 16 * 1024 * 1024;
@@ -23,11 +23,15 @@ const TWIN_TIMEOUT_MS = 1_000;
  * The data of the member that the flags name, made where there is none; `onFailure`: its disk broke. Throws UsageError when the
  * flags and the cluster disagree, and StorageFailure.
  */
-export function openMember(
+export async function openMember(
   { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember> {
   const { engine, dataDir, cacheSizeBytes, compactionPace } = config;
+  if (await DataDir.holdsEtcd(fs, dataDir)) {
+    await assertEngineAvailable(engine);
+    await takeOver({ fs, log: log.forModule("storage"), path: dataDir, engine });
+  }
   const observer: StoreObserver = {
     ...metrics.timings,
     compactionBiteBegun: () => failing?.compactionBiteBegun(),
@@ -61,7 +65,7 @@ export function openMember(
     const fetchMembers = (urls: readonly string[]) => askMembers(urls, FETCH_TIMEOUT_MS);
     return decideClusterStart({ initial: config.peers, onDisk: undefined, fetchMembers });
   };
-  return openByFlags(open, decide);
+  return await openByFlags(open, decide);
 }
 
 /**
@@ -76,7 +80,9 @@ export async function recoverLog(
 ): Promise<RecoveredLog> {
   const { config, clock, fs, log, askMembers } = context;
   const { identity, state } = storage;
-  if (isFirstStartOfRestored(storage)) {
+  // After etcdutl a member is commonly started without --initial-cluster: flags that name no others contradict nothing.
+  const isUntold = config.peers.members.length === 1 && (await wasTakenOver(fs, config.dataDir));
+  if (isFirstStartOfRestored(storage) && !isUntold) {
     refuseOtherMembers(config.peers, identity.memberId, state.membership.list());
   }
   const ask = (urls: readonly string[]) => askMembers(urls, TWIN_TIMEOUT_MS);

@@ -18,9 +18,7 @@ export const exceptions: readonly Exception[] = [
     "TestForceNewCluster_BackendConsistentIndexAheadOfWAL",
     "TestForceNewCluster_MemberCount",
     "TestHTTPLivezReadyzHandler/corrupt",
-    "TestIssue6361",
     "TestPeriodicCheckDetectsCorruption",
-    "TestRestoreCompactionRevBump",
   ),
   ...because(
     "its certificates bear the name of their authority and no key id: OpenSSL, and so Node, takes them for self-signed",

@@ -19,7 +19,7 @@ export interface SourceChunk {
 /** What is known at the end. */
 export interface BackupEnd {
   readonly sizeBytes: number;
-  /** The last 32 bytes: of all before them, or in a snapshot from a member's disk of all but its records. */
+  /** The last 32 bytes: of all before them, or in a snapshot from a member's disk of all but its records. None in a bare database. */
   readonly sha256: Buffer;
   /** The level of the data's meaning, as etcd counts it; "": it does not say. */
   readonly storageVersion: string;

@@ -23,8 +23,19 @@ export async function openEtcdSource(file: BackupFile): Promise<ChunkSource> {
     );
   }
   const whole = await checkDigest(blocksOf(file, sizeBytes), name);
+  return await sourceOf(file, sizeBytes - digestBytes, whole);
+}
+
+/** A database without a SHA-256 behind it, of which the caller knows that nobody writes to it. Throws the same. */
+export async function openEtcdDatabase(file: BackupFile): Promise<ChunkSource> {
+  const { sizeBytes } = file;
+  return await sourceOf(file, sizeBytes, { sizeBytes, sha256: Buffer.alloc(0) });
+}
+
+async function sourceOf(file: BackupFile, databaseBytes: number, whole: WholeBytes): Promise<ChunkSource> {
+  const { name } = file;
   try {
-    const reader = await EtcdReader.open(file, sizeBytes - digestBytes, snapshotChunkBytesMax);
+    const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
     const { header, meta } = reader.facts;
     return { header, meta, chunks: chunksOf(reader, name, whole) };
   } catch (error) {

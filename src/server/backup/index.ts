@@ -7,3 +7,4 @@ export { type BackupReport, inspectBackup } from "./reader.ts";
 export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
 export { refuseOtherMembers } from "./restored-member.ts";
 export { backupOfStopped } from "./stopped-member.ts";
+export { takeOver } from "./take-over.ts";

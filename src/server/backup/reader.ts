@@ -6,7 +6,7 @@ import type { BackupFile } from "./backup-file.ts";
 import { isBolt, metaPageBytes } from "./bolt/index.ts";
 import { Census } from "./census.ts";
 import { type BackupEnd, type ChunkSource, damaged } from "./chunk-source.ts";
-import { openEtcdSource } from "./etcd-source.ts";
+import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 import { openOwnSource } from "./own-source.ts";
 
 /** What a backup holds; everything in it has been checked. */
@@ -59,6 +59,15 @@ export class BackupReader {
     const source = isBolt(start.subarray(0, read))
       ? await openEtcdSource(file)
       : await openOwnSource(blocksOf(file, sizeBytes), name);
+    return await BackupReader.#of(name, source);
+  }
+
+  /** The same of the database in a directory that etcdutl has restored. */
+  static async ofDatabase(file: BackupFile): Promise<BackupReader> {
+    return await BackupReader.#of(file.name, await openEtcdDatabase(file));
+  }
+
+  static async #of(name: string, source: ChunkSource): Promise<BackupReader> {
     const { currentRevision, compactRevision, finishedCompactRevision } = source.meta;
     if (finishedCompactRevision > compactRevision || compactRevision > currentRevision) {
       await source.chunks.return(undefined as never);

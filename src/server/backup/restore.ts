@@ -97,12 +97,16 @@ function configFileOf(settings: Settings, name: string): RestoredMember["configF
   return { path: settings.text("config-file"), dataDir: dataDirOf(settings, name) };
 }
 
-interface RestorePlan {
+/** Who a restored member is, and what its first snapshot says. */
+export interface NewMember {
   readonly identity: MemberIdentity;
-  readonly self: InitialMember;
-  readonly members: readonly InitialMember[];
   readonly metadata: SnapshotMetadata;
   readonly meta: StateMeta;
+}
+
+interface RestorePlan extends NewMember {
+  readonly self: InitialMember;
+  readonly members: readonly InitialMember[];
   /** Flag --storage: the server must be started with the same. */
   readonly engine: EngineKind;
 }
@@ -131,6 +135,18 @@ function planOf({ header, meta }: BackupReader, settings: Settings, bumpRevision
     identity,
     self: named.self,
     members: named.members,
+    ...beginningOf({ header, meta }, members, bumpRevision),
+  };
+}
+
+/** The state of a backup as the one that a new cluster of `members` begins with. */
+export function beginningOf(
+  { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
+  members: readonly MemberAddress[],
+  bumpRevision: number,
+): Omit<NewMember, "identity"> {
+  const currentRevision = meta.currentRevision + bumpRevision;
+  return {
     metadata: { ...metadata, confState: { ...emptyConfState, voters: members.map(({ id }) => id) } },
     meta: {
       ...meta,
@@ -184,10 +200,10 @@ async function makeDirectory(
   }
 }
 
-async function writeSnapshot(
+export async function writeSnapshot(
   fs: Fs,
   { snapshots }: MemberPaths,
-  { identity, metadata, meta }: RestorePlan,
+  { identity, metadata, meta }: NewMember,
   chunks: AsyncGenerator<Uint8Array, BackupReport>,
 ): Promise<BackupReport> {
   let backup: BackupReport | undefined;
@@ -202,7 +218,7 @@ async function writeSnapshot(
 }
 
 /** A log that begins behind the snapshot, as that of a member that has just received one. */
-async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: RestorePlan): Promise<void> {
+export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: NewMember): Promise<void> {
   let failure: StorageFailure | undefined;
   const options = {
     fs,

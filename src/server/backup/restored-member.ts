@@ -21,7 +21,7 @@ export function refuseOtherMembers(
     `the data directory was restored as the member at ${self?.peerUrls.join(",") ?? "(none)"} of a cluster at ` +
       `${wanted}; the flags say that it is at ${initial.self.peerUrls.join(",")} of a cluster at ` +
       `${initial.members.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}`,
-    "Start it with the --name, --initial-cluster and --initial-advertise-peer-urls that metastore snapshot restore " +
+    "Start it with the --name, --initial-cluster and --initial-advertise-peer-urls that the restore " +
       "had, or name the --data-dir that was restored for this member.",
   );
 }

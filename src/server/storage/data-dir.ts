@@ -5,6 +5,7 @@ import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
 import { readWhole, writeAtomically } from "../../lib/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs.ts";
 import type { Log } from "../../lib/log.ts";
+import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
 import { removeSnapshotDrafts } from "./snapshot/index.ts";
 
@@ -20,12 +21,12 @@ export interface MemberIdentity {
   readonly memberId: bigint;
 }
 
-/** A server opens the directory, or a restore makes it. */
-export type DataDirPurpose = "serve" | "restore";
+/** A server opens the directory, a restore makes it, or a server makes its own of one of etcd's. */
+export type DataDirPurpose = "serve" | "restore" | "takeOver";
 
 const lockName = "lock";
 /** What is to become `member`, while it is made. */
-const draftNames = { serve: "member.tmp", restore: "member.restore" } as const;
+const draftNames = { serve: "member.tmp", restore: "member.restore", takeOver: "member.tmp" } as const;
 
 /** What keeps a member's records: it is chosen when the directory is made. */
 export type EngineKind = "memory" | "rocksdb";
@@ -44,6 +45,7 @@ interface Metadata {
  *   <dir>/member/db           the records, where the engine keeps them on disk
  *   <dir>/member/wal, snap    the log and the snapshots
  *   and marks: MemberPaths
+ *   <dir>/member.etcd         what etcdutl had restored here, if the member was made of that; not read again
  * `member` appears by a rename once all in it is durable, so there is never half of one. What a restore gathers has
  * another name than what a new member begins with: a server does not start from a directory whose restore broke off.
  */
@@ -101,7 +103,15 @@ export class DataDir {
 
   /** Whether a member's data is at `path`. Looks only: makes nothing, locks nothing. Throws StorageFailure. */
   static async holdsMember(fs: Fs, path: string): Promise<boolean> {
-    return await guard(path, async () => (await fs.stat(join(path, "member"))) !== undefined);
+    return await guard(
+      path,
+      async () => (await fs.stat(join(path, "member"))) !== undefined || (await holdsSuccessor(fs, path)),
+    );
+  }
+
+  /** Whether what is at `path` is etcd's. Looks only. Throws StorageFailure. */
+  static async holdsEtcd(fs: Fs, path: string): Promise<boolean> {
+    return await guard(path, () => holdsEtcd(fs, path));
   }
 
   get identity(): MemberIdentity | undefined {
@@ -140,7 +150,8 @@ export class DataDir {
       await populate(paths);
       await this.#fs.syncDirectory(paths.wal);
       await this.#fs.syncDirectory(draft);
-      await this.#fs.rename(draft, join(this.path, "member"));
+      if (this.#purpose === "takeOver") await replaceEtcd(this.#fs, this.path, draft);
+      else await this.#fs.rename(draft, join(this.path, "member"));
       await this.#fs.syncDirectory(this.path);
     });
     this.#metadata = metadata;
@@ -168,8 +179,8 @@ export class DataDir {
     await guard(this.path, async () => {
       const draft = join(this.path, draftNames[this.#purpose]);
       const member = join(this.path, "member");
-      // It may have failed to make the name durable; half a member must never have it.
-      if ((await this.#fs.stat(member)) !== undefined) {
+      // It may have failed to make the name durable; half a member must never have it. What etcd has left is never removed.
+      if (this.#purpose !== "takeOver" && (await this.#fs.stat(member)) !== undefined) {
         await this.#fs.rename(member, draft);
         await this.#fs.syncDirectory(this.path);
       }
@@ -258,6 +269,7 @@ async function inspect(
   log: Log,
   purpose: DataDirPurpose,
 ): Promise<Metadata | undefined> {
+  await finishTakeOver(fs, path);
   const member = join(path, "member");
   const found = await fs.stat(member);
   if (found === undefined) {
@@ -271,11 +283,9 @@ async function inspect(
     await fs.removeTree(join(path, draftNames[purpose]));
     return undefined;
   }
-  if ((await fs.stat(join(member, "snap", "db"))) !== undefined) {
-    throw new UsageError(
-      `${path} is a data directory of etcd`,
-      "MetaStore cannot read it. Start with another --data-dir; to move the data, copy the keys by a client.",
-    );
+  if (await holdsEtcd(fs, path)) {
+    if (purpose === "takeOver") return undefined;
+    throw usedByEtcd(path);
   }
   const metadataPath = join(member, "metadata");
   if ((await fs.stat(metadataPath)) === undefined) {

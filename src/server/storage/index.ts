@@ -21,6 +21,7 @@ export {
   type SideChange,
 } from "./disk/index.ts";
 export * from "./engine.ts";
+export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
 export type { MemberPaths } from "./member-paths.ts";
 export * from "./memory-engine.ts";
 export { contentBytesOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";

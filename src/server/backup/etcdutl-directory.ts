@@ -1,0 +1,45 @@
+import { join } from "node:path";
+import { DecodeError } from "../../lib/errors.ts";
+import { isZero } from "../../lib/file-operations.ts";
+import type { Fs } from "../../lib/fs.ts";
+import { blocksOf, etcdPathsIn, usedByEtcd } from "../storage/index.ts";
+import { BackupFile } from "./backup-file.ts";
+import { decodeRestoredLog, type RestoredLog } from "./etcd/index.ts";
+
+const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";
+/** A restore writes some hundred bytes for each member. */
+const LOG_BYTES_MAX = 1 << 20;
+
+/**
+ * The log of a directory that `etcdutl snapshot restore` has made, and in which no etcd has promised anything since. Only then is
+ * the database all there is: otherwise acknowledged writes may be in the log alone. Throws UsageError for any other directory
+ * of etcd's, and what BackupFile throws.
+ */
+export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> {
+  const { wal } = etcdPathsIn(path);
+  const names = (await fs.stat(wal)) === undefined ? [] : await fs.readDirectory(wal);
+  if (names.length === 0) throw usedByEtcd(path, `its log is not in ${wal}`);
+  // An etcd that runs keeps its next segment ready there, also while it waits for a quorum and has written nothing.
+  if (names.join() !== FIRST_SEGMENT) throw usedByEtcd(path, "an etcd runs on it, or has");
+  const file = await BackupFile.open(fs, join(wal, FIRST_SEGMENT));
+  try {
+    const start = Buffer.alloc(Math.min(file.sizeBytes, LOG_BYTES_MAX));
+    await file.read(start, 0);
+    const log = decodeRestoredLog(start);
+    if (!(await isZeroFrom(file, log.sizeBytes))) throw usedByEtcd(path, "an etcd has run on it");
+    return log;
+  } catch (error) {
+    throw error instanceof DecodeError ? usedByEtcd(path, error.message) : error;
+  } finally {
+    await file.close();
+  }
+}
+
+async function isZeroFrom(file: BackupFile, start: number): Promise<boolean> {
+  let position = 0;
+  for await (const block of blocksOf(file, file.sizeBytes)) {
+    if (!isZero(block, Math.min(block.length, Math.max(0, start - position)), block.length)) return false;
+    position += block.length;
+  }
+  return true;
+}
