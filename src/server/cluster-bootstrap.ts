@@ -142,7 +142,7 @@ async function bootstrap(
 }
 
 /** That a list is empty means that its member is about to begin, too. */
-function refuseSecondBootstrap(
+export function refuseSecondBootstrap(
   { clusterId, members }: RemoteCluster,
   own: MemberIdentity,
   { self, members: named }: InitialMembers,
@@ -264,7 +264,7 @@ async function askAll(
   return [first, ...answers.flatMap((answer) => (answer?.clusterId === first.clusterId ? [answer] : []))];
 }
 
-function areSameMembers(named: readonly InitialMember[], existing: readonly Member[]): boolean {
+export function areSameMembers(named: readonly InitialMember[], existing: readonly Member[]): boolean {
   return (
     named.length === existing.length &&
     named.every((member) => existing.some((other) => haveSameUrls(member, other)))

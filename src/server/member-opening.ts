@@ -1,6 +1,6 @@
 import { UsageError } from "../lib/errors.ts";
 import { refuseOtherMembers, takeOver } from "./backup/index.ts";
-import { type ClusterStart, decideClusterStart, refuseLate, refuseOwnCluster } from "./cluster-bootstrap.ts";
+import { type ClusterStart, refuseLate, refuseOwnCluster } from "./cluster-bootstrap.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
 import { forceNewCluster, type RecoveredLog } from "./forced-cluster.ts";
 import { refuseForgottenPast } from "./forgotten-past.ts";
@@ -8,6 +8,7 @@ import { refuseWrongDirectory } from "./member-directory.ts";
 import { assertEngineAvailable, createMemberState } from "./member-state.ts";
 import { type MemberStorage, openMemberStorage } from "./member-storage.ts";
 import type { StoreObserver } from "./mvcc/index.ts";
+import { OldCluster } from "./old-cluster.ts";
 import type { StartContext } from "./start-context.ts";
 import { pastInLog } from "./state/index.ts";
 import { DataDir, type MemberIdentity, wasTakenOver } from "./storage/index.ts";
@@ -26,7 +27,7 @@ const TWIN_TIMEOUT_MS = 1_000;
 export async function openMember(
   { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
   onFailure: (failure: Error) => void,
-): Promise<OpenedMember> {
+): Promise<OpenedMember & { readonly oldCluster: OldCluster }> {
   const { engine, dataDir, cacheSizeBytes, compactionPace } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
@@ -60,12 +61,12 @@ export async function openMember(
       segmentBytes: SEGMENT_BYTES,
       onSync: metrics.timings.walSynced,
     });
+  const oldCluster = new OldCluster(config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));
   const decide = (): Promise<ClusterStart> => {
     if (config.isForcedAlone) throw nothingToForce(dataDir);
-    const fetchMembers = (urls: readonly string[]) => askMembers(urls, FETCH_TIMEOUT_MS);
-    return decideClusterStart({ initial: config.peers, onDisk: undefined, fetchMembers });
+    return oldCluster.decide();
   };
-  return await openByFlags(open, decide);
+  return { ...(await openByFlags(open, decide)), oldCluster };
 }
 
 /**

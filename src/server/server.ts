@@ -118,6 +118,7 @@ async function start(
     tls.watch();
     const recovered = await recoverLog(context, member.storage, fatal.promise);
     parts.network = await openNetwork(context, member.storage, () => node);
+    await member.oldCluster.outwait(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);
     parts.node = node;
     signal?.addEventListener("abort", onAbort);

@@ -37,10 +37,6 @@ export const exceptions: readonly Exception[] = [
     /^TestDowngrade/,
   ),
   ...because(
-    "a member without data does not begin a cluster where members of another one answer: it ends by name",
-    "TestInPlaceRecovery",
-  ),
-  ...because(
     "wants the insides of Go's allocator (mspan, mcache) and of bbolt (spill, rebalance) too: their numbers would be invented",
     "TestNoMetricsMissing",
   ),

@@ -2,6 +2,8 @@ import { limits } from "../../lib/limits.ts";
 import type { FlagSpec, FlagType } from "./flag-spec.ts";
 import { acceptedFlags } from "./flags-accepted.ts";
 
+export const defaultClusterToken = "etcd-cluster";
+
 function served(
   family: FlagSpec["family"],
   group: FlagSpec["group"],
@@ -145,7 +147,14 @@ const memberFlags: readonly FlagSpec[] = [
     "false",
     "After the majority of the members is lost for good: go on alone with the data of this one. For one start.",
   ),
-  served("etcd", "CLUSTER", "initial-cluster-token", "string", "etcd-cluster", "Goes into the cluster id."),
+  served(
+    "etcd",
+    "CLUSTER",
+    "initial-cluster-token",
+    "string",
+    defaultClusterToken,
+    "Goes into the cluster id.",
+  ),
   served(
     "etcd",
     "CLUSTER",

@@ -4,7 +4,7 @@ export { type Config, dataDirOf, loadConfig } from "./config.ts";
 export type { Discovery, SrvDiscovery } from "./discovery.ts";
 export type { FailpointConfig } from "./failpoints.ts";
 export type { FlagSpec } from "./flag-spec.ts";
-export { serveFlags } from "./flags.ts";
+export { defaultClusterToken, serveFlags } from "./flags.ts";
 export { readGoFlags } from "./go-flags.ts";
 export { type InitialMember, type InitialMembers, initialMembersOf } from "./members.ts";
 export { Settings } from "./settings.ts";

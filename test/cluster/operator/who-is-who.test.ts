@@ -20,6 +20,8 @@ interface Host {
   readonly isJoining?: boolean;
   /** Started with --force-new-cluster. */
   readonly isForced?: boolean;
+  /** Its --initial-cluster-token. */
+  readonly token?: string;
 }
 
 /** What operators do to the disks of three members: the scripts of the issue "By the book", each with its right end. */
@@ -49,13 +51,14 @@ describe("Members whose data is not what their flags say", function () {
   const initialCluster = (): string => hosts.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 
   function spawn(storage: string, ...started: readonly Host[]): void {
-    for (const { name, peerUrl, process, dataDir, isJoining, isForced } of started) {
+    for (const { name, peerUrl, process, dataDir, isJoining, isForced, token } of started) {
       const clientUrl = `http://${process.endpoint}`;
       const flags = {
         ...{ name, "data-dir": dataDir, storage, "initial-cluster": initialCluster() },
         ...{ "listen-peer-urls": peerUrl, "initial-advertise-peer-urls": peerUrl },
         ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
         "initial-cluster-state": isJoining === true ? "existing" : "new",
+        ...(token !== undefined && { "initial-cluster-token": token }),
       };
       const given = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
       const force = isForced === true ? ["--force-new-cluster"] : [];
@@ -220,6 +223,63 @@ describe("Members whose data is not what their flags say", function () {
       assert.deepEqual(await keysAt(second), ["base", "real"]);
     });
   }
+
+  const waitings = (host: Host): number =>
+    logOf(host).split("this member waits and serves nothing").length - 1;
+
+  async function beginAnew(host: Host, token: string): Promise<void> {
+    await host.process.stop();
+    rmSync(host.dataDir, { recursive: true });
+    spawn("memory", { ...host, token });
+  }
+
+  it("a cluster is begun anew with another token member after member, and not before the last old one is", async () => {
+    const [first, second, last] = hosts as [Host, Host, Host];
+    spawn("memory", ...hosts);
+    await ready(...hosts);
+    await put(first, "old");
+    for (const host of [first, second]) {
+      await beginAnew(host, "anew");
+      await until("it says that it waits", 20_000, () => waitings(host) > 0);
+    }
+    // The two would be a majority, and the only one with data is away.
+    await last.process.stop();
+    const said = waitings(second);
+    await until("it says so again and again", 20_000, () => waitings(second) > said + 1);
+    for (const { process } of [first, second]) {
+      const client = new RawClient(process.endpoint);
+      await assert.rejects(client.range("old", { timeoutMs: 500 }).finally(() => client.close()));
+    }
+    await beginAnew(last, "anew");
+    await ready(...hosts);
+    await put(last, "new");
+    assert.deepEqual(await keysAt(first), ["new"]);
+  });
+
+  it("who waits beside an old cluster disturbs nobody, can be stopped, and goes by its flags at the next start", async () => {
+    const [mistaken, second] = hosts as [Host, Host];
+    spawn("memory", ...hosts);
+    await ready(...hosts);
+    await beginAnew(mistaken, "mistyped");
+    await until("it says that it waits", 20_000, () => waitings(mistaken) > 0);
+    await put(second, "kept");
+    await mistaken.process.stop();
+    assert.doesNotMatch(logOf(mistaken), /\nError: /);
+    const said = waitings(mistaken);
+    spawn("memory", { ...mistaken, token: "mistyped" });
+    await until("it waits again", 20_000, () => waitings(mistaken) > said);
+    await mistaken.process.kill();
+    spawn("memory", mistaken);
+    assert.match(await lastWords(mistaken), /has already been bootstrapped/);
+    assert.deepEqual(await keysAt(second), ["kept"]);
+  });
+
+  it("a member with a token of its own that has lost its disk ends as any other", async () => {
+    spawn("memory", ...hosts.map((host) => ({ ...host, token: "ours" })));
+    await ready(...hosts);
+    await beginAnew(hosts[0]!, "ours");
+    assert.match(await lastWords(hosts[0]!), /has already been bootstrapped.*metastore member replace/s);
+  });
 
   it("an empty member that finds restored ones ends, and joins them with the flags that it is told", async () => {
     const [restored, , empty] = hosts as [Host, Host, Host];
