@@ -1,206 +1,275 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
+import { httpRoutes } from "../../../../src/codec/index.ts";
+import { AuthWorld, BAD_TOKEN, DENIED, doorNames, failureOf, NO_USER, spanOf } from "./auth-world.ts";
+import { base64, type Door, Failure, type Headers, type Json, methodOf, published, routes } from "./doors.ts";
 import {
-  authenticateRequest,
-  decodeWatchResponse,
-  encodeAlarmRequest,
-  encodeCampaignRequest,
-  encodeCompactionRequest,
-  encodeDeleteRangeRequest,
-  encodeLeaderRequest,
-  encodeLeaseGrantRequest,
-  encodeLeaseRevokeRequest,
-  encodeLeaseTimeToLiveRequest,
-  encodeLockRequest,
-  encodeProclaimRequest,
-  encodePutRequest,
-  encodeRangeRequest,
-  encodeResignRequest,
-  encodeTxnRequest,
-  encodeUnlockRequest,
-  encodeWatchRequest,
-  nameRequest,
-  roleRequest,
-  userAddRequest,
-} from "../../../../src/codec/index.ts";
-import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { SystemClock } from "../../../../src/lib/clock.ts";
-import { RequestError, StatusError } from "../../../../src/lib/errors.ts";
-import { SimpleTokens } from "../../../../src/server/api/credentials/simple-tokens.ts";
-import { rpcTable } from "../../../../src/server/api/index.ts";
-import { authChange, memberItself } from "../../../../src/server/auth/index.ts";
-import { FakeApi, FakeStream, tableOptions, until } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
-import { putRequest, rangeRequest, watchCreate } from "./requests.ts";
+  type Case,
+  callers,
+  casesOf,
+  type Facts,
+  grantsOf,
+  keys,
+  leaseOfKey,
+  may,
+  refusalFor,
+  secretOf,
+} from "./who-may-call-oracle.ts";
 
-const key = fromUtf8("x");
-const leader = { name: key, key: fromUtf8("x/7"), rev: 1, lease: 7n };
-
-/** A request that reaches the key x, or a lease that has it; none: an empty one will do. */
-const requests: Readonly<Record<string, Buffer>> = {
-  Range: encodeRangeRequest(rangeRequest("x")),
-  RangeStream: encodeRangeRequest(rangeRequest("x")),
-  Put: encodePutRequest(putRequest("x", "1")),
-  DeleteRange: encodeDeleteRangeRequest({ key, rangeEnd: EMPTY, prevKv: false }),
-  Txn: encodeTxnRequest({
-    compare: [],
-    success: [{ case: "put", request: putRequest("x", "1") }],
-    failure: [],
-  }),
-  Compact: encodeCompactionRequest({ revision: 1, physical: false }),
-  "Watch.Watch": encodeWatchRequest({ case: "create", request: watchCreate("x") }),
-  LeaseGrant: encodeLeaseGrantRequest({ id: 0n, ttl: 60 }),
-  LeaseRevoke: encodeLeaseRevokeRequest({ id: 7n }),
-  LeaseKeepAlive: encodeLeaseRevokeRequest({ id: 7n }),
-  LeaseTimeToLive: encodeLeaseTimeToLiveRequest({ id: 7n, keys: true }),
-  Alarm: encodeAlarmRequest({ action: 1, memberId: 0n, alarm: 1 }),
-  // Without a name the refusal would be that of a caller without one.
-  UserAdd: userAddRequest.encode({ name: "x", password: "", options: undefined, hashedPassword: "" }),
-  UserGet: nameRequest.encode({ name: "root" }),
-  RoleGet: roleRequest.encode({ role: "secret" }),
-  Authenticate: authenticateRequest.encode({ name: "alice", password: "wrong" }),
-  Lock: encodeLockRequest({ name: key, lease: 7n }),
-  Unlock: encodeUnlockRequest({ key }),
-  Campaign: encodeCampaignRequest({ name: key, lease: 7n, value: EMPTY }),
-  Proclaim: encodeProclaimRequest({ leader, value: EMPTY }),
-  Leader: encodeLeaderRequest({ name: key }),
-  Observe: encodeLeaderRequest({ name: key }),
-  Resign: encodeResignRequest({ leader }),
+const world = new AuthWorld();
+const everything = spanOf("\0", "\0");
+const headersOf = new Map<string, Headers>();
+const facts: { -readonly [Name in keyof Facts]: string } = {
+  revision: "",
+  memberId: "",
+  learnerId: "",
+  freeUrl: "",
 };
 
-/** What alice, who is granted nothing, may do by the content of her request. */
-const openToUsers = new Set(["/etcdserverpb.Lease/LeaseGrant"]);
-
-const authTexts = /user name is empty|invalid auth token|permission denied|revision of auth store/;
-
-describe("Who may call what, once authentication is on", () => {
-  let node: FakeNode;
-  let api: FakeApi;
-
-  /** Users root and alice; the lease 7 has the key x. */
-  beforeEach(async () => {
-    node = new FakeNode();
-    node.clusterVersion = 1;
-    api = new FakeApi(node);
-    await node.leaseGrant(7n, 600);
-    await node.propose({ kind: "put", request: putRequest("x", "0", { lease: 7n }) });
-    for (const change of [
-      authChange("userAdd", { name: "root", passwordHash: "$" }),
-      authChange("userGrantRole", { name: "root", role: "root" }),
-      authChange("userAdd", { name: "alice", passwordHash: "$" }),
-      authChange("roleAdd", { role: "secret" }),
-      authChange("enable", { tokenKey: fromUtf8("key") }),
-    ])
-      await node.propose({ kind: "auth", change });
-  });
-  afterEach(() => {
-    node.watchHub.close();
-    api.close();
-  });
-
-  class EarlierClock extends SystemClock {
-    override wallMs(): number {
-      return super.wallMs() - 2 * tableOptions.authentication.tokenTtlMs;
-    }
+/** A token that was given an hour ago, and has not been used since. */
+async function expiredToken(): Promise<Headers> {
+  const { now } = Date;
+  Date.now = () => now() - 3_600_000;
+  try {
+    return await world.signIn("root");
+  } finally {
+    Date.now = now;
   }
-  const tokenOf = async (user: string, clock = new SystemClock()): Promise<string> =>
-    await new SimpleTokens(node.access.users, clock, 300_000).issue({ user, checkedAt: 1_000 });
+}
 
-  /** The refusal's text where it is one for want of permission; undefined: the call went on, whatever came of it. */
-  async function refusalOf(path: string, token: string | undefined): Promise<string | undefined> {
-    const [service = "", method = ""] = path.slice(1).split("/");
-    const request = requests[`${service.split(".")[1]}.${method}`] ?? requests[method] ?? Buffer.alloc(0);
-    const metadata: Record<string, string> = token === undefined ? {} : { token };
-    const handler = api.methods.get(path);
-    assert.ok(handler !== undefined);
-    let text = "";
-    const stream = new FakeStream(metadata);
-    if (handler.kind === "unary") {
-      const answer = (async () => await await handler.handle(request, stream.context))();
-      await Promise.race([answer, delay(300)]).catch((error: unknown) => {
-        assert.ok(error instanceof RequestError || error instanceof StatusError, `${path}: ${String(error)}`);
-        text = error.message;
-      });
-    } else {
-      if (handler.kind === "duplex") handler.handle(stream);
-      else handler.handle(request, stream);
-      if (handler.kind === "duplex") stream.receive(request);
-      const endMs = performance.now() + 300;
-      await until(() => stream.sent.length > 0 || stream.ended !== undefined || performance.now() > endMs);
-      if (stream.ended instanceof Error) text = stream.ended.message;
-      else if (path.endsWith("/Watch") && stream.sent[0] !== undefined && service.startsWith("etcd"))
-        text = decodeWatchResponse(stream.sent[0]).cancelReason;
-    }
-    stream.context.cancel();
-    return authTexts.exec(text)?.[0];
+/** A token that was good for everything, and is known to the server as that, before `change`. */
+async function outdatedToken(change: string): Promise<Headers> {
+  await failureOf(world.root("Auth/UserDelete", { name: change }));
+  await world.addUser(change, []);
+  await world.root("Auth/UserGrantRole", { user: change, role: "root" });
+  const headers = await world.signIn(change);
+  await world.doors.gRPC.ask(`Auth/${change}`, { name: change, password: "other" }, headers);
+  return headers;
+}
+
+async function signAllIn(): Promise<void> {
+  for (const user of [...Object.keys(grantsOf), "root"]) headersOf.set(user, await world.signIn(user));
+  const strangers = headersOf.get("stranger")?.["authorization"] ?? "";
+  const root = Buffer.from("root").toString("base64url");
+  headersOf
+    .set("nobody", {})
+    .set("made up", { authorization: "abcdefghijklmnop.7" })
+    .set("forged", { authorization: strangers.replace(/^[^.]*/, root) })
+    .set("expired", await expiredToken())
+    .set("of an earlier password", await outdatedToken("UserChangePassword"))
+    .set("of a removed user", await outdatedToken("UserDelete"));
+}
+
+async function restoreKeys(): Promise<void> {
+  const { leases = [] } = await world.root("Lease/LeaseLeases");
+  const [wanted, there] = [["1", "2", "3", "4"], leases.map(({ ID }: Json) => ID) as string[]];
+  await Promise.all([
+    world.root("KV/DeleteRange", everything),
+    ...there.filter((ID) => !wanted.includes(ID)).map((ID) => world.root("Lease/LeaseRevoke", { ID })),
+    ...wanted
+      .filter((ID) => !there.includes(ID))
+      .map((ID) => world.root("Lease/LeaseGrant", { ID, TTL: 600 })),
+  ]);
+  const success = keys.map((key) => ({
+    request_put: { key: base64(key), value: base64(secretOf(key)), lease: leaseOfKey[key] },
+  }));
+  facts.revision = (await world.root("KV/Txn", { success }))["header"].revision;
+}
+
+async function restoreUsers(): Promise<void> {
+  if ((await world.root("Auth/AuthStatus"))["enabled"] !== true) {
+    await world.enable();
+    await signAllIn();
   }
+  for (const name of ["new", "spare"]) await failureOf(world.root("Auth/UserDelete", { name }));
+  for (const role of ["new", "spare0"]) await failureOf(world.root("Auth/RoleDelete", { role }));
+  await world.addUser("spare", [["READ", "z"]]);
+}
 
-  for (const { path, access } of rpcTable) {
-    it(`${path}: ${access}`, async () => {
-      const isOpen = access === "anyone";
-      assert.equal(await refusalOf(path, undefined), isOpen ? undefined : "user name is empty", "nobody");
-      for (const token of ["made-up", await tokenOf("alice", new EarlierClock()), await tokenOf("bob")])
-        assert.equal(await refusalOf(path, token), isOpen ? undefined : "invalid auth token", token);
-      const isUser = isOpen || access === "user" || openToUsers.has(path);
-      const isOfKeys = path.endsWith("/LeaseTimeToLive");
-      const expected = isUser && !isOfKeys ? undefined : "permission denied";
-      assert.equal(await refusalOf(path, await tokenOf("alice")), expected, "alice");
-      assert.equal(await refusalOf(path, await tokenOf("root")), undefined, "root");
+let learners = 10;
+
+async function restoreMembers(): Promise<void> {
+  const { header, members } = await world.root("Cluster/MemberList");
+  facts.memberId = header.member_id;
+  for (const { ID, isLearner } of members) if (isLearner) await world.root("Cluster/MemberRemove", { ID });
+  // An id is made of the URL and the second, and none is given twice.
+  const learner = { peerURLs: [`http://127.0.0.1:${++learners}`], isLearner: true };
+  facts.learnerId = (await world.root("Cluster/MemberAdd", learner))["member"].ID;
+  facts.freeUrl = `http://127.0.0.1:${++learners}`;
+}
+
+const changesNothing = (rpc: string): boolean =>
+  methodOf(rpc).responseStream ||
+  /\/Range$|Get$|List$|Status$|Authenticate$|Check$|TimeToLive$|Leases$|\/Leader$/.test(rpc);
+
+/** Undoes what a call that was let in has done. */
+async function restoreAfter(rpc: string): Promise<void> {
+  if (rpc.startsWith("Auth/")) await restoreUsers();
+  else if (rpc.startsWith("Cluster/")) await restoreMembers();
+  else if (rpc.startsWith("Maintenance/"))
+    await world.root("Maintenance/Alarm", {
+      action: "DEACTIVATE",
+      memberID: facts.memberId,
+      alarm: "NOSPACE",
     });
-  }
+  else await restoreKeys();
+}
 
-  it("tells nobody who may not raise alarms which members there are", async () => {
-    const unknown = encodeAlarmRequest({ action: 1, memberId: 5n, alarm: 1 });
-    await assert.rejects(api.call("/etcdserverpb.Maintenance/Alarm", unknown), /user name is empty/);
-  });
+/** All that calls can change. Revisions only rise, so nothing is changed and changed back unseen. */
+function state(): Promise<unknown> {
+  const before = { ...everything, revision: Number(facts.revision) - 1 };
+  return Promise.all([
+    world.root("KV/Range", everything),
+    failureOf(world.root("KV/Range", before)),
+    world.root("Lease/LeaseLeases").then(({ leases }) => leases.map(({ ID }: Json) => ID).toSorted()),
+    world.root("Auth/AuthStatus"),
+    world.root("Cluster/MemberList"),
+    world.root("Maintenance/Alarm"),
+  ]);
+}
 
-  it("raises the alarm that stops all writes for none who may not write, and tells them nothing of what there is", async () => {
-    node.quotaBytes = 1;
-    for (const method of ["Put", "Txn"]) {
-      assert.equal(await refusalOf(`/etcdserverpb.KV/${method}`, undefined), "user name is empty");
-      assert.equal(
-        await refusalOf(`/etcdserverpb.KV/${method}`, await tokenOf("alice")),
-        "permission denied",
-      );
+/** Streams without an end are read until they have told something. */
+async function outcomeOf(door: Door, rpc: string, request: Json, caller: string) {
+  const call = door.open(rpc, request, headersOf.get(caller) as Headers);
+  const answers: Json[] = [];
+  const read = async (): Promise<void> => {
+    for await (const answer of call.answers) {
+      answers.push(answer);
+      if (answer["canceled"]) throw watchFailure(answer["cancel_reason"]);
+      if (/Watch$|KeepAlive$|Observe$/.test(rpc) && !answer["created"]) return;
     }
-    assert.equal(await refusalOf("/etcdserverpb.Lease/LeaseGrant", undefined), "user name is empty");
-    assert.ok(!node.commands.some(({ kind }) => kind === "alarm"));
-    await assert.rejects(
-      api.call("/etcdserverpb.KV/Put", requests["Put"] as Buffer, { token: await tokenOf("root") }),
-      { code: "noSpace" },
+  };
+  const failure = await failureOf(read());
+  if (methodOf(rpc).responseStream) call.close();
+  return { answers, failure };
+}
+
+/** A watch is refused in an answer, with the code by its name. */
+function watchFailure(reason: string): Failure {
+  const [, name = "", text] = /^rpc error: code = (\w+) desc = (.*)$/.exec(reason) ?? [];
+  return new Failure({ InvalidArgument: 3, PermissionDenied: 7, Unauthenticated: 16 }[name], text ?? reason);
+}
+
+function textsIn(value: unknown): string[] {
+  if (typeof value === "string") return [value, Buffer.from(value, "base64").toString("latin1")];
+  return typeof value === "object" && value !== null ? Object.values(value).flatMap(textsIn) : [];
+}
+
+/** The keys whose name or value stands anywhere in it. */
+function keysIn(outcome: unknown): string[] {
+  const text = textsIn(outcome).join("\n");
+  return keys.filter((key) => text.includes(key) || text.includes(secretOf(key)));
+}
+
+async function check(door: Door, rpc: string, asked: Case, caller: string): Promise<void> {
+  const what = `${caller}: ${JSON.stringify(asked.request)}`;
+  const outcome = await outcomeOf(door, rpc, asked.request, caller);
+  const told = keysIn(outcome);
+  assert.deepEqual(
+    told.filter((key) => !may(caller, "READ", [key])),
+    [],
+    `leaked to ${what}`,
+  );
+  const refusal = refusalFor(caller, asked);
+  if (refusal === undefined && asked.fails !== undefined) assert.match(outcome.failure ?? "", asked.fails);
+  else assert.equal(outcome.failure, refusal, `${what}: ${outcome.failure}, not ${refusal}`);
+  if (refusal !== undefined)
+    assert.ok(told.length === 0 && outcome.answers.every((each) => each["canceled"]));
+  else if (asked.tells) assert.notDeepEqual(told, [], `nothing was told to ${what}`);
+}
+
+/** Advisories that are about one RPC. */
+const advisories: Readonly<Record<string, string>> = {
+  "KV/Txn": " (CVE-2026-44283, GHSA-x35m-3gp4-4fh5, CVE-2026-33343, GHSA-rfx7-8w68-q57q)",
+  "Lease/LeaseTimeToLive": " (CVE-2023-32082)",
+};
+
+describe("Who may call what, once authentication is on (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () => {
+  before(async function () {
+    this.timeout(60_000);
+    await world.start({ "max-learners": 2 });
+    for (const [user, grants] of Object.entries(grantsOf)) await world.addUser(user, grants);
+    await signAllIn();
+    await restoreUsers();
+    await restoreKeys();
+    await restoreMembers();
+  });
+  after(() => world.end());
+
+  it("is written down for every RPC of proto/, and for all that the gateway has", () => {
+    assert.deepEqual(Object.keys(casesOf).toSorted(), [...published.keys()].toSorted());
+    assert.deepEqual(
+      new Set(Object.keys(routes).map((rpc) => methodOf(rpc).path)),
+      new Set(Object.values(httpRoutes).map(([path]) => path)),
     );
-    assert.ok(node.commands.some(({ kind }) => kind === "alarm"));
-    node.quotaBytes = Number.MAX_SAFE_INTEGER;
-    node.kv.assertAffordable = () => {
-      throw new RequestError("txnKeysTooMany");
-    };
-    assert.equal(await refusalOf("/etcdserverpb.KV/Txn", await tokenOf("alice")), "permission denied");
   });
 
-  it("ends watches of who has lost the permission, or never had one, within a second", async () => {
-    for (const change of [
-      authChange("userGrantRole", { name: "alice", role: "secret" }),
-      authChange("roleGrantPermission", {
-        role: "secret",
-        permission: { permType: 0, key, rangeEnd: EMPTY },
-      }),
+  for (const [rpc, cases] of Object.entries(casesOf))
+    for (const name of rpc in routes ? doorNames : (["gRPC"] as const))
+      it(`${rpc} over ${name} does and tells what each caller is granted, and no more${advisories[rpc] ?? ""}`, async () => {
+        const door = world.doors[name];
+        for (const at of cases(facts).keys()) {
+          const asked = (): Case => cases(facts)[at] as Case;
+          const refused = callers.filter((caller) => refusalFor(caller, asked()) !== undefined);
+          const before = await state();
+          await Promise.all(refused.map((caller) => check(door, rpc, asked(), caller)));
+          assert.deepEqual(await state(), before, "what was refused has changed nothing");
+          const admitted = callers.filter((caller) => !refused.includes(caller));
+          if (changesNothing(rpc))
+            await Promise.all(admitted.map((caller) => check(door, rpc, asked(), caller)));
+          else
+            for (const caller of admitted) {
+              await check(door, rpc, asked(), caller);
+              await restoreAfter(rpc);
+            }
+        }
+      });
+
+  it("is the same whichever header carries the token (etcd PR 21935)", async () => {
+    const carriers = [
+      ["gRPC", "token", ""],
+      ["gRPC", "authorization", "Bearer "],
+      ["the gateway", "authorization", "Bearer "],
+      ["the gateway", "grpc-metadata-token", ""],
+    ] as const;
+    for (const [door, header, scheme] of carriers)
+      for (const [caller, refusal] of Object.entries({
+        single: undefined,
+        outside: DENIED,
+        forged: BAD_TOKEN,
+      })) {
+        const headers = { [header]: `${scheme}${headersOf.get(caller)?.["authorization"]}` };
+        assert.equal(await failureOf(world.doors[door].ask("KV/Range", spanOf("a/key"), headers)), refusal);
+      }
+  });
+
+  it("is nothing for a user without a password who gives one, or none (etcd PR 11418)", async () => {
+    for (const door of Object.values(world.doors)) {
+      const user = { name: "new", password: "given", options: { no_password: true } };
+      await door.ask("Auth/UserAdd", user, world.rootHeaders);
+      for (const password of ["", "given"])
+        await assert.rejects(door.ask("Auth/Authenticate", { name: "new", password }), /no password user/);
+      await restoreUsers();
+    }
+  });
+
+  it("is not got around by another spelling of the method's path (CVE-2026-33186, GHSA-hrxh-6v49-42gf)", async () => {
+    const { path } = methodOf("Auth/UserList");
+    const ask = (spelled: string) => world.doors.gRPC.ask("Auth/UserList", {}, { ":path": spelled });
+    assert.equal(await failureOf(ask(path)), NO_USER);
+    const escaped = path.replace("U", "%55");
+    for (const other of [
+      path.slice(1),
+      `/${path}`,
+      `${path}/`,
+      `${path}?a`,
+      `/.${path}`,
+      escaped,
+      path.toLowerCase(),
     ])
-      await node.propose({ kind: "auth", change }, memberItself);
-    const stream = api.open("/etcdserverpb.Watch/Watch", { token: await tokenOf("alice") });
-    stream.receive(encodeWatchRequest({ case: "create", request: watchCreate("x") }));
-    await until(() => stream.sent.length === 1);
-    assert.equal(decodeWatchResponse(stream.sent[0] as Buffer).canceled, false);
-    const startMs = performance.now();
-    const change = authChange("userRevokeRole", { name: "alice", role: "secret" });
-    await node.propose({ kind: "auth", change }, memberItself);
-    await until(() => stream.sent.length === 2);
-    assert.ok(performance.now() - startMs < 1_000);
-    const { canceled, cancelReason } = decodeWatchResponse(stream.sent[1] as Buffer);
-    assert.deepEqual(
-      [canceled, cancelReason],
-      [true, "rpc error: code = PermissionDenied desc = etcdserver: permission denied"],
-    );
-    await node.propose({ kind: "put", request: putRequest("x", "secret") }, memberItself);
-    assert.equal(stream.sent.length, 2);
+      await assert.rejects(
+        ask(other),
+        /^Error: (12 |3 etcdserver: user name is empty)|NGHTTP2_PROTOCOL_ERROR/,
+        other,
+      );
   });
 });

@@ -279,7 +279,7 @@ describe("The JSON gateway", () => {
     }
   });
 
-  it("hands the caller's token and metadata on", async () => {
+  it("hands the caller's metadata on", async () => {
     world.node.leaderId = 0n;
     const { status } = await post(
       "/v3/kv/range",

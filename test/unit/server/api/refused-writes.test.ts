@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { encodeLeaseGrantRequest, encodePutRequest, encodeTxnRequest } from "../../../../src/codec/index.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { SystemClock } from "../../../../src/lib/clock.ts";
+import { RequestError } from "../../../../src/lib/errors.ts";
+import { SimpleTokens } from "../../../../src/server/api/credentials/simple-tokens.ts";
+import { authChange } from "../../../../src/server/auth/index.ts";
+import { FakeApi } from "./fake-call.ts";
+import { FakeNode } from "./fake-node.ts";
+import { putRequest } from "./requests.ts";
+
+const request = putRequest("x", "1");
+const requests = {
+  "KV/Put": encodePutRequest(request),
+  "KV/Txn": encodeTxnRequest({ compare: [], success: [{ case: "put", request }], failure: [] }),
+  "Lease/LeaseGrant": encodeLeaseGrantRequest({ id: 0n, ttl: 60 }),
+};
+
+describe("Who may not write", () => {
+  let node: FakeNode;
+  let api: FakeApi;
+
+  beforeEach(async () => {
+    node = new FakeNode();
+    node.clusterVersion = 1;
+    api = new FakeApi(node);
+    for (const change of [
+      authChange("userAdd", { name: "root", passwordHash: "$" }),
+      authChange("userGrantRole", { name: "root", role: "root" }),
+      authChange("userAdd", { name: "alice", passwordHash: "$" }),
+      authChange("enable", { tokenKey: fromUtf8("key") }),
+    ])
+      await node.propose({ kind: "auth", change });
+  });
+  afterEach(() => {
+    node.watchHub.close();
+    api.close();
+  });
+
+  async function call(rpc: keyof typeof requests, user?: string): Promise<unknown> {
+    const tokens = new SimpleTokens(node.access.users, new SystemClock(), 300_000);
+    const metadata = user === undefined ? {} : { token: await tokens.issue({ user, checkedAt: 1_000 }) };
+    return await api.call(`/etcdserverpb.${rpc}`, requests[rpc], metadata);
+  }
+
+  it("does not raise the alarm that stops all writes, and is told nothing of what there is", async () => {
+    node.quotaBytes = 1;
+    for (const rpc of ["KV/Put", "KV/Txn"] as const) {
+      await assert.rejects(call(rpc), /user name is empty/);
+      await assert.rejects(call(rpc, "alice"), /permission denied/);
+    }
+    await assert.rejects(call("Lease/LeaseGrant"), /user name is empty/);
+    assert.ok(!node.commands.some(({ kind }) => kind === "alarm"));
+    await assert.rejects(call("KV/Put", "root"), { code: "noSpace" });
+    assert.ok(node.commands.some(({ kind }) => kind === "alarm"));
+    node.quotaBytes = Number.MAX_SAFE_INTEGER;
+    node.kv.assertAffordable = () => {
+      throw new RequestError("txnKeysTooMany");
+    };
+    await assert.rejects(call("KV/Txn", "alice"), /permission denied/);
+  });
+});
