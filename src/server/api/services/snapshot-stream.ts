@@ -3,6 +3,7 @@ import { turnEnd } from "../../../lib/clock.ts";
 import { digestBytes } from "../../../lib/digest.ts";
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import type { Caller } from "../../auth/index.ts";
 import { encodeBackup } from "../../backup/etcd/index.ts";
 import { type BackupNote, clusterVersionText } from "../../state/index.ts";
 import type { MethodHandler, ServerStream } from "../transport.ts";
@@ -47,10 +48,9 @@ export function createSnapshotStream(context: ServiceContext): MethodHandler {
   };
 }
 
-async function sendSnapshot(
-  stream: ServerStream,
-  { node, clock, log, backupSpace }: ServiceContext,
-): Promise<void> {
+async function sendSnapshot(stream: ServerStream, context: ServiceContext): Promise<void> {
+  const { node, clock, log, backupSpace } = context;
+  const assertStillRoot = rootCheck(stream, context);
   const startMs = clock.nowMs();
   const { metadata, state } = node.openView();
   const version = clusterVersionText(node.clusterVersion);
@@ -73,6 +73,7 @@ async function sendSnapshot(
   stream.context.onCancel(() => buffer.close());
   try {
     for await (const { blob, isLast } of blobs(buffer.read())) {
+      await assertStillRoot();
       if (stream.context.isCancelled) return;
       sentBytes += blob.length;
       const message = { header: undefined, remainingBytes: sizeBytes - sentBytes, blob, version };
@@ -92,6 +93,18 @@ async function sendSnapshot(
     await filled;
     await buffer.release();
   }
+}
+
+/**
+ * A slow reader can draw a backup out for days, and may lose the role meanwhile. Who calls is found out once: a backup may take
+ * longer than its token lives.
+ */
+function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext): () => Promise<void> {
+  let caller: Caller | undefined;
+  return async () => {
+    caller ??= await credentials.callerOf(stream.context);
+    node.access.assertRoot(caller);
+  };
 }
 
 /** The pieces cut anew into messages of backupMessageBytes; the digest at the end is the last one, alone. */
