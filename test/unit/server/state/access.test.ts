@@ -9,7 +9,7 @@ import type { Command, StateMachine } from "../../../../src/server/state/index.t
 import { createState } from "../../../sim/member.ts";
 
 /** So many pairs of a command and what its caller was granted; ACCESS_PAIRS=1000000 for a long run. */
-const PAIRS = Number(process.env["ACCESS_PAIRS"] ?? 5_000);
+const PAIRS = Number(process.env["ACCESS_PAIRS"] ?? 20_000);
 
 const keys = ["a", "b", "c", "d", "e"] as ByteString[];
 const checkedAt = Number.MAX_SAFE_INTEGER;
@@ -114,6 +114,59 @@ function randomTxn(prng: Prng, depth: number): { request: TxnRequest; touches: T
   };
 }
 
+/** The leases 1, 2 and 3 get random keys. */
+function attachKeys(state: StateMachine, prng: Prng): void {
+  for (const id of [1n, 2n, 3n])
+    state.apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 }, true, true, root);
+  for (const key of keys) {
+    const request = { key, value: EMPTY, prevKv: false, ignoreValue: false, ignoreLease: false };
+    state.apply({ kind: "put", request: { ...request, lease: BigInt(prng.below(4)) } }, true, true, root);
+  }
+}
+
+const touchedByLease = (kind: Touch[0], state: StateMachine, id: bigint): Touch[] =>
+  [...(state.lessor.keysOf(id) ?? [])].map((key) => [kind, key]);
+
+/** One of all that depends on grants, asked as its service asks. A watch is asked for as a range is. */
+function randomQuestion(
+  prng: Prng,
+  state: StateMachine,
+): { request: unknown; touches: Touch[]; ask(): unknown } {
+  const { access } = state;
+  const id = BigInt(1 + prng.below(3));
+  const ofCommand = (request: Command, touches: Touch[]) => ({
+    ...{ request, touches, ask: () => access.assertCommand(request, alice) },
+  });
+  const kind = prng.below(10);
+  if (kind === 0)
+    return ofCommand({ kind: "leaseRevoke", request: { id } }, touchedByLease("write", state, id));
+  if (kind === 1)
+    return {
+      request: { keepAlive: id },
+      touches: touchedByLease("write", state, id),
+      ask: () => access.assertLease(id, alice),
+    };
+  if (kind === 2)
+    return {
+      request: { keysOf: id },
+      touches: touchedByLease("read", state, id),
+      ask: () => [...access.assertReadLeases([id], alice)],
+    };
+  if (kind < 6) {
+    const { request, touches } = randomTxn(prng, 1);
+    return ofCommand({ kind: "txn", request }, touches);
+  }
+  const { operation, touches } = randomOperation(prng, 3);
+  if (operation.case === "range")
+    return { request: operation, touches, ask: () => access.assertRead(operation.request, alice) };
+  if (operation.case === "deleteRange")
+    return ofCommand({ kind: "deleteRange", request: operation.request }, touches);
+  assert.ok(operation.case === "put");
+  const lease = prng.below(2) === 0 ? id : 0n;
+  const request = { ...operation.request, lease };
+  return ofCommand({ kind: "put", request }, [...touches, ...touchedByLease("write", state, lease)]);
+}
+
 function isGranted([kind, at]: Touch, grants: readonly Grant[]): boolean {
   const type = kind === "read" ? permissionType.read : permissionType.write;
   return grants.some(
@@ -135,7 +188,7 @@ function refusalOf(work: () => unknown): ErrorName | undefined {
 
 describe("What callers may do", () => {
   const seed = Number(process.env["SEED"] ?? Date.now() % 1_000_000);
-  it(`is what they were granted, for ${PAIRS} random requests and grants (seed ${seed})`, function () {
+  it(`is what they were granted, for ${PAIRS} random requests and grants (seed ${seed}; CVE-2026-33343, CVE-2026-44283)`, function () {
     this.timeout(600_000);
     const prng = createPrng(seed);
     let permitted = 0;
@@ -144,16 +197,14 @@ describe("What callers may do", () => {
         permType: prng.below(3),
         ...randomRange(prng),
       }));
-      const { access } = stateWith(grants);
+      const state = stateWith(grants);
+      attachKeys(state, prng);
       for (let each = 0; each < 50; each++, pair++) {
-        const { request, touches } = randomTxn(prng, 1);
+        const { request, touches, ask } = randomQuestion(prng, state);
         const isAllowed = touches.every((touch) => isGranted(touch, grants));
-        const refusal = refusalOf(() => access.assertCommand({ kind: "txn", request }, alice));
-        assert.equal(
-          refusal,
-          isAllowed ? undefined : "permissionDenied",
-          inspect({ grants, request }, { depth: 9 }),
-        );
+        const refusal = refusalOf(ask);
+        if (refusal !== (isAllowed ? undefined : "permissionDenied"))
+          assert.fail(inspect({ refusal, grants, request, touches }, { depth: 9 }));
         if (isAllowed && touches.length > 0) permitted++;
       }
     }
