@@ -10,6 +10,8 @@ export interface AuthenticationConfig {
   readonly tokenTtlMs: number;
   /** Of new password hashes: one more takes twice as long. */
   readonly bcryptCost: number;
+  /** Characters of a new password. */
+  readonly passwordLengthMin: number;
   /** The common name of a client's certificate is a user's. */
   readonly isCertificateUser: boolean;
 }
@@ -25,17 +27,20 @@ export interface JwtConfig {
 const TOKEN_TTL_SECONDS = 300;
 /** A hash with it takes some five seconds. */
 const BCRYPT_COST_MAX = 16;
+/** bcrypt looks at no more bytes. */
+const PASSWORD_LENGTH_MAX = 72;
 const SIGN_METHOD = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
 const JWT_OPTIONS = ["pub-key", "priv-key", "sign-method", "ttl"];
 const jwtHint = "write --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m, or simple";
 
-/** Flags --auth-token, --auth-token-ttl, --bcrypt-cost and --client-cert-auth. Throws UsageError. */
+/** Flags --auth-token, --auth-token-ttl, --bcrypt-cost, --password-min-length and --client-cert-auth. Throws UsageError. */
 export function authenticationOf(settings: Settings): AuthenticationConfig {
   const ttlSeconds = settings.integer("auth-token-ttl", { min: 0, max: 1_000_000_000 });
   return {
     jwt: jwtOf(settings.raw("auth-token")),
     tokenTtlMs: (ttlSeconds === 0 ? TOKEN_TTL_SECONDS : ttlSeconds) * 1_000,
     bcryptCost: settings.integer("bcrypt-cost", { min: 4, max: BCRYPT_COST_MAX }),
+    passwordLengthMin: settings.integer("password-min-length", { min: 0, max: PASSWORD_LENGTH_MAX }),
     isCertificateUser: settings.boolean("client-cert-auth"),
   };
 }

@@ -527,6 +527,14 @@ const securityFlags: readonly FlagSpec[] = [
   ),
   served("etcd", "SECURITY", "bcrypt-cost", "integer", "10", "Cost of password hashes, 4 to 16."),
   served(
+    "metastore",
+    "SECURITY",
+    "password-min-length",
+    "integer",
+    "0",
+    "Characters that a new password must have, up to 72; give every member the same.",
+  ),
+  served(
     "etcd",
     "SECURITY",
     "enable-grpc-gateway",

@@ -8,7 +8,7 @@ import { readAuthentication } from "../../../src/server/jwt-files.ts";
 describe("Keys of JSON Web Tokens", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-jwt-"));
   after(() => rmSync(folder, { recursive: true }));
-  const rest = { tokenTtlMs: 1, bcryptCost: 4, isCertificateUser: false };
+  const rest = { tokenTtlMs: 1, bcryptCost: 4, passwordLengthMin: 0, isCertificateUser: false };
   const jwt = { signMethod: "HS256", ttlMs: 5, publicKeyFile: undefined };
 
   it("are read from the files that the flag names", async () => {

@@ -19,6 +19,7 @@ export interface AuthenticationSettings {
   /** Of simple tokens, from their last use on. */
   readonly tokenTtlMs: number;
   readonly bcryptCost: number;
+  readonly passwordLengthMin: number;
   readonly isCertificateUser: boolean;
 }
 
@@ -26,6 +27,8 @@ interface CredentialsOptions {
   readonly node: Pick<ServerNode, "access" | "readBarrier" | "propose">;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
+  /** Characters of a new one (--password-min-length). */
+  readonly passwordLengthMin: number;
   /** Who shows a certificate and no token is the user that it names (--client-cert-auth). */
   readonly isCertificateUser: boolean;
 }
@@ -41,12 +44,13 @@ export class Credentials {
   /** Throws UsageError for keys that are of no use. */
   static of(
     node: CredentialsOptions["node"],
-    { jwt, tokenTtlMs, bcryptCost, isCertificateUser }: AuthenticationSettings,
+    { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser }: AuthenticationSettings,
     clock: Clock,
   ): Credentials {
     const { users } = node.access;
     const tokens = jwt === undefined ? new SimpleTokens(users, clock, tokenTtlMs) : new JwtTokens(jwt, clock);
-    return new Credentials({ node, tokens, passwords: new Passwords(bcryptCost), isCertificateUser });
+    const passwords = new Passwords(bcryptCost);
+    return new Credentials({ node, tokens, passwords, passwordLengthMin, isCertificateUser });
   }
 
   /**
@@ -142,9 +146,15 @@ export class Credentials {
     }
   }
 
-  /** For a user's new password. Rejects as Passwords.hash. */
-  hash(password: string, peer: string): Promise<string> {
-    return this.#options.passwords.hash(password, peer);
+  /** For a user's new password. Rejects with StatusError for one that is too short, and as Passwords.hash. */
+  async hash(password: string, peer: string): Promise<string> {
+    const { passwords, passwordLengthMin } = this.#options;
+    // A character is two units at most, and the whole may be a megabyte.
+    if ([...password.slice(0, 2 * passwordLengthMin)].length < passwordLengthMin) {
+      const text = `etcdserver: a password must have ${passwordLengthMin} characters or more (--password-min-length)`;
+      throw new StatusError(grpcCode.invalidArgument, text);
+    }
+    return await passwords.hash(password, peer);
   }
 
   close(): void {

@@ -19,7 +19,13 @@ export const tableOptions: MethodTableOptions & OperationsOptions = {
   requestBytesMax: 1_572_864,
   txnOpsMax: 128,
   electionTimeoutMs: 1_000,
-  authentication: { jwt: undefined, tokenTtlMs: 300_000, bcryptCost: 4, isCertificateUser: false },
+  authentication: {
+    jwt: undefined,
+    tokenTtlMs: 300_000,
+    bcryptCost: 4,
+    passwordLengthMin: 0,
+    isCertificateUser: false,
+  },
   clock: new SystemClock(),
   log: silentLog,
 };

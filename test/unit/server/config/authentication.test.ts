@@ -10,7 +10,13 @@ const read = (flags: Readonly<Record<string, string>>) =>
 
 describe("Flags of authentication", () => {
   it("are simple tokens of five minutes, and bcrypt's usual cost, where nothing is said", () => {
-    const usual = { jwt: undefined, tokenTtlMs: 300_000, bcryptCost: 10, isCertificateUser: false };
+    const usual = {
+      jwt: undefined,
+      tokenTtlMs: 300_000,
+      bcryptCost: 10,
+      passwordLengthMin: 0,
+      isCertificateUser: false,
+    };
     assert.deepEqual(read({}), usual);
     assert.deepEqual(read({ "auth-token": "simple", "auth-token-ttl": "0" }), usual);
   });
