@@ -1,19 +1,74 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
+const run = (program: string, args: string[]) => promisify(execFile)(program, args, { cwd: root });
+
+const rows = readFileSync(`${root}SECURITY.md`, "utf8")
+  .split("\n")
+  .filter((line) => line.startsWith("|"))
+  .slice(2)
+  .map((line) => line.split("|").map((cell) => cell.trim()))
+  .map(([, names = "", , file = ""]) => ({ names: names.split(", "), file: `test/${file.slice(1, -1)}` }));
+
+/** The tests of these files that are not skipped, as Mocha knows them. */
+async function testsOf(files: readonly string[]): Promise<{ fullTitle: string; file: string }[]> {
+  const folder = mkdtempSync(join(tmpdir(), "metastore-titles-"));
+  const output = join(folder, "titles.json");
+  try {
+    const flags = ["--dry-run", "--exit", "--reporter=json", `--reporter-option=output=${output}`];
+    await run(process.execPath, ["node_modules/mocha/bin/mocha.js", ...flags, ...files]);
+    return JSON.parse(readFileSync(output, "utf8")).passes;
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
 
 describe("SECURITY.md", () => {
-  it("names tests that are there", () => {
-    const rows = readFileSync(`${root}SECURITY.md`, "utf8").matchAll(/\| `([\w./-]+\.ts)`: (.+) \|$/gm);
-    const missing: string[] = [];
-    let count = 0;
-    for (const [, file = "", title = ""] of rows) {
-      count++;
-      if (!readFileSync(`${root}test/${file}`, "utf8").includes(title)) missing.push(`${file}: ${title}`);
-    }
+  it("has for each name a test with that name in its title", async function () {
+    this.timeout(180_000);
+    assert.ok(rows.length > 60, `${rows.length} rows`);
+    const tests = await testsOf([...new Set(rows.map(({ file }) => file))]);
+    const isTested = (name: string, file: string): boolean =>
+      tests.some((test) => test.file.endsWith(file) && test.fullTitle.includes(name));
+    const missing = rows.flatMap(({ names, file }) => names.filter((name) => !isTested(name, file)));
     assert.deepEqual(missing, []);
-    assert.ok(count > 25, `${count} rows`);
+  });
+
+  it("names files that npm test or test:programs runs", () => {
+    const { scripts } = JSON.parse(readFileSync(`${root}package.json`, "utf8"));
+    const folders = [
+      ...`${scripts.test} ${scripts["test:programs"]}`.matchAll(/'([^'*{]+)(?:\{(.+?)\})?/g),
+    ].flatMap(([, start = "", each = ""]) => each.split(",").map((name) => `${start}${name}`));
+    const isRun = (file: string): boolean =>
+      file.endsWith(".test.ts") &&
+      folders.some((folder) => folder.startsWith("test/") && file.startsWith(folder));
+    assert.deepEqual(
+      rows.filter(({ file }) => !isRun(file)),
+      [],
+    );
+  });
+
+  it("has a row for each advisory that a test names", async () => {
+    const { stdout } = await run("git", [
+      "grep",
+      "-hoE",
+      "CVE-[0-9]+-[0-9]+|GHSA(-[a-z0-9]{4})+",
+      "--",
+      "test",
+    ]);
+    const known = new Set(rows.flatMap(({ names }) => names));
+    assert.deepEqual(
+      stdout
+        .trim()
+        .split("\n")
+        .filter((name) => !known.has(name)),
+      [],
+    );
   });
 });

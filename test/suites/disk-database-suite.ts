@@ -441,7 +441,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       );
     });
 
-    it("leaves a first part of its writes, each whole, with every synced one, when its process is killed", async () => {
+    it("leaves a first part of its writes, each whole, with every synced one, when its process is killed (add-on-crash)", async () => {
       for (let seed = SEED; seed < SEED + (isFull ? 40 : 4); seed++) {
         const killed = await source.kill(seed);
         try {

@@ -648,7 +648,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         }
       });
 
-      it("closes a connection that shows no protocol within protocolSniffMsMax: silent, or slow at its first words", async () => {
+      it("closes a connection that shows no protocol within protocolSniffMsMax: silent, or slow at its first words (GHSA-6vch-q96h-7gc3)", async () => {
         const timers: { delayMs: number; fn: () => void }[] = [];
         const clock = new SystemClock();
         clock.after = (delayMs, fn) => {
@@ -910,7 +910,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         }
       });
 
-      it("answers compressed messages that are damaged or too large when opened with an error", async () => {
+      it("answers compressed messages that are damaged or too large when opened with an error (CVE-2026-48068, GHSA-5375-pq7m-f5r2, GHSA-99f4-grh7-6pcq)", async () => {
         const { port } = await start({ "/t.T/Echo": echo });
         const { gzipSync } = await import("node:zlib");
         const bomb = gzipSync(Buffer.alloc(10_000_000));

@@ -33,7 +33,7 @@ describe("A client over TLS", () => {
     assert.deepEqual([...new Set(told)], ["localhost", false]);
   });
 
-  it("ends a watch whose servers it does not trust, with what is wrong with their certificate", async () => {
+  it("ends a watch whose servers it does not trust, with what is wrong with their certificate (CVE-2020-15136, GHSA-j86v)", async () => {
     const { port } = server.address() as AddressInfo;
     const untrusted = { code: "UNAVAILABLE", message: "self-signed certificate", outcome: "not-applied" };
     const client = connect({ endpoints: [`localhost:${port}`, `127.0.0.1:${port}`], tls: {} });
@@ -58,7 +58,7 @@ describe("A client over TLS", () => {
     await Promise.all(watches);
   });
 
-  it("goes on with watches and leases where a certificate that was good is wrong for a while", async () => {
+  it("goes on with watches and leases where a certificate that was good is wrong for a while (GHSA-h8g9)", async () => {
     const { port } = server.address() as AddressInfo;
     const client = connect({ endpoints: `localhost:${port}`, tls: { ca }, timeoutMs: 200 });
     await assert.rejects(client.kv.get("a"));

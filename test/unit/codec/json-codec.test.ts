@@ -59,7 +59,7 @@ describe("Messages as JSON", () => {
     assert.deepEqual(fromJson(RANGE, free), strict);
   });
 
-  it("are refused where a value does not fit its field, or they are nested without end", () => {
+  it("are refused where a value does not fit its field, or they are nested without end (CVE-2024-24786)", () => {
     const wrong = [
       5,
       [],

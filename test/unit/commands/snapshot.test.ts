@@ -266,6 +266,20 @@ describe("The snapshot commands, as processes", function () {
     await Promise.all(servers.slice(1).map((each) => each.stop()));
   });
 
+  it("say in words that a path is no file, and make nothing there (etcd PR 21769)", async () => {
+    const [missing, target] = [join(folder, "missing.snap"), join(folder, "not-made")];
+    for (const path of [missing, folder])
+      for (const args of [
+        ["status", path],
+        ["restore", path, "--data-dir", target],
+      ]) {
+        const { exitCode, err } = await run(["snapshot", ...args]);
+        assert.ok(exitCode !== 0 && err.startsWith("Error: ") && err.includes(path), err);
+        assert.doesNotMatch(err, /^\s+at /m);
+      }
+    assert.deepEqual([missing, target].filter(existsSync), []);
+  });
+
   it("refuse a backup with one wrong byte, cut off, or that is none, with 74, and leave all as it was", async () => {
     const whole = readFileSync(backup);
     const prng = createPrng(7);

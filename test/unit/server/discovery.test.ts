@@ -50,6 +50,14 @@ describe("Members that find each other by way of another cluster", () => {
     });
   });
 
+  it("are refused a size that is negative, or no number of members (GHSA-9gp7-6833-wv89)", async () => {
+    const service = await world.start();
+    for (const size of ["-1", "0", "1.5", "NaN", "1e99", ""]) {
+      await world.connect(service).kv.put(`${registry}/_config/size`, size);
+      await assert.rejects(start("a", service.addresses.client[0] ?? ""), /_config\/size does not say/, size);
+    }
+  });
+
   it("need the other cluster no more once they have data", async function () {
     this.timeout(20_000);
     const service = await world.start();

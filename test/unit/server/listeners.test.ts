@@ -138,7 +138,7 @@ describe("The listeners of a server", () => {
     }
   });
 
-  it("tell who shows a certificate to the JSON gateway that it is nobody's user there", async () => {
+  it("tell who shows a certificate to the JSON gateway that it is nobody's user there (CVE-2018-16886)", async () => {
     const ca = authority("CA");
     const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
     const caFile = join(folder, "ca.crt");

@@ -35,7 +35,7 @@ describe("A member with https on all its ports", () => {
   const world = new ServerWorld();
   after(() => world.end());
 
-  it("takes the same certificates on each: etcd had one port that let revoked ones in", async () => {
+  it("takes the same certificates on each: etcd had one port that let revoked ones in (GHSA-3wh4-j44w-pg92)", async () => {
     const ca = authority("CA");
     const revoked = certificate("revoked", { authority: ca });
     const texts = { ...certificate("member", { authority: ca }), ca: ca.cert };

@@ -173,7 +173,7 @@ describe("A listener with TLS", () => {
     for (const socket of [old, now, ...held]) socket.destroy();
   });
 
-  it("speaks no cipher without forward secrecy and authentication, unless it is told to", async () => {
+  it("speaks no cipher without forward secrecy and authentication, unless it is told to (GHSA-5x4g-q5rc-36jp)", async () => {
     const old = {
       maxVersion: "TLSv1.2",
       ciphers: "ECDHE-ECDSA-AES128-SHA:ECDHE-ECDSA-AES128-SHA256",

@@ -42,7 +42,7 @@ describe("The audit log", () => {
     assert.doesNotMatch(JSON.stringify(lines), /secret|c2VjcmV0/);
   });
 
-  it("names refusals, and what streams ask for", async () => {
+  it("names refusals, and what streams ask for (GHSA-vjg6-93fv-qv64)", async () => {
     const stream = api.open("/etcdserverpb.Watch/Watch");
     stream.receive(encodeWatchRequest({ case: "create", request: watchCreate("k") }));
     await until(() => lines.length === 1);

@@ -75,7 +75,7 @@ describe("Users and roles", () => {
       "authManagementInvalid",
     ],
     [
-      "a permission that ends before it begins",
+      "a permission that ends before it begins (etcd PR 15619)",
       alice,
       authChange("roleGrantPermission", { role: "r", permission: permission("b", "a") }),
       "authManagementInvalid",

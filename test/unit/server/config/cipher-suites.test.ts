@@ -22,7 +22,7 @@ describe("The cipher suites of --cipher-suites", () => {
     assert.equal(opensslCiphers([]), undefined);
   });
 
-  it("are refused by name when Go does not know them, or they are broken", () => {
+  it("are refused by name when Go does not know them, or they are broken (GHSA-5x4g-q5rc-36jp)", () => {
     for (const name of ["x", "TLS_RSA_WITH_AES_128_CBC_SHA256"]) {
       assert.throws(
         () => opensslCiphers([name]),

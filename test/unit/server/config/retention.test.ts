@@ -25,7 +25,7 @@ describe("--auto-compaction-retention", () => {
     }
   });
 
-  it("is never negative, which once made etcd compact in a loop", () => {
+  it("is never negative, which once made etcd compact in a loop (GHSA-pm3m-32r3-7mfh)", () => {
     for (const mode of ["periodic", "revision"]) {
       assert.throws(() => parse(mode, "-1"), saying(/whole number/));
     }

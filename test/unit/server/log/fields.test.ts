@@ -3,7 +3,7 @@ import { RequestError, UsageError } from "../../../../src/lib/errors.ts";
 import { loggable } from "../../../../src/server/log/fields.ts";
 
 describe("Fields of a log line", () => {
-  it("hide secrets by name at any depth", () => {
+  it("hide secrets by name at any depth (CVE-2021-28235)", () => {
     const logged = JSON.stringify(
       loggable({
         password: "hunter2",

@@ -57,7 +57,7 @@ describe("The metrics of the transport", () => {
     assert.equal(series.length, limits.clientVersionsMax + 3, "with other, and unknown for each type");
   });
 
-  it("keep the number of series fixed, whatever methods clients invent", async () => {
+  it("keep the number of series fixed, whatever methods clients invent (CVE-2023-47108)", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, true);
     const before = (await registry.render()).split("\n").length;

@@ -14,7 +14,7 @@ const range = op.range("a", { rangeEnd: "b" });
 const compare = compareOf("a", { rangeEnd: bytes("b") });
 
 describe("The budget of a transaction", () => {
-  it("has txnKeysMax for compares, ranges and deletes together, of both branches and of nested transactions", () => {
+  it("has txnKeysMax for compares, ranges and deletes together, of both branches and of nested transactions (etcd PR 22139)", () => {
     assert.equal(fits({ compare: [compare], success: [range], failure: [op.del("a", "b"), range] }), true);
     assert.equal(fits({ compare: times(5, compare) }), false);
     assert.equal(fits({ success: times(5, range) }), false);

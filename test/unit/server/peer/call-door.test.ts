@@ -26,7 +26,7 @@ describe("The door for calls", () => {
     }
   });
 
-  it("refuses bodies that are too long or too slow: callBodyTimeoutMs", async () => {
+  it("refuses bodies that are too long or too slow: callBodyTimeoutMs (etcd PR 22147)", async () => {
     const b = await world.member(2n, { limits: { callBytesMax: 100, callBodyTimeoutMs: 80 } });
     b.network.setPeers([{ id: 1n, peerUrls: ["http://127.0.0.1:1"] }]);
     b.network.start(b.handler);

@@ -145,7 +145,7 @@ describe("Dialling other members", () => {
       assert.ok(!isConnected(b, 1n));
     });
 
-    it("survives plain text and handshakes that never end on its port", async () => {
+    it("survives plain text and handshakes that never end on its port (GHSA-6vch-q96h-7gc3)", async () => {
       const a = await world.member(1n, { listen, tls: mutual, limits: { headersTimeoutMs: 100 } });
       const plain = new URL(a.url);
       plain.protocol = "http:";

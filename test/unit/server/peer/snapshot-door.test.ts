@@ -85,7 +85,7 @@ describe("The door for snapshots", () => {
     assert.equal(member.observer.count("snapshotReceiveEnded true", 2n), 1);
   });
 
-  it("refuses every way in which one is not", async () => {
+  it("refuses every way in which one is not (etcd PR 22145)", async () => {
     const member = await listener();
     const [one, two] = [chunkOf("one"), chunkOf("two")];
     const damaged = Buffer.from(two);

@@ -262,7 +262,7 @@ describe("The data directory", () => {
     await assert.rejects(DataDir.open(fs, "/file/store", silentLog), StorageFailure);
   });
 
-  it("is for its owner only, on the real file system too", async function () {
+  it("is for its owner only, on the real file system too (CVE-2020-15113, etcd PR 11798)", async function () {
     if (process.platform === "win32") this.skip();
     const parent = mkdtempSync(join(tmpdir(), "metastore-dir-"));
     try {

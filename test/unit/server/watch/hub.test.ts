@@ -331,7 +331,7 @@ describe("WatchHub: after a snapshot (A8)", () => {
     assert.deepEqual(revisions, [2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
 
-  it("lets a watcher of a future revision go on waiting", () => {
+  it("lets a watcher of a future revision go on waiting (etcd PR 9775)", () => {
     const world = new WatchWorld();
     const { stream, sink } = world.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 10 }));

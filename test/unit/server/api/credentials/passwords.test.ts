@@ -36,7 +36,7 @@ describe("Passwords", () => {
     assert.ok(longestMs < tookMs / 2, `${longestMs} of ${tookMs} ms`);
   });
 
-  it("wait for each other: passwordsWaitingPerPeerMax of one address, passwordsWaitingMax of all", async () => {
+  it("wait for each other: passwordsWaitingPerPeerMax of one address, passwordsWaitingMax of all (etcd issue 13768)", async () => {
     const ask = (peer: string) => passwords.hash("secret", peer);
     const ofOne = Array.from({ length: limits.passwordsWaitingPerPeerMax }, (_, port) =>
       ask(`10.0.0.1:${port}`),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { generateKeyPairSync } from "node:crypto";
+import { createHmac, generateKeyPairSync } from "node:crypto";
 import { type ByteString, EMPTY } from "../../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
@@ -95,7 +95,7 @@ describe("Simple tokens", () => {
 });
 
 describe("JSON Web Tokens", () => {
-  it("of another algorithm or another key are none of ours", async () => {
+  it("of another algorithm or another key are none of ours (JWT algorithm confusion)", async () => {
     const clock = new SystemClock();
     const ours = jwt("RS256", pairOf(rsa), clock);
     for (const theirs of [
@@ -109,6 +109,31 @@ describe("JSON Web Tokens", () => {
       .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
       .join(".");
     assert.equal(await ours.verify(`${unsigned}.`), undefined);
+  });
+
+  it("are no good, though rightly signed, where a claim is missing or of another type (etcd PR 15676, CVE-2025-30204)", async () => {
+    const tokens = jwt("HS256", secret, new SystemClock());
+    const signed = (claims: unknown): string => {
+      const text = [{ alg: "HS256" }, claims]
+        .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
+        .join(".");
+      return `${text}.${createHmac("sha256", secret.privateKey).update(text).digest("base64url")}`;
+    };
+    const good = { username: "root", revision: 9, exp: 9_999_999_999 };
+    assert.deepEqual(await tokens.verify(signed(good)), { user: "root", checkedAt: 9 });
+    for (const [name, right] of Object.entries(good))
+      for (const value of [
+        undefined,
+        null,
+        true,
+        [right],
+        {},
+        -1,
+        typeof right === "string" ? 7 : String(right),
+      ])
+        assert.equal(await tokens.verify(signed({ ...good, [name]: value })), undefined, `${name}: ${value}`);
+    for (const token of [signed(null), signed([]), ".".repeat(1_000_000)])
+      assert.equal(await tokens.verify(token), undefined);
   });
 
   it("are not given out where there is a public key alone", async () => {

@@ -59,7 +59,7 @@ describe("The hosts of the key API", () => {
     }
   });
 
-  it("are no others: neither reads nor writes nor health, and the answer names the flag", async () => {
+  it("are no others: neither reads nor writes nor health, and the answer names the flag (CVE-2018-1099, CVE-2018-5702)", async () => {
     for (const [method, path] of [
       ["GET", "/k"],
       ["PUT", "/k"],

@@ -21,7 +21,7 @@ describe("An HTTP endpoint", () => {
   });
   afterEach(() => world.stop());
 
-  it("answers 408 to headers that trickle in", async () => {
+  it("answers 408 to headers that trickle in (etcd PR 22143)", async () => {
     const socket = connect(world.port, "127.0.0.1");
     const trickle = setInterval(() => socket.write("X-Slow: 1\r\n"), 20);
     socket.write("GET /health HTTP/1.1\r\nHost: a\r\n");

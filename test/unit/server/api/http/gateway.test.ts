@@ -203,7 +203,7 @@ describe("The JSON gateway", () => {
     call.destroy();
   });
 
-  it("lets others in while a stream sends thousands of requests in one piece", async () => {
+  it("lets others in while a stream sends thousands of requests in one piece (loop-lag)", async () => {
     const { lines, call } = open("/v3/watch", "{}".repeat(30_000));
     call.write(`{"create_request":{"key":"${base64("a")}"}}`);
     let turns = 0;

@@ -70,7 +70,7 @@ describe("Members over plain HTTP", () => {
       assert.deepEqual(world.node.changes, []);
     });
 
-    it("takes no orders from foreign web pages, which may send a POST without asking", async () => {
+    it("takes no orders from foreign web pages, which may send a POST without asking (CVE-2018-1098)", async () => {
       const page = { origin: "http://evil.example" };
       assert.equal((await post("/4", "http://h:4", page)).status, 403);
       assert.equal((await post("/4", "http://h:4", { origin: "null" })).status, 403);

@@ -177,7 +177,7 @@ describe("Connection", () => {
       ]);
     });
 
-    it("that overflow a stream's window end the connection", () => {
+    it("that overflow a stream's window end the connection (CVE-2026-21714)", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing), windowUpdate(1, 2_147_483_647 - 65_535));
       assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 65_536]])), [
@@ -409,7 +409,7 @@ describe("Connection", () => {
       }
     });
 
-    it("end a connection that sends more than http2CrumbsMax crumbs of a message, one after the other", () => {
+    it("end a connection that sends more than http2CrumbsMax crumbs of a message, one after the other (CVE-2026-84304, h2-tiny-data)", () => {
       const peer = opened();
       const begun = dataFrame(1, messageOf(contentOf(100_000)).subarray(0, 100));
       peer.send(headersFrame(1, requestFields("/t.T/Echo")), begun);
@@ -423,7 +423,7 @@ describe("Connection", () => {
       assert.equal(peer.send(dataFrame(1, Buffer.alloc(1))).at(-1), "GOAWAY 1 ENHANCE_YOUR_CALM");
     });
 
-    it("hold calls that their peer has given up, and that still run, to concurrentStreamsMax", async () => {
+    it("hold calls that their peer has given up, and that still run, to concurrentStreamsMax (CVE-2023-44487)", async () => {
       const peer = opened({ concurrentStreamsMax: 2 });
       peer.send(callOf(1, "Late", nothing), resetFrame(1), callOf(3, "Never", nothing));
       assert.deepEqual(peer.send(callOf(5, "Echo", nothing)), ["RST_STREAM 5 REFUSED_STREAM"]);

@@ -26,7 +26,7 @@ describe("HeaderBlock", () => {
     assert.throws(() => block.append(Buffer.alloc(1), 0, 1, 100), isTooMuch);
   });
 
-  it("is not collected beyond 64 frames, however small", () => {
+  it("is not collected beyond 64 frames, however small (CVE-2023-45288, CVE-2024-27983)", () => {
     const block = new HeaderBlock(1, false, false);
     for (let i = 0; i < 64; i++) block.append(Buffer.alloc(0), 0, 0, 100);
     assert.throws(() => block.append(Buffer.alloc(0), 0, 0, 100), isTooMuch);

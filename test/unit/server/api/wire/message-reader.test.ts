@@ -145,7 +145,7 @@ describe("MessageReader", () => {
     assert.equal(sink.keptBytes, 0);
   });
 
-  it("keeps memory for what has arrived, not for what was declared", () => {
+  it("keeps memory for what has arrived, not for what was declared (CVE-2024-37168, GHSA-7v5v-9h63-cj86)", () => {
     const { sink, reader } = createReader();
     push(reader, Buffer.concat([Buffer.from([0]), uint32(BYTES_MAX), contentOf(95)]));
     assert.ok(sink.keptBytes <= 256);

@@ -144,7 +144,7 @@ describe("A snapshot", () => {
     await store.write(metadata(4), chunks(8));
   });
 
-  it("is not begun where there is no room for what it takes at least", async () => {
+  it("is not begun where there is no room for what it takes at least (etcd PR 22145)", async () => {
     const { fs, store } = await newStore();
     fs.capacityBytes = limits.snapshotSpareBytes + (10 << 20);
     let isRead = false;

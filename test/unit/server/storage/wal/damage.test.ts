@@ -105,7 +105,7 @@ describe("Damage to a log", function () {
   for (const isClosed of [false, true]) {
     const how = isClosed ? "closed" : "killed right after its last acknowledgement";
 
-    it(`of one bit anywhere is detected, or costs nothing, when it was ${how}`, async () => {
+    it(`of one bit anywhere is detected, or costs nothing, when it was ${how} (etcd PR 11924)`, async () => {
       const { files, expected } = await sampleLog(isClosed);
       const [[path, content]] = [...files] as [[string, Buffer]];
       const result = counts();

@@ -213,7 +213,7 @@ describe("The decoders of the log", () => {
     );
   });
 
-  it("refuse forged counts and sizes without reserving memory for them", () => {
+  it("refuse forged counts and sizes without reserving memory for them (CVE-2020-15106, GHSA-p4g4-wgrh-qrg2)", () => {
     const forged = Buffer.alloc(24, 0xff);
     for (const kind of [1, 2, 3]) {
       forged.writeUInt32LE(kind, 0);

@@ -22,7 +22,7 @@ function replay(firstIndex = 1, isContinuation = false): LogReplay {
 }
 
 describe("Replaying a log", () => {
-  it("refuses a gap, and an entry that a snapshot stands for already", () => {
+  it("refuses a gap, and an entry that a snapshot stands for already (CVE-2020-15112, GHSA-m332-53r6-2w93)", () => {
     const log = replay();
     log.enter("segment", 0);
     for (const at of entries(1, 3)) log.entry(at);
