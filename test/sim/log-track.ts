@@ -1,11 +1,10 @@
+import { crc32 } from "../../src/lib/crc32.ts";
 import type { Entry } from "../../src/server/raft/index.ts";
 import { hashText } from "./random.ts";
 
 /** Entries before `index` and that one, as one number: equal hashes, equal logs up to there. */
 export function prefixHash(before: number, entry: Entry): number {
-  let hash = hashText(`${entry.term}:${entry.type}:`, before);
-  for (const byte of entry.data) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
-  return hash;
+  return crc32(entry.data, hashText(`${entry.term}:${entry.type}:`, before));
 }
 
 /** A member's log as the world has seen it grow: terms and prefix hashes behind a snapshot. */
