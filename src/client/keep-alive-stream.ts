@@ -22,9 +22,9 @@ interface Lease {
   readonly id: bigint;
   /** Also those that were stopped and have given away their signal: others may renew the lease, or revoke it. */
   readonly keepers: Set<LeaseKeeper>;
-  /** undefined when others granted it, until it is renewed. */
+  /** undefined when others granted it, or its time was over, until it is renewed. */
   ttlMs: number | undefined;
-  /** When it may end at the server, by performance.now(); undefined as long as the TTL is. */
+  /** When it may end at the server, by performance.now(); undefined when others granted it, until it is renewed. */
   expiresMs: number | undefined;
   /** Whether a keeper waits for the server to renew it. */
   isAsked: boolean;
@@ -99,7 +99,8 @@ export class KeepAliveStream {
   /** @param expiresMs when the keeper gives up unless the lease is renewed, by performance.now(); absent: when it may have ended */
   keep(id: bigint, expiresMs?: number): LeaseKeeper {
     const lease = this.#kept.get(id) ?? this.#recall(id);
-    const endMs = expiresMs ?? lease.expiresMs ?? performance.now() + firstRenewalMsMax;
+    const knownMs = lease.ttlMs === undefined ? undefined : lease.expiresMs;
+    const endMs = expiresMs ?? knownMs ?? performance.now() + firstRenewalMsMax;
     const keeper = new LeaseKeeper(id, endMs, {
       stopped: () => this.#stopped(lease, keeper),
       held: () => {
@@ -272,9 +273,11 @@ export class KeepAliveStream {
   #recall(id: bigint): Lease {
     const lease = this.#granted.get(id);
     this.#granted.delete(id);
-    // Others may have renewed what should be over by now.
-    const isOver = (lease?.expiresMs ?? Number.POSITIVE_INFINITY) <= performance.now();
-    return lease === undefined || isOver ? unknownLease(id) : lease;
+    if (lease === undefined) return unknownLease(id);
+    const { expiresMs } = lease;
+    // Others may have renewed what should be over by now: a server is asked, but no signal vouches for it until one has answered.
+    const isOver = expiresMs !== undefined && expiresMs <= performance.now();
+    return isOver ? { ...unknownLease(id), expiresMs } : lease;
   }
 }
 

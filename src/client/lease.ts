@@ -91,7 +91,10 @@ export class LeaseClient {
     return response.leases.map((lease) => lease.id);
   }
 
-  /** Renews the lease now and every third of its TTL. */
+  /**
+   * Renews the lease now and every third of its TTL. Where its time is over for all that this client knows, a `signal` that is asked for
+   * before the first "renewed" is aborted.
+   */
   keepAlive(id: bigint): LeaseKeeper {
     checkArgument("lease.keepAlive", "the id", id, kinds.id);
     return this.#keepAliveStream.keep(id);

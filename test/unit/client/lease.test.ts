@@ -157,6 +157,23 @@ describe("lease keepers", () => {
     assert.equal(long.signal.aborted, false);
   });
 
+  it("vouch for a lease whose time was over before they began only once a server has renewed it", async () => {
+    const server = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": (request) =>
+          encodeLeaseGrantResponse({ header, id: decodeLeaseGrantRequest(request).id, ttl: 1, error: "" }),
+      },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => 60) },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    for (const id of [1n, 2n]) await lease.grant(1, { id });
+    await sleep(1_050);
+    assert.equal(lease.keepAlive(1n).signal.aborted, true);
+    const renewedByOthers = lease.keepAlive(2n);
+    await once(renewedByOthers, "renewed");
+    assert.equal(renewedByOthers.signal.aborted, false);
+  });
+
   it("answer by the clock when the event loop was blocked, also who took the signal before", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const client = open({ endpoints: server.endpoint });
