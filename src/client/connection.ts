@@ -97,6 +97,10 @@ export class Connection {
     return [...this.#sockets].reduce((sum, socket) => sum + socket.bytesRead, 0);
   }
 
+  get isReady(): boolean {
+    return this.#client?.getChannel().getConnectivityState(false) === connectivityState.READY;
+  }
+
   /**
    * Waits until the channel is ready or has failed; a failed one answers the next call at once with its reason.
    *
@@ -234,7 +238,7 @@ export class Connection {
    * under way on the connection before, which the server lets end, and another address of the host may have answered.
    */
   #rest(): void {
-    const isReady = this.#client?.getChannel().getConnectivityState(false) === connectivityState.READY;
+    const { isReady } = this;
     if (!isReady && !this.isBusy)
       this.#hangUp(new CallFailure(grpcCode.unavailable, "no connection in time", false));
   }

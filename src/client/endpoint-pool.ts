@@ -1,11 +1,16 @@
 import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
+import { grpcCode } from "../lib/errors.ts";
+import { CallFailure } from "./call-failure.ts";
 import { Connection } from "./connection.ts";
 import type { Endpoint } from "./endpoint.ts";
 import type { ResolvedOptions, TlsOptions } from "./options.ts";
 import { shuffled } from "./retry.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
+
+/** A connection that takes longer is not waited for alone. */
+const dialAloneMsMax = 500;
 
 /**
  * The connections of a client. Calls and streams stay with one server while it answers and move to the next when it does
@@ -61,6 +66,29 @@ export class EndpointPool {
   /** Moves on from `connection`; a second failure of a server already left changes nothing. */
   leave(connection: Connection): void {
     if (this.current() === connection) this.#turns.push(this.#turns.shift()!);
+  }
+
+  /**
+   * Connection.settle, for a call that may go elsewhere. A member that starts takes connections and says nothing: where this one is slow
+   * the others are dialled beside it.
+   *
+   * @throws CallFailure also as soon as another one is ready
+   */
+  async settle(connection: Connection, timeoutMs: number): Promise<void> {
+    if (this.size === 1 || connection.isReady) return connection.settle(timeoutMs);
+    let timer: NodeJS.Timeout | undefined;
+    const overtaken = new Promise<never>((_, reject) => {
+      const aloneMs = Math.min(dialAloneMsMax, timeoutMs / 2);
+      const dial = async (other: Connection): Promise<void> => {
+        await other.settle(timeoutMs - aloneMs);
+        if (other.isReady)
+          reject(new CallFailure(grpcCode.unavailable, "it is slow to take a connection", false));
+      };
+      timer = setTimeout(() => {
+        for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);
+      }, aloneMs);
+    });
+    await Promise.race([connection.settle(timeoutMs), overtaken]).finally(() => clearTimeout(timer));
   }
 
   /** Waits; no longer than until the client is closed or `signal` aborted. */

@@ -127,7 +127,7 @@ export class ResumingStream {
     this.#connection = connection;
     const turnEndMs = performance.now() + Math.min(this.#options.timeoutMs / this.#pool.size, tokenMsMax);
     try {
-      await connection.settle(this.#options.connectTimeoutMs);
+      await this.#pool.settle(connection, this.#options.connectTimeoutMs);
       this.#metadata = await this.#authenticator.metadata(connection, turnEndMs);
       if (this.#isClosed) return;
       const metadata = this.#metadata.clone();

@@ -24,6 +24,8 @@ interface Attempt {
   /** By performance.now(), as all times here: the computer's clock may be set meanwhile. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
+  /** Whether another member may have it. */
+  readonly isMovable: boolean;
 }
 
 /**
@@ -65,7 +67,13 @@ export class UnaryCaller {
         const patienceMs = (deadlineMs - performance.now()) / turnsLeft;
         const answer = this.#attempt(
           connection,
-          { path: method.path, bytes, deadlineMs, signal },
+          {
+            path: method.path,
+            bytes,
+            deadlineMs,
+            signal,
+            isMovable: endpoints > 1 && options.isTriedOnce !== true,
+          },
           patienceMs,
         );
         // Also when setEndpoints() has left a single one meanwhile: an answer that nobody awaits would end the process.
@@ -92,13 +100,17 @@ export class UnaryCaller {
   /** @param patienceMs how long the member may take to give a token: one that is cut off from its cluster gives none */
   async #attempt(
     connection: Connection,
-    { path, bytes, deadlineMs, signal }: Attempt,
+    { path, bytes, deadlineMs, signal, isMovable }: Attempt,
     patienceMs: number,
   ): Promise<Buffer> {
     if (signal?.aborted) throw abortedFailure(false);
     const turnEndMs = performance.now() + patienceMs;
     const leftMs = Math.max(deadlineMs - performance.now(), 0);
-    await unlessAborted(connection.settle(Math.min(leftMs, this.#options.connectTimeoutMs)), signal);
+    const connectMs = Math.min(leftMs, this.#options.connectTimeoutMs);
+    await unlessAborted(
+      isMovable ? this.#pool.settle(connection, connectMs) : connection.settle(connectMs),
+      signal,
+    );
     for (let isRenewed = false; ; isRenewed = true) {
       const metadata = await unlessAborted(this.#authenticator.metadata(connection, turnEndMs), signal);
       try {

@@ -44,8 +44,13 @@ describe("A lease whose three members are slow", () => {
       openCalls.add(call);
       return call;
     };
-    const connection = { endpoint: { name: "" }, settle: () => {}, duplex };
-    const pool = { size: 3, current: () => connection, leave: () => {} } as unknown as EndpointPool;
+    const connection = { endpoint: { name: "" }, duplex };
+    const pool = {
+      size: 3,
+      current: () => connection,
+      settle: () => {},
+      leave: () => {},
+    } as unknown as EndpointPool;
     const tokens = { metadata: () => new Metadata(), forgetIfStale: () => false } as unknown as Authenticator;
     leases = new KeepAliveStream(
       (handlers) => new ResumingStream("", pool, tokens, resolveOptions({}), handlers),

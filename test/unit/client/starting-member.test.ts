@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { encodeLeaseKeepAliveResponse, encodePutResponse } from "../../../src/codec/index.ts";
+import { openClients, startFakeServer } from "./fake-server.ts";
+
+const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
+
+describe("Beside a member that takes connections and says nothing, as one that starts", () => {
+  const open = openClients();
+  const waiting: Socket[] = [];
+  let starting: Server;
+  let endpoints: string[];
+
+  beforeEach(async () => {
+    starting = createServer({ pauseOnConnect: true }, (socket) => waiting.push(socket));
+    await once(starting.listen(0, "127.0.0.1"), "listening");
+    const { endpoint } = await startFakeServer({
+      unary: { "KV/Put": () => encodePutResponse({ header, prevKv: undefined }) },
+      duplex: {
+        "Lease/LeaseKeepAlive": (call) => {
+          call.on("error", () => undefined);
+          call.on("data", () => call.write(encodeLeaseKeepAliveResponse({ header, id: 7n, ttl: 9 })));
+        },
+      },
+    });
+    endpoints = [`127.0.0.1:${(starting.address() as AddressInfo).port}`, endpoint];
+  });
+  afterEach(() => {
+    starting.close();
+    for (const socket of waiting.splice(0)) socket.destroy();
+  });
+
+  it("a write goes to another one, also with less time than a connection may take", async () => {
+    await open({ endpoints, timeoutMs: 2_000 }).kv.put("a", "b");
+  });
+
+  it("a lease is renewed by another one long before a connection is given up", async () => {
+    const { lease } = open({ endpoints, connectTimeoutMs: 60_000 });
+    assert.equal(await lease.keepAliveOnce(7n), 9);
+  });
+});
