@@ -14,6 +14,9 @@ export interface TcpGatewayOptions {
 }
 
 const DIAL_TIMEOUT_MS = 2_000;
+/** The beginnings of HTTP/2 and of TLS, which a server answers at once, whatever is asked later. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: that byte begins a handshake
+const GREETING = /^(?:PRI|\x16)/;
 
 /** Hands each connection on to one of the servers, in turn, byte by byte: what is said on it is theirs, TLS too. */
 export class TcpGateway {
@@ -66,8 +69,7 @@ export class TcpGateway {
       if (!error && this.#isOwn(target, address)) server.destroy(new Error("it is the gateway itself"));
     });
     const onRefused = (error: Error): void => {
-      this.#awayUntilMs.set(target, performance.now() + this.#options.retryMs);
-      this.#options.onAway(target, error.message);
+      this.#leaveOut(target, error.message);
       this.#serve(client, others);
     };
     server.once("error", onRefused);
@@ -77,9 +79,27 @@ export class TcpGateway {
       this.#awayUntilMs.delete(target);
       server.once("close", () => client.destroy());
       client.once("close", () => server.destroy());
+      if (others.length > 0)
+        client.once("data", (first: Buffer) => this.#expectAnswer(first, server, target));
       client.pipe(server);
       server.pipe(client);
     });
+  }
+
+  /** A member that starts takes connections, and says nothing. Its client is let go: what it has sent may be a write. */
+  #expectAnswer(first: Buffer, server: Socket, target: GatewayTarget): void {
+    if (!GREETING.test(first.toString("latin1", 0, 3))) return;
+    const timer = setTimeout(() => {
+      if (server.bytesRead > 0) return;
+      this.#leaveOut(target, "it takes connections, and does not answer");
+      server.destroy();
+    }, DIAL_TIMEOUT_MS);
+    server.once("close", () => clearTimeout(timer));
+  }
+
+  #leaveOut(target: GatewayTarget, reason: string): void {
+    this.#awayUntilMs.set(target, performance.now() + this.#options.retryMs);
+    this.#options.onAway(target, reason);
   }
 
   #isOwn(target: GatewayTarget, address: string): boolean {

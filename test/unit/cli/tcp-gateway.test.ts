@@ -55,6 +55,26 @@ describe("The gateway", () => {
     }
   });
 
+  it("leaves a member that takes connections and does not return a greeting, as one that starts", async () => {
+    const [a = 0, b = 0] = await freePorts(2);
+    const starting = createServer((socket) => socket.resume()).listen(a, host);
+    const serving = await named("b", b);
+    const away: GatewayTarget[] = [];
+    const targets = [a, b].map((port) => ({ host, port }));
+    const gateway = new TcpGateway({ targets, retryMs: 60_000, onAway: (target) => away.push(target) });
+    const port = await gateway.listen(host, 0);
+    try {
+      const client = connect({ host, port }).resume();
+      client.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+      await once(client, "close");
+      assert.deepEqual(away, [targets[0]]);
+      assert.deepEqual([await ask(port, "1"), await ask(port, "2")], ["b:1", "b:2"]);
+    } finally {
+      gateway.close();
+      for (const server of [starting, serving]) server.close();
+    }
+  });
+
   it("passes over a name that has come to mean itself (CVE-2020-15114)", async () => {
     const [own = 0, a = 0] = await freePorts(2);
     const reasons: string[] = [];
