@@ -22,7 +22,7 @@ export function withoutSwitchValues(argv: readonly string[], flags: FlagKinds): 
   const names = switchNames(flags);
   const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
   let words: string[] = [];
-  for (const word of argv.slice(0, end).flatMap((each) => singleSwitches(each, names))) {
+  for (const word of argv.slice(0, end).flatMap((each) => singleFlags(each, flags))) {
     const [, flag = "", value] = /^(-[^=]+)=(.*)$/s.exec(word) ?? [];
     if (!names.has(flag)) words.push(word);
     else if (isSwitchedOn(flag, value!)) words.push(flag);
@@ -43,10 +43,15 @@ function switchNames(flags: FlagKinds): Map<string, string> {
   return names;
 }
 
-/** -qy is -q and -y; any other word stays as it is. */
-function singleSwitches(word: string, names: ReadonlyMap<string, string>): string[] {
-  const singles = /^-\w+$/.test(word) ? [...word.slice(1)].map((char) => `-${char}`) : [word];
-  return singles.every((each) => names.has(each)) ? singles : [word];
+/** -qy is -q and -y, and -yojson is -y and -ojson; any other word stays as it is. */
+function singleFlags(word: string, flags: FlagKinds): string[] {
+  const kindOf = (letter: string) => Object.values(flags).find(({ char }) => char === letter)?.type;
+  if (!word.startsWith("-")) return [word];
+  const letters = [...word.slice(1)];
+  const end = letters.findIndex((letter) => kindOf(letter) !== "boolean");
+  if (end === -1 && letters.length > 0) return letters.map((letter) => `-${letter}`);
+  if (end <= 0 || kindOf(letters[end]!) === undefined) return [word];
+  return [...letters.slice(0, end), letters.slice(end).join("")].map((each) => `-${each}`);
 }
 
 /** What a value says in each of Go's spellings; undefined: it is none of a switch. */

@@ -98,11 +98,18 @@ describe("flags", () => {
   });
 
   it("are called off in whatever spelling they were given: -y --yes=false confirms nothing", () => {
-    const flags = { yes: { type: "boolean", char: "y" }, quiet: { type: "boolean", char: "q" } };
+    const flags = {
+      yes: { type: "boolean", char: "y" },
+      quiet: { type: "boolean", char: "q" },
+      output: { type: "option", char: "o" },
+    };
     const words = (...argv: string[]) => withoutSwitchValues(argv, flags);
     assert.deepEqual(words("-y", "--yes=false"), []);
     assert.deepEqual(words("--yes", "-y=0"), []);
     assert.deepEqual(words("-qy", "--yes=false"), ["-q"]);
+    assert.deepEqual(words("-yo", "json", "--yes=false"), ["-o", "json"]);
+    assert.deepEqual(words("-qyojson", "--yes=false"), ["-q", "-ojson"]);
+    assert.deepEqual(words("-yesterday", "--yes=false"), ["-yesterday"]);
     assert.deepEqual(words("--yes=false", "-y"), ["-y"]);
   });
 
