@@ -20,7 +20,8 @@ export function toPutRecord(
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
-    lease: toHexId(kv.lease),
+    // A server that is asked for keys alone does not tell their leases.
+    ...(fields.isKeysOnly ? {} : { lease: toHexId(kv.lease) }),
   };
 }
 

@@ -48,7 +48,8 @@ In a pipe it is a key a line, escaped as get does it; -o json and jsonl have the
 }
 
 function toRecord(listed: ListedKey): JsonRecord {
-  return toPutRecord({ ...listed, key: toBytes(listed.key), value: Buffer.alloc(0) }, { isKeysOnly: true });
+  const kv = { ...listed, key: toBytes(listed.key), value: Buffer.alloc(0) };
+  return { ...toPutRecord(kv, { isKeysOnly: true }), lease: toHexId(listed.lease) };
 }
 
 function toRow({ key, modRevision, version, lease }: ListedKey): string[] {

@@ -88,6 +88,11 @@ describe("the CLI against a server of its own, as processes", function () {
       assert.notEqual((await shell(`metastore ${command} < /`, env)).exitCode, 0, command);
   });
 
+  it("says nothing of leases in the records of keys alone: the server has not told them", async () => {
+    await client.kv.put("leased", "v", { lease: (await client.lease.grant(60)).id });
+    assert.equal("lease" in JSON.parse(await text(["get", "leased", "--keys", "-o", "jsonl"])), false);
+  });
+
   it("runs many commands in one process, each with its own output, until one fails", async () => {
     const lines = ["put x 'a b'", "# a remark", "", 'put y "1\\n2"', "get x", "get nokey", "get y --keys"];
     const stopped = await run(["batch"], lines.join("\n"));
