@@ -108,7 +108,7 @@ export const limits = {
   metricsConnectionsMax: 32,
   /** How long a new connection may take to show which protocol it speaks, TLS handshake included, each. */
   protocolSniffMsMax: 10_000,
-  /** A connection waits so long for a member that starts. Its client has given up by then, and its request shall not be done later. */
+  /** A connection waits so long for a member that starts. Its client has given up by then; a write in it must not be done hours later. */
   startWaitMsMax: 10_000,
   /** An HTTP/2 connection from which nothing was read for this long must answer a ping. */
   connectionSilenceMsMax: 60_000,

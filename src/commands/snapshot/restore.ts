@@ -51,7 +51,7 @@ export default class SnapshotRestore extends BaseCommand {
   static override description =
     `The member belongs to a new cluster, with new ids: it never joins the one that the backup is from. Keys and leases are those of the backup; a lease has what it had left when the backup was taken. Alarms are gone.
 
-Several members: restore the same file once for each, with its --name and the same --initial-cluster and --bump-revision, and start all of them. The flags are those of serve, and come from the environment as there. A single member of a cluster that runs is not brought back by this: member remove, then member add.
+Several members: restore the same file once for each, by one version of MetaStore, with its --name and the same --initial-cluster and --bump-revision, and start all of them. The flags are those of serve, and come from the environment as there. A single member of a cluster that runs is not brought back by this: member remove, then member add.
 
 FILE is what metastore snapshot save or etcdctl snapshot save has made, also from a real etcd, with its users and roles. The whole backup is checked before anything is made; from stdin it waits in the folder for temporary files (TMPDIR) for that. The directory must be new or empty. A restore that is broken off leaves a directory from which no server starts; run it again.
 

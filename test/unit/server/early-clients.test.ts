@@ -78,7 +78,7 @@ describe("Clients that come before a member can serve", () => {
     await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
   });
 
-  it("wait for startWaitMsMax at most: what they have long given up is not done after all", async () => {
+  it("wait for startWaitMsMax at most: a write that was given up is not done hours later", async () => {
     const clock = new (class extends SystemClock {
       override after(delayMs: number, fn: () => void): Timer {
         return super.after(delayMs === limits.startWaitMsMax ? 10 : delayMs, fn);
