@@ -42,6 +42,8 @@ export class LeaseClient {
   }
 
   /**
+   * A grant that has taken more than half of its TTL is renewed once before it is answered.
+   *
    * @param ttl seconds; the server raises it to its smallest (2 by default) and answers what it granted
    * @param options.id in place of an id that the server chooses
    */
@@ -54,6 +56,10 @@ export class LeaseClient {
     const askedMs = performance.now();
     const response = await this.#caller.call(methods.leaseGrant, { ttl, id: options.id ?? 0n }, options);
     this.#keepAliveStream.granted(response.id, response.ttl, askedMs);
+    // Its time counts from the request, which may have waited for a server. A renewal gives it all again; a keeper tells if none does.
+    const halfMs = response.ttl * 500;
+    if (halfMs > 0 && performance.now() - askedMs > halfMs)
+      await this.keepAliveOnce(response.id, { timeoutMs: halfMs }).catch(() => undefined);
     return jsonable({ header: toHeader(response.header), id: response.id, ttl: response.ttl });
   }
 

@@ -157,6 +157,18 @@ describe("lease keepers", () => {
     assert.equal(long.signal.aborted, false);
   });
 
+  it("keep a lease whose grant took longer than its TTL, as where a server starts", async () => {
+    const server = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": () =>
+          sleep(1_050, encodeLeaseGrantResponse({ header, id: 7n, ttl: 1, error: "" })),
+      },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => 60) },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    assert.equal(lease.keepAlive((await lease.grant(1)).id).signal.aborted, false);
+  });
+
   it("vouch for a lease whose time was over before they began only once a server has renewed it", async () => {
     const server = await startFakeServer({
       unary: {
