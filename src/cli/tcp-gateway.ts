@@ -51,10 +51,11 @@ export class TcpGateway {
     const { targets } = this.#options;
     const first = this.#turn++ % targets.length;
     const rotated = [...targets.slice(first), ...targets.slice(0, first)];
-    const isAway = (target: GatewayTarget): boolean =>
-      (this.#awayUntilMs.get(target) ?? 0) > performance.now();
-    return [...rotated.filter((target) => !isAway(target)), ...rotated.filter(isAway)];
+    return [...rotated.filter((target) => !this.#isAway(target)), ...rotated.filter(this.#isAway)];
   }
+
+  readonly #isAway = (target: GatewayTarget): boolean =>
+    (this.#awayUntilMs.get(target) ?? 0) > performance.now();
 
   #serve(client: Socket, [target, ...others]: readonly GatewayTarget[]): void {
     if (target === undefined || client.destroyed) {
@@ -79,20 +80,22 @@ export class TcpGateway {
       this.#awayUntilMs.delete(target);
       server.once("close", () => client.destroy());
       client.once("close", () => server.destroy());
-      if (others.length > 0)
-        client.once("data", (first: Buffer) => this.#expectAnswer(first, server, target));
+      client.once("data", (first: Buffer) => this.#expectAnswer(first, server, target));
       client.pipe(server);
       server.pipe(client);
     });
   }
 
-  /** A member that starts takes connections, and says nothing. Its client is let go: what it has sent may be a write. */
+  /**
+   * A member that starts takes connections, and says nothing. Where another may serve, its client is let go to come again: what it has
+   * sent may be a write, and is not handed to a second member.
+   */
   #expectAnswer(first: Buffer, server: Socket, target: GatewayTarget): void {
     if (!GREETING.test(first.toString("latin1", 0, 3))) return;
     const timer = setTimeout(() => {
       if (server.bytesRead > 0) return;
       this.#leaveOut(target, "it takes connections, and does not answer");
-      server.destroy();
+      if (!this.#options.targets.every(this.#isAway)) server.destroy();
     }, DIAL_TIMEOUT_MS);
     server.once("close", () => clearTimeout(timer));
   }

@@ -75,6 +75,30 @@ describe("The gateway", () => {
     }
   });
 
+  it("lets a client wait where all members are slow to greet", async () => {
+    const ports = await freePorts(2);
+    const servers = ports.map((port) =>
+      createServer((socket) => setTimeout(() => socket.resume().end("late"), 2_300)).listen(port, host),
+    );
+    const gateway = new TcpGateway({
+      targets: ports.map((port) => ({ host, port })),
+      retryMs: 60_000,
+      onAway() {},
+    });
+    const port = await gateway.listen(host, 0);
+    const greet = async (): Promise<string> => {
+      const client = connect({ host, port });
+      client.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+      return (await client.toArray()).join("");
+    };
+    try {
+      assert.deepEqual([await greet(), await greet()], ["", "late"]);
+    } finally {
+      gateway.close();
+      for (const server of servers) server.close();
+    }
+  });
+
   it("passes over a name that has come to mean itself (CVE-2020-15114)", async () => {
     const [own = 0, a = 0] = await freePorts(2);
     const reasons: string[] = [];
