@@ -72,7 +72,7 @@ export class EndpointPool {
    * Connection.settle, for a call that may go elsewhere. A member that starts takes connections and says nothing: where this one is slow
    * the others are dialled beside it.
    *
-   * @throws CallFailure also as soon as another one is ready
+   * @throws CallFailure also as soon as another one answers
    */
   async settle(connection: Connection, timeoutMs: number): Promise<void> {
     if (this.size === 1 || connection.isReady) return connection.settle(timeoutMs);
@@ -81,7 +81,11 @@ export class EndpointPool {
       const aloneMs = Math.min(dialAloneMsMax, timeoutMs / 2);
       const dial = async (other: Connection): Promise<void> => {
         await other.settle(timeoutMs - aloneMs);
-        if (other.isReady)
+        if (!other.isReady) return;
+        // One that has long been idle is "ready" also when the network has forgotten it.
+        const { bytesRead } = other;
+        await other.ask();
+        if (other.bytesRead > bytesRead)
           reject(new CallFailure(grpcCode.unavailable, "it is slow to take a connection", false));
       };
       timer = setTimeout(() => {

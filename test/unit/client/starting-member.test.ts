@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { encodeLeaseKeepAliveResponse, encodePutResponse } from "../../../src/codec/index.ts";
+import { startFakeNetwork, stopFakeNetworks } from "../../harness/fake-network.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
@@ -28,11 +29,20 @@ describe("Beside a member that takes connections and says nothing, as one that s
   });
   afterEach(() => {
     starting.close();
+    stopFakeNetworks();
     for (const socket of waiting.splice(0)) socket.destroy();
   });
 
   it("a write goes to another one, also with less time than a connection may take", async () => {
     await open({ endpoints, timeoutMs: 2_000 }).kv.put("a", "b");
+  });
+
+  it("no write is given to a connection from before that the network has forgotten: nobody would know its outcome", async () => {
+    const network = await startFakeNetwork(Number(endpoints[1]!.split(":")[1]));
+    const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 1_500 });
+    await client.maintenance.status({ endpointIndex: 1 }).catch(() => undefined);
+    network.forget();
+    await assert.rejects(client.kv.put("a", "b"), { outcome: "not-applied" });
   });
 
   it("a lease is renewed by another one long before a connection is given up", async () => {
