@@ -1,4 +1,6 @@
+import type { Clock } from "../lib/clock.ts";
 import { RequestError } from "../lib/errors.ts";
+import type { Log } from "../lib/log.ts";
 import {
   areSameMembers,
   type ClusterStart,
@@ -9,7 +11,6 @@ import {
   refuseSecondBootstrap,
 } from "./cluster-bootstrap.ts";
 import { defaultClusterToken, type InitialMembers } from "./config/index.ts";
-import type { StartContext } from "./start-context.ts";
 import { hasStarted } from "./state/index.ts";
 
 const LOOK_MS = 500;
@@ -54,7 +55,7 @@ export class OldCluster {
    * anything. Throws UsageError as decide() does, and RequestError stopped when `signal` fires.
    */
   async outwait(
-    { clock, log }: Pick<StartContext, "clock" | "log">,
+    { clock, log }: { readonly clock: Clock; readonly log: Log },
     signal: AbortSignal | undefined,
   ): Promise<void> {
     if (this.#found === undefined) return;

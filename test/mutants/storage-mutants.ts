@@ -203,8 +203,8 @@ export const storageMutants: readonly Mutant[] = [
     number: 236,
     rule: "a new member's name is durable before it serves",
     file: "data-dir.ts",
-    from: '      await this.#fs.rename(draft, join(this.path, "member"));\n      await this.#fs.syncDirectory(this.path);\n',
-    to: '      await this.#fs.rename(draft, join(this.path, "member"));\n',
+    from: '      else await this.#fs.rename(draft, join(this.path, "member"));\n      await this.#fs.syncDirectory(this.path);\n',
+    to: '      else await this.#fs.rename(draft, join(this.path, "member"));\n',
   },
   {
     number: 237,

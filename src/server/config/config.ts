@@ -40,7 +40,7 @@ export interface Config extends Topology {
   readonly isQuotaAlarmClearing: boolean;
   readonly autoCompaction: AutoCompaction;
   /** Makes compactions gentler than they are by themselves. */
-  readonly compactionPace: { readonly biteRecordsMax: number; readonly restMsMin: number };
+  readonly compactionPace: { readonly biteRecordsMax: number | undefined; readonly restMsMin: number };
   readonly corruptionChecks: CorruptionChecks;
   readonly txnOpsMax: number;
   readonly requestSizeBytesMax: number;
@@ -100,7 +100,6 @@ export function loadConfig(input: ConfigInput): Config {
   const topology = topologyOf(settings, warnings);
   const heartbeatIntervalMs = settings.integer("heartbeat-interval", { min: 1, max: 10_000 });
   const watchProgressIntervalMs = watchProgressIntervalOf(settings);
-  const corsOrigins = settings.list("cors");
   return {
     ...topology,
     discovery: discoveryOf(settings),
@@ -134,11 +133,7 @@ export function loadConfig(input: ConfigInput): Config {
     tls: tlsOf(settings, topology, warnings),
     authentication: authenticationOf(settings),
     selfSignedYears: settings.integer("self-signed-cert-validity", { min: 1, max: 100 }),
-    hasGateway: settings.boolean("enable-grpc-gateway"),
-    corsOrigins,
-    keyApiCorsOrigins: settings.isSet("cors") ? corsOrigins : [],
-    hostWhitelist: settings.list("host-whitelist"),
-    keyApiHosts: keyApiHostsOf(settings, topology),
+    ...webAccessOf(settings, topology),
     isMetricsExtensive: settings.choice("metrics") === "extensive",
     isHeaderDebugged: isHeaderDebugOn(input.env["GODEBUG"]),
     failpoints: failpointsOf(input.env),
@@ -204,10 +199,24 @@ function keepaliveOf(settings: Settings): Config["keepalive"] {
   };
 }
 
+function webAccessOf(
+  settings: Settings,
+  topology: Topology,
+): Pick<Config, "hasGateway" | "corsOrigins" | "keyApiCorsOrigins" | "hostWhitelist" | "keyApiHosts"> {
+  const corsOrigins = settings.list("cors");
+  return {
+    hasGateway: settings.boolean("enable-grpc-gateway"),
+    corsOrigins,
+    keyApiCorsOrigins: settings.isSet("cors") ? corsOrigins : [],
+    hostWhitelist: settings.list("host-whitelist"),
+    keyApiHosts: keyApiHostsOf(settings, topology),
+  };
+}
+
 function compactionPaceOf(settings: Settings): Config["compactionPace"] {
   const records = settings.integer("compaction-batch-limit", { min: 0, max: Number.MAX_SAFE_INTEGER });
   return {
-    biteRecordsMax: records === 0 ? Number.POSITIVE_INFINITY : records,
+    biteRecordsMax: records === 0 ? undefined : records,
     restMsMin: settings.durationMs("compaction-sleep-interval"),
   };
 }

@@ -156,20 +156,7 @@ function registerCounters(registry: MetricsRegistry, { counters, operations }: M
   const counter = (name: string, help: string, pull: () => number): void =>
     registry.pulledCounter({ name, help }, pull);
   if (counters !== undefined) {
-    registry.pulledGauge(
-      { name: "etcd_server_proposals_pending", help: "Proposals waiting for their answer." },
-      () => counters().proposalsPending,
-    );
-    registry.pulledGauge({ name: "etcd_disk_defrag_inflight", help: "1 while a defragmentation runs." }, () =>
-      flag(counters().isDefragmenting),
-    );
-    registry.pulledGauge(
-      {
-        name: "etcd_server_snapshot_apply_in_progress_total",
-        help: "1 while a snapshot of the leader is applied.",
-      },
-      () => flag(counters().isInstallingSnapshot),
-    );
+    registerWorkUnderWay(registry, counters);
     counter(
       "etcd_server_learner_promote_successes",
       "Learners that this member made voters as the leader.",
@@ -215,6 +202,25 @@ function registerCounters(registry: MetricsRegistry, { counters, operations }: M
       () => operations().putBytes,
     );
   }
+}
+
+function registerWorkUnderWay(
+  registry: MetricsRegistry,
+  counters: NonNullable<MetricsSources["counters"]>,
+): void {
+  const gauge = (name: string, help: string, pull: () => number): void =>
+    registry.pulledGauge({ name, help }, pull);
+  gauge(
+    "etcd_server_proposals_pending",
+    "Proposals waiting for their answer.",
+    () => counters().proposalsPending,
+  );
+  gauge("etcd_disk_defrag_inflight", "1 while a defragmentation runs.", () =>
+    flag(counters().isDefragmenting),
+  );
+  gauge("etcd_server_snapshot_apply_in_progress_total", "1 while a snapshot of the leader is applied.", () =>
+    flag(counters().isInstallingSnapshot),
+  );
 }
 
 function flag(value: boolean): number {

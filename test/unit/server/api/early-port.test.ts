@@ -5,13 +5,13 @@ import { createServer, connect as dial, type Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as dialTls } from "node:tls";
-import { SystemClock, type Timer } from "../../../src/lib/clock.ts";
-import { limits } from "../../../src/lib/limits.ts";
-import { silentLog } from "../../../src/lib/log.ts";
-import { ConnectionRoom, EarlyPort } from "../../../src/server/api/index.ts";
-import { startServer } from "../../../src/server/server.ts";
-import { freePorts } from "../../harness/ports.ts";
-import { ServerWorld, tlsFile } from "./server-world.ts";
+import { SystemClock, type Timer } from "../../../../src/lib/clock.ts";
+import { limits } from "../../../../src/lib/limits.ts";
+import { silentLog } from "../../../../src/lib/log.ts";
+import { ConnectionRoom, EarlyPort } from "../../../../src/server/api/index.ts";
+import { startServer } from "../../../../src/server/server.ts";
+import { freePorts } from "../../../harness/ports.ts";
+import { ServerWorld, tlsFile } from "../server-world.ts";
 
 /** A connection to a port that is about to be open. */
 async function reach(port: number): Promise<Socket> {
