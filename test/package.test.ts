@@ -59,6 +59,15 @@ describe("The package, packed and installed", function () {
     }
   });
 
+  it("is required where no module can be, as by jest", async () => {
+    writeFileSync(
+      join(folder, "f.cjs"),
+      `const { connect } = require("metastore-kv");(async () => {${use}})();`,
+    );
+    const args = ["--no-experimental-require-module", "f.cjs", server.endpoint];
+    assert.equal((await run(process.execPath, args, { cwd: folder, timeout: 20_000 })).stdout, "b\n0\n");
+  });
+
   it("has types for both, with and without a bundler, and for those who check the types of libraries", async () => {
     const text = `import { connect, type KeyValue } from "metastore-kv";
       const client = connect("a:1");
