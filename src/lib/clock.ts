@@ -10,7 +10,7 @@ export interface Clock {
   nowMs(): number;
   /** Wall-clock milliseconds since the Unix epoch: for people, never for decisions. */
   wallMs(): number;
-  /** Runs `fn` once after `delayMs`. A pending timer does not keep the process alive. */
+  /** Runs `fn` once, never before `delayMs` has passed by nowMs(). A pending timer does not keep the process alive. */
   after(delayMs: number, fn: () => void): Timer;
   /** Runs `fn` every `periodMs`, the first time after one period. */
   every(periodMs: number, fn: () => void): Timer;
@@ -46,6 +46,10 @@ const HOLD_PERIOD_MS = 1_000_000;
 /** Node runs a timer of more after a millisecond: some 25 days. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
+function startTimeout(fn: () => void, delayMs: number): NodeJS.Timeout {
+  return setTimeout(fn, Math.min(Math.ceil(delayMs), TIMER_MS_MAX)).unref();
+}
+
 export class SystemClock implements Clock {
   nowMs(): number {
     return performance.now();
@@ -55,14 +59,18 @@ export class SystemClock implements Clock {
     return Date.now();
   }
 
+  /**
+   * Node's timers count whole milliseconds, so they can fire early. Such a timer is set again for the remaining time. Call
+   * deadlines depend on this: if DEADLINE_EXCEEDED arrives before the deadline, Go's clientv3 sends the write a second time.
+   */
   after(delayMs: number, fn: () => void): Timer {
-    let handle: NodeJS.Timeout;
-    const wait = (leftMs: number): void => {
-      const isLast = leftMs <= TIMER_MS_MAX;
-      handle = setTimeout(isLast ? fn : () => wait(leftMs - TIMER_MS_MAX), Math.min(leftMs, TIMER_MS_MAX));
-      handle.unref();
+    const dueMs = performance.now() + delayMs;
+    const fire = (): void => {
+      const remainingMs = dueMs - performance.now();
+      if (remainingMs > 0) handle = startTimeout(fire, remainingMs);
+      else fn();
     };
-    wait(delayMs);
+    let handle = startTimeout(fire, delayMs);
     return { cancel: () => clearTimeout(handle) };
   }
 

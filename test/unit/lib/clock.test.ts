@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import { SystemClock } from "../../../src/lib/clock.ts";
 
 const clockModule = new URL("../../../src/lib/clock.ts", import.meta.url).href;
 const root = fileURLToPath(new URL("../../..", import.meta.url));
@@ -17,6 +18,22 @@ function run(script: string): string {
 }
 
 describe("SystemClock", () => {
+  it("never fires a timer before its delay has passed, whether the delay is whole or fractional", async () => {
+    const clock = new SystemClock();
+    const hold = clock.holdProcess();
+    const early: string[] = [];
+    for (let i = 0; i < 60; i++) {
+      const delayMs = [1, 1.9, 2.5][i % 3]!;
+      const startMs = clock.nowMs();
+      const elapsedMs = await new Promise<number>((resolve) => {
+        clock.after(delayMs, () => resolve(clock.nowMs() - startMs));
+      });
+      if (elapsedMs < delayMs) early.push(`${delayMs} ms timer after ${elapsedMs} ms`);
+    }
+    hold.cancel();
+    assert.deepEqual(early, []);
+  });
+
   it("lets a process end that only waits for its timers", () => {
     assert.equal(
       run(`clock.after(50, () => console.log("late")); clock.every(50, () => console.log("late"));`),
