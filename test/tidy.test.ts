@@ -306,11 +306,11 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/api/services/service-context.ts": "test/unit/server/api/services/kv.test.ts",
   // A backup's formats, each seen through a whole backup, and what is said when one is damaged.
   "src/server/backup/backup-file.ts": "test/unit/server/backup/file.test.ts",
+  "src/server/state/backup-note.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/census.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/chunk-source.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/digest-check.ts": "test/unit/server/backup/file.test.ts",
   "src/server/backup/etcd-source.ts": "test/unit/server/backup/reader.test.ts",
-  "src/server/backup/own-source.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/bolt/elements.ts": "test/unit/server/backup/bolt/reader.test.ts",
   "src/server/backup/bolt/layout.ts": "test/unit/server/backup/bolt/reader.test.ts",
   "src/server/backup/bolt/page-run.ts": "test/unit/server/backup/bolt/writer.test.ts",

@@ -23,8 +23,6 @@ export class Census {
 
   /** What is wrong with the chunk; undefined when nothing is. */
   add(chunk: StateChunk): string | undefined {
-    if (chunk.meta !== undefined) return "it holds its meta data twice";
-    if (chunk.leases.length > 0 && this.records > 0) return "a lease follows records";
     this.leases += chunk.leases.length;
     for (const record of chunk.records) {
       const { modRevision, sub } = record;
@@ -34,8 +32,6 @@ export class Census {
       ) {
         return `record ${modRevision}/${sub} follows ${this.#modRevision}/${this.#sub}`;
       }
-      if (modRevision > this.#meta.currentRevision)
-        return `record ${modRevision}/${sub} is newer than its state`;
       this.#modRevision = modRevision;
       this.#sub = sub;
       this.records++;

@@ -1,13 +1,12 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import type { StateMeta } from "../state/index.ts";
-import { blocksOf, type SnapshotHeader, type VersionedRecord } from "../storage/index.ts";
+import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { isBolt, metaPageBytes } from "./bolt/index.ts";
 import { Census } from "./census.ts";
 import { type BackupEnd, type ChunkSource, damaged } from "./chunk-source.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
-import { openOwnSource } from "./own-source.ts";
 
 /** What a backup holds; everything in it has been checked. */
 export interface BackupReport extends BackupEnd {
@@ -53,27 +52,17 @@ export class BackupReader {
 
   /** Reads what stands before leases and records. Throws StorageFailure when it is damaged, and what `file` throws. */
   static async open(file: BackupFile): Promise<BackupReader> {
-    const { name, sizeBytes } = file;
     const start = Buffer.alloc(metaPageBytes);
     const read = await file.read(start, 0);
-    const source = isBolt(start.subarray(0, read))
-      ? await openEtcdSource(file)
-      : await openOwnSource(blocksOf(file, sizeBytes), name);
-    return await BackupReader.#of(name, source);
+    if (!isBolt(start.subarray(0, read))) {
+      throw damaged(file.name, "it does not start with the header of an etcd database");
+    }
+    return new BackupReader(file.name, await openEtcdSource(file));
   }
 
   /** The same of the database in a directory that etcdutl has restored. */
   static async ofDatabase(file: BackupFile): Promise<BackupReader> {
-    return await BackupReader.#of(file.name, await openEtcdDatabase(file));
-  }
-
-  static async #of(name: string, source: ChunkSource): Promise<BackupReader> {
-    const { currentRevision, compactRevision, finishedCompactRevision } = source.meta;
-    if (finishedCompactRevision > compactRevision || compactRevision > currentRevision) {
-      await source.chunks.return(undefined as never);
-      throw damaged(name, "its revisions contradict each other");
-    }
-    return new BackupReader(name, source);
+    return new BackupReader(file.name, await openEtcdDatabase(file));
   }
 
   /**

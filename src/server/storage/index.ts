@@ -31,12 +31,9 @@ export {
   FileSnapshotStore,
   readSnapshot,
   type SnapshotContent,
-  type SnapshotFormat,
   type SnapshotHeader,
   type SnapshotStoreOptions,
-  type SnapshotSummary,
   snapshotChunkBytesMax,
-  snapshotFormat,
 } from "./snapshot/index.ts";
 export type { WalBatch, WalOptions, WalStats, WalSync } from "./wal/index.ts";
 export { createWal, type OpenedWal, openWal, Wal } from "./wal/index.ts";

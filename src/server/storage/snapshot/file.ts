@@ -2,7 +2,7 @@ import { dirname } from "node:path";
 import { freeInSteps, writeFully } from "../../../lib/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs.ts";
 import { limits } from "../../../lib/limits.ts";
-import { type SnapshotHeader, snapshotFormat } from "./layout.ts";
+import type { SnapshotHeader } from "./layout.ts";
 import { encodeSnapshot, readSnapshot, type SnapshotContent } from "./stream.ts";
 
 /**
@@ -39,7 +39,7 @@ export async function writeSnapshotFile(
   try {
     let sizeBytes: number;
     try {
-      const pieces = encodeSnapshot(header, chunks, snapshotFormat.digestOfFrames);
+      const pieces = encodeSnapshot(header, chunks);
       sizeBytes = await writePieces(file, pieces, () => checkRoom(fs, dirname(path)));
     } finally {
       await file.close();

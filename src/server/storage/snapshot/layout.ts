@@ -14,18 +14,11 @@ import {
  * The pieces of a snapshot file (DESIGN.md, "Snapshot file"), little-endian:
  *   header  magic 8, version u32, header bytes u32, cluster id u64, member id u64, snapshot mark record, checksum u32
  *   chunk   bytes u32, checksum u32, data; the checksum goes on from the one before it over bytes and data
- *   footer  zero u32, checksum u32, chunk count u64, data bytes u64, digest: see snapshotFormat
+ *   footer  zero u32, checksum u32, chunk count u64, data bytes u64, digest
+ * The digest is the SHA-256 of everything except the data of the chunks, which their checksums protect.
  */
 
-/** The version in the header, which tells what the SHA-256 at the end is of. */
-export const snapshotFormat = {
-  /** All bytes before it: backups by earlier builds, which are only read. */
-  digestOfAll: 1,
-  /** All but the data of chunks, which the checksums guard: what a member writes all the time for itself. */
-  digestOfFrames: 2,
-} as const;
-export type SnapshotFormat = (typeof snapshotFormat)[keyof typeof snapshotFormat];
-const FORMAT_VERSION_MAX = snapshotFormat.digestOfFrames;
+const FORMAT_VERSION = 2;
 export const chunkHeaderBytes = 8;
 export const footerBytes = 24 + digestBytes;
 /** Where the digest stands in the footer. */
@@ -43,13 +36,10 @@ export interface SnapshotHeader {
   readonly metadata: SnapshotMetadata;
 }
 
-export function encodeSnapshotHeader(
-  { clusterId, memberId, metadata }: SnapshotHeader,
-  format: SnapshotFormat,
-): Buffer {
+export function encodeSnapshotHeader({ clusterId, memberId, metadata }: SnapshotHeader): Buffer {
   const bytes = Buffer.alloc(FIXED_BYTES + snapshotMarkRecordBytes(metadata) + 4);
   MAGIC.copy(bytes);
-  bytes.writeUInt32LE(format, 8);
+  bytes.writeUInt32LE(FORMAT_VERSION, 8);
   bytes.writeUInt32LE(bytes.length, 12);
   bytes.writeBigUInt64LE(clusterId, 16);
   bytes.writeBigUInt64LE(memberId, 24);
@@ -64,10 +54,10 @@ export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
     throw damagedSnapshot(path, "it does not begin as a snapshot");
   }
   const version = preamble.readUInt32LE(8);
-  if (version > FORMAT_VERSION_MAX) {
+  if (version !== FORMAT_VERSION) {
     throw new StorageFailure(
-      `${path} has snapshot format ${version}, this MetaStore reads up to ${FORMAT_VERSION_MAX}`,
-      "The data was written by a newer MetaStore (start that version or a later one), or the file is damaged.",
+      `${path} has snapshot format ${version}, but this MetaStore reads only format ${FORMAT_VERSION}`,
+      "Either another version of MetaStore wrote the file (start that version), or the file is corrupt.",
     );
   }
   const bytes = preamble.readUInt32LE(12);
@@ -75,13 +65,6 @@ export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
     throw damagedSnapshot(path, `its header claims ${bytes} bytes`);
   }
   return bytes;
-}
-
-/** Of a preamble that snapshotHeaderBytes has passed. */
-export function snapshotFormatOf(preamble: Buffer): SnapshotFormat {
-  return preamble.readUInt32LE(8) === snapshotFormat.digestOfFrames
-    ? snapshotFormat.digestOfFrames
-    : snapshotFormat.digestOfAll;
 }
 
 /** Throws StorageFailure when the header is not whole. */

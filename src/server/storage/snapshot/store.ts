@@ -128,7 +128,7 @@ export class FileSnapshotStore {
     return join(this.#options.directory, `${hex(index)}-${hex(term)}.snap`);
   }
 
-  /** In place of the term a number that no term has: so earlier builds, too, remove what a crash leaves of it. */
+  /** Returns a temporary name that is unique to this write: a counter takes the place of the term. */
   #draft({ index }: SnapshotMetadata): string {
     const write = (this.#writes++).toString(16).padStart(15, "0");
     return join(this.#options.directory, `${hex(index)}-f${write}.snap.tmp`);

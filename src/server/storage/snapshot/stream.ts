@@ -16,10 +16,7 @@ import {
   footerDigestAt,
   headerChecksum,
   preambleBytes,
-  type SnapshotFormat,
   type SnapshotHeader,
-  snapshotFormat,
-  snapshotFormatOf,
   snapshotHeaderBytes,
 } from "./layout.ts";
 
@@ -28,13 +25,6 @@ import {
  * of what proposals may hold; the rest is for what stands beside it. Members take frames of this size (peer/limits.ts).
  */
 export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1024 * 1024;
-
-/** A snapshot that was read to its end and is whole. */
-export interface SnapshotSummary {
-  readonly sizeBytes: number;
-  /** The digest at the end (snapshotFormat). */
-  readonly sha256: Buffer;
-}
 
 /** A snapshot whose header has been read and checked. */
 export interface SnapshotContent {
@@ -45,26 +35,23 @@ export interface SnapshotContent {
    * Throws StorageFailure. To be iterated once, to its end or with return().
    */
   readonly chunks: AsyncGenerator<Uint8Array, void>;
-  /** To be asked when `chunks` has ended. */
-  summary(): SnapshotSummary;
 }
 
 /**
  * The bytes of a snapshot, in order. Empty chunks are dropped. The pieces are of any size and
- * must not be changed; those of a chunk are the chunk itself, the last one is the digest, `format` says of what.
+ * must not be changed; those of a chunk are the chunk itself, the last one is the digest.
  * Throws what `chunks` throws.
  */
 export async function* encodeSnapshot(
   header: SnapshotHeader,
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  format: SnapshotFormat,
 ): AsyncGenerator<Uint8Array, void> {
   const digest = createDigest();
   const hashed = (bytes: Uint8Array): Uint8Array => {
     digest.update(bytes);
     return bytes;
   };
-  const first = encodeSnapshotHeader(header, format);
+  const first = encodeSnapshotHeader(header);
   yield hashed(first);
   let checksum = headerChecksum(first);
   let chunkCount = 0;
@@ -75,7 +62,6 @@ export async function* encodeSnapshot(
     const chunkHeader = encodeChunkHeader(data, checksum);
     checksum = chunkHeader.readUInt32LE(4);
     yield hashed(chunkHeader);
-    if (format === snapshotFormat.digestOfAll) digest.update(data);
     yield data;
     chunkCount++;
     dataBytes += data.length;
@@ -99,18 +85,7 @@ export async function readSnapshot(
     const rest = await reader.take(snapshotHeaderBytes(preamble, name) - preambleBytes, "header");
     const bytes = Buffer.concat([preamble, rest]);
     const header = decodeSnapshotHeader(bytes, name);
-    let summary: SnapshotSummary | undefined;
-    const onWhole = (sha256: Buffer): void => {
-      summary = { sizeBytes: reader.position, sha256 };
-    };
-    return {
-      header,
-      chunks: readChunks(reader, name, snapshotFormatOf(preamble), headerChecksum(bytes), onWhole),
-      summary() {
-        assert(summary !== undefined, "the snapshot has been read to its end");
-        return summary;
-      },
-    };
+    return { header, chunks: readChunks(reader, name, headerChecksum(bytes)) };
   } catch (error) {
     await reader.close();
     throw error;
@@ -120,9 +95,7 @@ export async function readSnapshot(
 async function* readChunks(
   reader: SnapshotReader,
   name: string,
-  format: SnapshotFormat,
   seed: number,
-  onWhole: (sha256: Buffer) => void,
 ): AsyncGenerator<Uint8Array, void> {
   let checksum = seed;
   let chunkCount = 0;
@@ -136,7 +109,6 @@ async function* readChunks(
         throw damagedSnapshot(name, `chunk ${chunkCount} at byte ${start} claims ${size} bytes`);
       }
       const data = size === 0 ? new Uint8Array(0) : await reader.takeUnhashed(size, `chunk ${chunkCount}`);
-      if (format === snapshotFormat.digestOfAll) reader.digest.update(data);
       checksum = crc32(data, crc32(head, checksum, 0, 4));
       if (head.readUInt32LE(4) !== checksum) {
         throw damagedSnapshot(
@@ -149,7 +121,7 @@ async function* readChunks(
       dataBytes += size;
       yield data;
     }
-    onWhole(await checkFooter(reader, name, chunkCount, dataBytes));
+    await checkFooter(reader, name, chunkCount, dataBytes);
   } finally {
     await reader.close();
   }
@@ -160,7 +132,7 @@ async function checkFooter(
   name: string,
   chunkCount: number,
   dataBytes: number,
-): Promise<Buffer> {
+): Promise<void> {
   const counts = await reader.take(footerDigestAt - chunkHeaderBytes, "footer");
   const digest = reader.digest.finish();
   const digestAt = reader.position;
@@ -184,7 +156,6 @@ async function checkFooter(
   }
   if (!(await reader.isAtEnd()))
     throw damagedSnapshot(name, `more follows its end at byte ${reader.position}`);
-  return stated;
 }
 
 /** Reads blocks forward, digests what it hands out, and knows where it is. */

@@ -1,16 +1,14 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
-import { flatMap } from "../../../../src/lib/eventual.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { encodeBackup } from "../../../../src/server/backup/etcd/index.ts";
 import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
 import { type BackupNote, encodePeerUrls, type StateMachine } from "../../../../src/server/state/index.ts";
-import { encodeSnapshot, type SnapshotHeader, snapshotFormat } from "../../../../src/server/storage/index.ts";
+import type { SnapshotHeader } from "../../../../src/server/storage/index.ts";
 import { randomCommands } from "../../../sim/commands.ts";
 import { applyTo, createState } from "../../../sim/member.ts";
 import { sourceOf } from "./bolt/bolt-world.ts";
-import { encodeBackupNote } from "./old-note.ts";
 
 export const header: SnapshotHeader = {
   clusterId: 0xc1n,
@@ -44,18 +42,6 @@ export async function backupOf(state: StateMachine, of: SnapshotHeader = header)
   const bytes = await joined(pieces).finally(() => view.close());
   assert.equal(bytes.length, sizeBytes);
   return bytes;
-}
-
-/** The same in the format that backups had before, and that members write for each other. */
-export async function ownBackupOf(state: StateMachine, of: SnapshotHeader = header): Promise<Buffer> {
-  const snapshot = state.openSnapshot();
-  const chunks = flatMap(
-    snapshot.chunks,
-    (chunk) => [chunk],
-    () => [encodeBackupNote(note)],
-  );
-  const encoded = encodeSnapshot(of, chunks, snapshotFormat.digestOfAll);
-  return await joined(encoded).finally(() => snapshot.close());
 }
 
 export async function joined(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../src/lib/bytes.ts";
 import { listBackup } from "../../../../src/server/backup/listing.ts";
-import { backupOf, busyState, fileOf, liveKeys, ownBackupOf } from "./backup-world.ts";
+import { backupOf, busyState, fileOf, liveKeys } from "./backup-world.ts";
 
 describe("The keys of a backup", () => {
-  it("are those that are there, in order, in both formats and however far compaction has come", async () => {
+  it("are those that are there, in order, however far compaction has come", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const state = busyState(seed, 40 * seed);
       const { store } = state;
       store.compact(Math.max(store.compactRevision + 1, store.currentRevision - (seed % 7)));
-      const early = await listBackup(fileOf(await ownBackupOf(state)), EMPTY);
+      const early = await listBackup(fileOf(await backupOf(state)), EMPTY);
       const names = early.keys.map(({ key }) => key);
       assert.deepEqual([early.revision, names.length], [store.currentRevision, liveKeys(state)]);
       assert.deepEqual(names, names.toSorted());

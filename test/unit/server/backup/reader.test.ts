@@ -1,27 +1,14 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { crc32c } from "../../../../src/lib/crc32c.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { openOwnSource } from "../../../../src/server/backup/own-source.ts";
+import { encodeBackup } from "../../../../src/server/backup/etcd/index.ts";
 import { BackupReader, inspectBackup } from "../../../../src/server/backup/reader.ts";
-import { encodeStateChunk, type StateMeta } from "../../../../src/server/state/index.ts";
-import {
-  encodeSnapshot,
-  snapshotFormat,
-  type VersionedRecord,
-} from "../../../../src/server/storage/index.ts";
-import {
-  backupOf,
-  blocksOf,
-  busyState,
-  fileOf,
-  header,
-  liveKeys,
-  note,
-  ownBackupOf,
-} from "./backup-world.ts";
+import { encodeStateChunk } from "../../../../src/server/state/index.ts";
+import { encodeSnapshot, type VersionedRecord } from "../../../../src/server/storage/index.ts";
+import { backupOf, busyState, fileOf, header, joined, liveKeys, note } from "./backup-world.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 
@@ -33,21 +20,6 @@ async function refused(bytes: Uint8Array, pattern: RegExp): Promise<void> {
     return true;
   });
 }
-
-const meta: StateMeta = {
-  currentRevision: 9,
-  compactRevision: -1,
-  finishedCompactRevision: -1,
-  leaseTimeMs: 0,
-  alarms: [],
-  members: [],
-  removed: [],
-  votersToBe: [],
-  clusterVersion: 0,
-  sessions: [],
-  clusterMark: "",
-  auth: EMPTY,
-};
 
 function record(key: string, modRevision: number, changed: Partial<VersionedRecord> = {}): VersionedRecord {
   return {
@@ -63,55 +35,44 @@ function record(key: string, modRevision: number, changed: Partial<VersionedReco
   };
 }
 
-/** A snapshot whose checksums are right, whatever it holds. */
-async function snapshotOf(...chunks: Uint8Array[]): Promise<Buffer> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of encodeSnapshot(header, chunks, snapshotFormat.digestOfAll))
-    pieces.push(Buffer.from(piece));
-  return Buffer.concat(pieces);
+/** Returns a backup with a valid SHA-256 that contains exactly these records. */
+async function backupWith(...records: VersionedRecord[]): Promise<Buffer> {
+  const view = busyState(1, 50).openView();
+  const state = { ...view, pages: [records] };
+  return await joined(encodeBackup({ header, state, note }, async () => {}).pieces).finally(view.close);
 }
 
-const metaChunk = (changed: Partial<StateMeta> = {}): Buffer =>
-  encodeStateChunk({ meta: { ...meta, ...changed }, leases: [], records: [] });
 const recordChunk = (...records: VersionedRecord[]): Buffer =>
   encodeStateChunk({ meta: undefined, leases: [], records });
 
 describe("A backup that is read", function () {
   this.timeout(isFull ? 3_600_000 : 20_000);
 
-  it("tells what it holds, whether it is of etcd's format or of our own", async () => {
+  it("reports its content and its origin", async () => {
     const state = busyState(1);
     await state.store.compactionFinished();
-    for (const bytes of [await backupOf(state), await ownBackupOf(state)]) {
-      const report = await inspectBackup(fileOf(bytes));
-      assert.equal(report.revision, state.store.currentRevision);
-      assert.equal(report.compactRevision, state.store.compactRevision);
-      assert.equal(report.keys, liveKeys(state));
-      assert.equal(report.records, state.store.stats().records);
-      assert.equal(report.leases, state.lessor.size);
-      assert.equal(report.sizeBytes, bytes.length);
-      assert.deepEqual(report.sha256, bytes.subarray(-32));
-      assert.deepEqual([report.clusterId, report.memberId], [header.clusterId, header.memberId]);
-      assert.deepEqual([report.index, report.term], [77, 5]);
-      assert.deepEqual(
-        report.members.map(({ id }) => id),
-        [header.memberId],
-      );
-      assert.deepEqual(report.note, note);
-    }
+    const bytes = await backupOf(state);
+    const report = await inspectBackup(fileOf(bytes));
+    assert.equal(report.revision, state.store.currentRevision);
+    assert.equal(report.compactRevision, state.store.compactRevision);
+    assert.equal(report.keys, liveKeys(state));
+    assert.equal(report.records, state.store.stats().records);
+    assert.equal(report.leases, state.lessor.size);
+    assert.equal(report.sizeBytes, bytes.length);
+    assert.deepEqual(report.sha256, bytes.subarray(-32));
+    assert.deepEqual([report.clusterId, report.memberId], [header.clusterId, header.memberId]);
+    assert.deepEqual([report.index, report.term], [77, 5]);
+    assert.deepEqual(
+      report.members.map(({ id }) => id),
+      [header.memberId],
+    );
+    assert.deepEqual(report.note, note);
   });
 
-  it("may be a snapshot from a member's disk, which has no note", async () => {
-    const state = busyState(1);
-    const pieces: Uint8Array[] = [];
-    const snapshot = state.openSnapshot();
-    for await (const piece of encodeSnapshot(header, snapshot.chunks, snapshotFormat.digestOfFrames)) {
-      pieces.push(piece);
-    }
-    snapshot.close();
-    const report = await inspectBackup(fileOf(Buffer.concat(pieces)));
-    assert.equal(report.revision, state.store.currentRevision);
-    assert.equal(report.note, undefined);
+  it("is rejected if it is a member's snapshot file", async () => {
+    const snapshot = busyState(1).openSnapshot();
+    const bytes = await joined(encodeSnapshot(header, snapshot.chunks)).finally(snapshot.close);
+    await refused(bytes, /does not start with the header of an etcd database/);
   });
 
   it("counts the keys that are there, however far compaction has come", async () => {
@@ -121,10 +82,10 @@ describe("A backup that is read", function () {
       state.store.compact(
         Math.max(state.store.compactRevision + 1, state.store.currentRevision - (seed % 7)),
       );
-      const early = await inspectBackup(fileOf(await ownBackupOf(state)));
+      const early = await inspectBackup(fileOf(await backupOf(state)));
       assert.equal(early.keys, liveKeys(state), `seed ${seed}, compaction begins`);
       await state.store.compactionFinished();
-      const late = await inspectBackup(fileOf(await ownBackupOf(state)));
+      const late = await inspectBackup(fileOf(await backupOf(state)));
       assert.equal(late.keys, liveKeys(state), `seed ${seed}, compaction has ended`);
     }
   });
@@ -132,27 +93,27 @@ describe("A backup that is read", function () {
   it("has the same hash as another one of the same state, whoever made it", async () => {
     const state = busyState(2);
     await state.store.compactionFinished();
-    const one = await inspectBackup(fileOf(await ownBackupOf(state)));
+    const one = await inspectBackup(fileOf(await backupOf(state)));
     const other = await inspectBackup(fileOf(await backupOf(state, { ...header, memberId: 0x52n })));
     assert.equal(one.hash, other.hash);
     assert.notDeepEqual(one.sha256, other.sha256);
-    const changed = await inspectBackup(fileOf(await ownBackupOf(busyState(3))));
+    const changed = await inspectBackup(fileOf(await backupOf(busyState(3))));
     assert.notEqual(one.hash, changed.hash);
   });
 
-  it("hands out the chunks behind the meta data as they were, the note left out", async () => {
-    const chunks = [recordChunk(record("a", 2)), recordChunk(record("b", 3))];
-    const reader = await BackupReader.open(fileOf(await snapshotOf(metaChunk(), ...chunks)));
+  it("yields its records as encoded chunks and hashes them with CRC-32C", async () => {
+    const records = [record("a", 2), record("b", 3)];
+    const file = fileOf(await backupWith(...records));
     const found: Buffer[] = [];
-    for await (const chunk of reader.chunks()) found.push(Buffer.from(chunk));
-    assert.deepEqual(found, chunks);
-    assert.deepEqual(reader.meta, meta);
+    for await (const chunk of (await BackupReader.open(file)).chunks()) found.push(Buffer.from(chunk));
+    assert.deepEqual(found.at(-1), recordChunk(...records));
+    assert.equal((await inspectBackup(file)).hash, crc32c(recordChunk(...records)));
   });
 
-  it("is refused when one bit anywhere is flipped, and the refusal names the file and a place", async () => {
-    const bytes = await ownBackupOf(busyState(4, 120));
+  it("is refused when one bit anywhere is flipped, and the message names the file", async () => {
+    const bytes = await backupOf(busyState(4, 120));
     const prng = createPrng(4);
-    const step = isFull ? 1 : 61;
+    const step = isFull ? 1 : 509;
     let flips = 0;
     for (let at = 0; at < bytes.length * 8; at += step) {
       const bit = isFull ? at : Math.min(bytes.length * 8 - 1, at + prng.below(step));
@@ -164,10 +125,7 @@ describe("A backup that is read", function () {
     assert.ok(flips > 400, `${flips} flips`);
     const middle = Buffer.from(bytes);
     middle[bytes.length >> 1] = middle[bytes.length >> 1]! ^ 1;
-    await refused(
-      middle,
-      /^the snapshot is damaged: b\.snap: the checksum of chunk \d+, bytes \d+ to \d+, does not match$/,
-    );
+    await refused(middle, /^the snapshot is damaged: b\.snap: its SHA-256 does not match$/);
   });
 
   it("is refused or told of, whatever somebody has put under a SHA-256 that is right", async () => {
@@ -194,75 +152,24 @@ describe("A backup that is read", function () {
   });
 
   it("is refused when it is cut off anywhere, or goes on behind its end", async () => {
-    const bytes = await ownBackupOf(busyState(5, 60));
+    const bytes = await backupOf(busyState(5, 60));
     for (let length = 0; length < bytes.length; length += isFull ? 1 : 41) {
-      await refused(bytes.subarray(0, length), /it ends in its .* at byte \d+/);
+      await refused(
+        bytes.subarray(0, length),
+        /no SHA-256 at its end|SHA-256 does not match|header of an etcd database/,
+      );
     }
-    await refused(Buffer.concat([bytes, Buffer.alloc(1)]), /more follows its end at byte \d+/);
+    await refused(Buffer.concat([bytes, Buffer.alloc(1)]), /no SHA-256 at its end/);
   });
 
   it("is refused when it is none, or was copied from the directory of an etcd that may be writing to it", async () => {
-    await refused(Buffer.from("a text that is long enough to be looked at"), /does not begin as a snapshot/);
+    await refused(Buffer.from("a text that is long enough to be looked at"), /header of an etcd database/);
     const database = (await backupOf(busyState(1, 20))).subarray(0, -32);
     await refused(database, /no SHA-256 at its end: .* copied from the directory of an etcd/);
   });
 
-  it("is refused when its checksums are right and its content is not", async () => {
-    const cases: [string, Uint8Array[], RegExp][] = [
-      ["nothing", [], /holds no state/],
-      ["records first", [recordChunk(record("a", 2))], /holds no state/],
-      ["revisions", [metaChunk({ compactRevision: 10 })], /revisions contradict/],
-      ["twice", [metaChunk(), metaChunk()], /meta data twice/],
-      ["order", [metaChunk(), recordChunk(record("a", 3), record("b", 2))], /record 2\/0 follows 3\/0/],
-      ["again", [metaChunk(), recordChunk(record("a", 3)), recordChunk(record("a", 3))], /3\/0 follows 3\/0/],
-      ["future", [metaChunk(), recordChunk(record("a", 10))], /newer than its state/],
-      ["bytes", [metaChunk(), Buffer.from([0x1a, 0x05, 0x00])], /./],
-      [
-        "leases",
-        [
-          metaChunk(),
-          recordChunk(record("a", 2)),
-          encodeStateChunk({
-            meta: undefined,
-            leases: [{ id: 1n, ttlSeconds: 5, deadlineMs: 1 }],
-            records: [],
-          }),
-        ],
-        /lease follows records/,
-      ],
-    ];
-    for (const [what, chunks, pattern] of cases) {
-      await refused(await snapshotOf(...chunks), pattern).catch((error: Error) => {
-        throw new Error(`${what}: ${error.message}`);
-      });
-    }
-  });
-
-  it("gives its source back when it is refused, and when nobody reads on", async () => {
-    const bytes = await ownBackupOf(busyState(6, 50));
-    let returned = 0;
-    async function* source(content: Uint8Array): AsyncGenerator<Uint8Array> {
-      try {
-        yield* blocksOf(content, 100);
-      } finally {
-        returned++;
-      }
-    }
-    await assert.rejects(openOwnSource(source(Buffer.alloc(500)), "zeros"));
-    assert.equal(returned, 1);
-    const { chunks } = await openOwnSource(source(bytes), "b.snap");
-    for await (const _ of chunks) break;
-    assert.equal(returned, 2);
-  });
-
-  it("hashes its records with CRC-32C, however they are cut into chunks", async () => {
-    const [a, b] = [record("a", 2), record("b", 3)] as const;
-    const expected = crc32c(recordChunk(a, b));
-    const report = await inspectBackup(fileOf(await snapshotOf(metaChunk(), recordChunk(a, b))));
-    assert.equal(report.hash, expected);
-    const later = metaChunk({ leaseTimeMs: 5 });
-    const cut = await snapshotOf(later, recordChunk(a), recordChunk(b));
-    assert.equal((await inspectBackup(fileOf(cut))).hash, expected);
-    assert.equal(report.note, undefined);
+  it("is rejected if two records have the same revision", async () => {
+    const bytes = await backupWith(record("a", 3), record("a", 3, { tombstone: true }));
+    await refused(bytes, /record 3\/0 follows 3\/0/);
   });
 });

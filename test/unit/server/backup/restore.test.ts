@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
@@ -13,15 +14,15 @@ import { newClusterOf } from "../../../../src/server/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/member-storage.ts";
 import {
   clusterVersionKnown,
-  encodeStateChunk,
+  clusterVersionText,
   type StateMachine,
 } from "../../../../src/server/state/index.ts";
-import { DataDir, encodeSnapshot, snapshotFormat } from "../../../../src/server/storage/index.ts";
+import { DataDir } from "../../../../src/server/storage/index.ts";
 import { SimClock } from "../../../sim/clock.ts";
 import { SimFs } from "../../../sim/disk.ts";
 import { createState, inMemory } from "../../../sim/member.ts";
 import { rangeRequest } from "../api/requests.ts";
-import { backupOf, busyState, fileOf, header, ownBackupOf } from "./backup-world.ts";
+import { backupOf, busyState, fileOf, header } from "./backup-world.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 const path = "/restored";
@@ -115,16 +116,6 @@ describe("A restored member", function () {
     await storage.close();
   });
 
-  it("is the same from a backup in the format of before", async () => {
-    const fs = new SimFs({ seed: 1 });
-    const restored = await restore(fs, await ownBackupOf(source));
-    assert.equal(restored.revision, source.store.currentRevision);
-    const { state, storage } = await opened(fs);
-    assert.deepEqual(await hashAt(state, 0), await hashAt(source, 0));
-    assert.equal(state.lessor.size, source.lessor.size);
-    await storage.close();
-  });
-
   it("has a log that begins behind the snapshot, at the index and term of the backup", async () => {
     const fs = new SimFs({ seed: 1 });
     const restored = await restore(fs, backup, {
@@ -198,12 +189,15 @@ describe("A restored member", function () {
   });
 
   it("is not made of a backup whose cluster version came after this build", async () => {
-    const meta = { ...source.meta(), clusterVersion: clusterVersionKnown + 1 };
-    const pieces: Uint8Array[] = [];
-    const chunks = [encodeStateChunk({ meta, leases: [], records: [] })];
-    for await (const piece of encodeSnapshot(header, chunks, snapshotFormat.digestOfAll)) pieces.push(piece);
+    const newer = await backupOf(source);
+    const current = clusterVersionText(source.clusterVersion);
+    newer.write("9.9.9", newer.indexOf(`clusterVersion${current}`) + "clusterVersion".length);
+    createHash("sha256")
+      .update(newer.subarray(0, -32))
+      .digest()
+      .copy(newer, newer.length - 32);
     const fs = new SimFs({ seed: 1 });
-    await assert.rejects(restore(fs, Buffer.concat(pieces)), usage(/newest that this MetaStore knows/));
+    await assert.rejects(restore(fs, newer), usage(/newest that this MetaStore knows/));
     assert.equal(await fs.stat(path), undefined);
   });
 

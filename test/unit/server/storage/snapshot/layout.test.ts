@@ -10,13 +10,12 @@ import {
   encodeFooter,
   encodeSnapshotHeader,
   headerChecksum,
-  snapshotFormat,
   snapshotHeaderBytes,
 } from "../../../../../src/server/storage/snapshot/layout.ts";
 import { SimFs } from "../../../../sim/disk.ts";
 import { identity, metadata } from "../wal/wal-world.ts";
 
-const header = encodeSnapshotHeader({ ...identity, metadata: metadata(3) }, snapshotFormat.digestOfAll);
+const header = encodeSnapshotHeader({ ...identity, metadata: metadata(3) });
 
 /** A header with these records and a checksum that holds. */
 function headerWith(records: Buffer): Buffer {
@@ -34,7 +33,7 @@ async function readWithFooter(change: (footer: Buffer) => void): Promise<void> {
   change(footer);
   const digest = createDigest();
   const content = Buffer.concat([header, chunk, data, footer]);
-  digest.update(content);
+  digest.update(Buffer.concat([header, chunk, footer]));
   const fs = new SimFs({ seed: 1 });
   fs.place("/snapshot", Buffer.concat([content, digest.finish()]));
   for await (const _ of (await openSnapshotFile(fs, "/snapshot")).chunks);

@@ -3,11 +3,10 @@ import fc from "fast-check";
 import { createDeferred } from "../../../../../src/lib/deferred.ts";
 import { DecodeError, isShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { encodeSnapshot, FileSnapshotStore } from "../../../../../src/server/storage/index.ts";
+import { FileSnapshotStore } from "../../../../../src/server/storage/index.ts";
 import {
   decodeSnapshotHeader,
   encodeSnapshotHeader,
-  snapshotFormat,
   snapshotHeaderBytes,
 } from "../../../../../src/server/storage/snapshot/layout.ts";
 import { SimFs } from "../../../../sim/disk.ts";
@@ -245,20 +244,10 @@ describe("A snapshot", () => {
     const newer = fs.contentOf(path);
     newer.writeUInt32LE(3, 8);
     fs.place(path, newer);
-    await assert.rejects(store.open(metadata(3)), /snapshot format 3, this MetaStore reads up to 2/);
-  });
-
-  it("of the format that backups have, and members' files had before, is read as well", async () => {
-    const { fs, store } = await newStore();
-    await store.write(metadata(3), [Buffer.from("x")]);
-    const path = `${snapshotDirectory}/${(await fs.readDirectory(snapshotDirectory))[0]}`;
-    const pieces: Uint8Array[] = [];
-    const header = { ...identity, metadata: metadata(3) };
-    for await (const piece of encodeSnapshot(header, [Buffer.from("y")], snapshotFormat.digestOfAll)) {
-      pieces.push(piece);
-    }
-    fs.place(path, Buffer.concat(pieces));
-    assert.deepEqual(await read(store, 3), [Buffer.from("y")]);
+    await assert.rejects(
+      store.open(metadata(3)),
+      /snapshot format 3, but this MetaStore reads only format 2/,
+    );
   });
 
   it("goes when a newer one stands, and at start when the log does not count on it", async () => {
@@ -307,7 +296,7 @@ describe("A snapshot", () => {
         }
       }),
     );
-    const whole = encodeSnapshotHeader({ ...identity, metadata: metadata(3) }, snapshotFormat.digestOfFrames);
+    const whole = encodeSnapshotHeader({ ...identity, metadata: metadata(3) });
     assert.deepEqual(decodeSnapshotHeader(whole, "file"), { ...identity, metadata: metadata(3) });
   });
 });

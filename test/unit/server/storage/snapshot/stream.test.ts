@@ -4,12 +4,7 @@ import { createDigest } from "../../../../../src/lib/digest.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
-import {
-  encodeSnapshot,
-  readSnapshot,
-  type SnapshotFormat,
-  snapshotFormat,
-} from "../../../../../src/server/storage/index.ts";
+import { encodeSnapshot, readSnapshot } from "../../../../../src/server/storage/index.ts";
 import { snapshotChunkBytesMax } from "../../../../../src/server/storage/snapshot/stream.ts";
 import { applyTo, createState } from "../../../../sim/member.ts";
 import { putRequest } from "../../node/node-world.ts";
@@ -17,12 +12,9 @@ import { identity, metadata } from "../wal/wal-world.ts";
 
 const header = { ...identity, metadata: metadata(9) };
 
-async function encoded(
-  chunks: readonly Uint8Array[],
-  format: SnapshotFormat = snapshotFormat.digestOfAll,
-): Promise<Buffer> {
+async function encoded(chunks: readonly Uint8Array[]): Promise<Buffer> {
   const pieces: Uint8Array[] = [];
-  for await (const piece of encodeSnapshot(header, chunks, format)) pieces.push(piece);
+  for await (const piece of encodeSnapshot(header, chunks)) pieces.push(piece);
   return Buffer.concat(pieces);
 }
 
@@ -38,9 +30,6 @@ async function decoded(bytes: Uint8Array, sizes: readonly number[]): Promise<Buf
   const content = await readSnapshot(blocksOf(bytes, sizes), "stream");
   const chunks: Buffer[] = [];
   for await (const chunk of content.chunks) chunks.push(Buffer.from(chunk));
-  const { sizeBytes, sha256 } = content.summary();
-  assert.equal(sizeBytes, bytes.length);
-  assert.deepEqual(sha256, Buffer.from(bytes.subarray(-32)));
   return chunks;
 }
 
@@ -50,9 +39,8 @@ describe("A snapshot as a stream", () => {
       fc.asyncProperty(
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 500 }), { maxLength: 10 }),
         fc.array(fc.nat({ max: 70 }), { minLength: 1, maxLength: 5 }),
-        fc.constantFrom(...Object.values(snapshotFormat)),
-        async (chunks, sizes, format) => {
-          const bytes = await encoded(chunks, format);
+        async (chunks, sizes) => {
+          const bytes = await encoded(chunks);
           assert.deepEqual(
             await decoded(bytes, [...sizes, 1]),
             chunks.map((chunk) => Buffer.from(chunk)),
@@ -63,16 +51,14 @@ describe("A snapshot as a stream", () => {
     );
   });
 
-  it("ends with the digest of all before it, or of all but the data of its chunks", async () => {
+  it("ends with the digest of everything except the data of its chunks", async () => {
     const [one, other] = [Buffer.from("one chunk"), Buffer.from("another")];
     const sha256 = (...parts: Uint8Array[]): Buffer => {
       const digest = createDigest();
       for (const part of parts) digest.update(part);
       return Buffer.from(digest.finish());
     };
-    const all = await encoded([one, other], snapshotFormat.digestOfAll);
-    assert.deepEqual(all.subarray(-32), sha256(all.subarray(0, -32)));
-    const frames = await encoded([one, other], snapshotFormat.digestOfFrames);
+    const frames = await encoded([one, other]);
     const [at, next] = [frames.indexOf(one), frames.indexOf(other)];
     assert.deepEqual(
       frames.subarray(-32),
@@ -84,14 +70,12 @@ describe("A snapshot as a stream", () => {
     );
   });
 
-  it("is refused with any bit turned, in either format", async () => {
-    for (const format of Object.values(snapshotFormat)) {
-      const bytes = await encoded([Buffer.from("some"), Buffer.from("chunks")], format);
-      for (let bit = 0; bit < 8 * bytes.length; bit++) {
-        bytes[bit >> 3]! ^= 1 << (bit & 7);
-        await assert.rejects(decoded(bytes, [64]), StorageFailure, `format ${format}, bit ${bit}`);
-        bytes[bit >> 3]! ^= 1 << (bit & 7);
-      }
+  it("is refused with any bit turned", async () => {
+    const bytes = await encoded([Buffer.from("some"), Buffer.from("chunks")]);
+    for (let bit = 0; bit < 8 * bytes.length; bit++) {
+      bytes[bit >> 3]! ^= 1 << (bit & 7);
+      await assert.rejects(decoded(bytes, [64]), StorageFailure, `bit ${bit}`);
+      bytes[bit >> 3]! ^= 1 << (bit & 7);
     }
   });
 
@@ -119,7 +103,7 @@ describe("A snapshot as a stream", () => {
     applyTo(state, { kind: "put", request: putRequest("b", value) });
     const restore = createState().beginRestore();
     const { chunks, close } = state.openSnapshot();
-    const pieces = encodeSnapshot(header, chunks, snapshotFormat.digestOfFrames);
+    const pieces = encodeSnapshot(header, chunks);
     const content = await readSnapshot(pieces, "stream");
     let largestBytes = 0;
     for await (const chunk of content.chunks) {
@@ -130,12 +114,5 @@ describe("A snapshot as a stream", () => {
     assert.ok(largestBytes > value.length + 260_000);
     // On their way to another member they are frames.
     assert.ok(snapshotChunkBytesMax + 1_024 < peerLimits.frameBytesMax);
-  });
-
-  it("has no summary before its end", async () => {
-    const content = await readSnapshot(blocksOf(await encoded([Buffer.from("a")]), [64]), "stream");
-    await content.chunks.next();
-    assert.throws(() => content.summary(), /read to its end/);
-    await content.chunks.return();
   });
 });
