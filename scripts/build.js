@@ -2,11 +2,14 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { hashSources, writeBuildStamp } from "./build-stamp.js";
 import { buildLibrary } from "./library.js";
 import { buildProgram } from "./program.js";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const dist = join(root, "dist");
+const sourcesHash = hashSources(root);
 rmSync(dist, { recursive: true, force: true });
 await buildLibrary(dist);
 await buildProgram(root);
+writeBuildStamp(root, sourcesHash);

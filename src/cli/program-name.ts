@@ -1,11 +1,16 @@
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** What the person who reads this types to start this program: npm puts `metastore` on the path of its children alone. */
+/**
+ * Returns the command that the user should type to start this program.
+ *
+ * If npm started the program, `metastore` is probably not on the user's PATH. The result then uses npx with this package's own name,
+ * because on a host where it is not installed npx would download and run the unrelated npm package named `metastore`.
+ */
 export function programName(environment: Environment = process.env): string {
-  return environment["npm_command"] === undefined ? "metastore" : "npx metastore";
+  return environment["npm_command"] === undefined ? "metastore" : "npx metastore-kv";
 }
 
-/** Our words with the commands in them as they can be typed; in the code they all begin with `metastore`. */
+/** Rewrites each `metastore ...` command in a message so that it begins with {@link programName}. */
 export function typeable(text: string, environment?: Environment): string {
-  return text.replace(/(?<![.\w/-]|npx )metastore (?=[a-z-])/g, `${programName(environment)} `);
+  return text.replace(/(?<![.\w/-])metastore (?=[a-z-])/g, `${programName(environment)} `);
 }

@@ -200,10 +200,13 @@ describe("errors", () => {
     assert.equal(toErrorReport(failure(grpcCode.unavailable, offline)).why, "no route to the host");
   });
 
-  it("name commands as the reader can type them: by npx, where npm has started this one", () => {
-    const hint = "metastore get a, or npx metastore serve --data-dir n1.metastore in n1.metastore";
+  it("suggest npx with our own package name when npm started the program", () => {
+    const hint = "metastore get a, or npx metastore-kv serve --data-dir n1.metastore in n1.metastore";
     assert.equal(typeable(hint, {}), hint);
-    assert.equal(typeable(hint, { npm_command: "exec" }), hint.replace("metastore get", "npx metastore get"));
+    assert.equal(
+      typeable(hint, { npm_command: "exec" }),
+      hint.replace("metastore get", "npx metastore-kv get"),
+    );
   });
 
   it("speak of the members that must run where there is no quorum, not of waiting", () => {

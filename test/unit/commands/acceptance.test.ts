@@ -423,11 +423,11 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.match(version.server, /^3\./);
   });
 
-  it("names itself as it was called: what npx runs is on no path", async () => {
+  it("names our own package in help and hints when started by npx", async () => {
     const byNpx = { ...env, npm_command: "exec" };
     const help = await metastore(["lease", "grant", "--help"], { env: byNpx });
-    assert.match(help.stdout.toString("utf8"), /\$ npx metastore lease grant 60\n/);
-    assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore get\n/);
+    assert.match(help.stdout.toString("utf8"), /\$ npx metastore-kv lease grant 60\n/);
+    assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore-kv get\n/);
   });
 
   it("opens every help with examples, and lists the exit codes", async () => {

@@ -1,0 +1,41 @@
+// Makes a checkout ready to run: installs the dependencies if they are missing, and builds if the sources have changed.
+//
+// `npm start` and `npm test` run this first, so it may import only Node's own modules. npm also runs it after `npm ci`, before
+// `npm pack`, and for `npx metastore` inside the checkout. An up-to-date build is left alone, because a server may be running from it.
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { isBuildCurrent } from "./build-stamp.js";
+
+const root = fileURLToPath(new URL("..", import.meta.url));
+const readJson = (...path) => JSON.parse(readFileSync(join(root, ...path), "utf8"));
+
+/** Returns true if every direct dependency is installed at the version in the lockfile. */
+function areDependenciesInstalled() {
+  const { packages } = readJson("package-lock.json");
+  return Object.keys(readJson("package.json").devDependencies).every((name) => {
+    const folder = `node_modules/${name}`;
+    if (!existsSync(join(root, folder, "package.json"))) return false;
+    return readJson(folder, "package.json").version === packages[folder]?.version;
+  });
+}
+
+/** Runs a command with its output on stderr, because scripts read the stdout of `npm pack` and `npx metastore`. */
+function run(description, program, args) {
+  console.error(`${description}...`);
+  try {
+    // On Windows, npm is a batch file that only a shell can start.
+    const shell = program === "npm" && process.platform === "win32";
+    execFileSync(program, args, { cwd: root, stdio: ["ignore", 2, 2], shell });
+  } catch (error) {
+    console.error(`${description} failed: ${error.message}`);
+    process.exit(1);
+  }
+}
+
+if (!areDependenciesInstalled()) {
+  // Without --ignore-scripts, npm would run this script again.
+  run("Installing dependencies", "npm", ["ci", "--include=dev", "--ignore-scripts"]);
+}
+if (!isBuildCurrent(root)) run("Building MetaStore", process.execPath, ["scripts/build.js"]);
