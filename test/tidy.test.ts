@@ -1,6 +1,15 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join, normalize, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import ts from "typescript";
@@ -195,6 +204,12 @@ describe("The house", () => {
     );
   });
 
+  it("skips tests only through the helper that prints the reason", () => {
+    const bareSkip = /\b(this|test|context|it|describe)\.skip\b/;
+    const offenders = tests.filter((file) => bareSkip.test(readFileSync(join(root, file), "utf8")));
+    assert.deepEqual(offenders, ["test/harness/skip.ts"]);
+  });
+
   it("names no machine path and no registry host", () => {
     const tracked = execFileSync("git", ["ls-files"], { cwd: root, encoding: "utf8" }).trim().split("\n");
     const pattern = new RegExp(["/work", "/main|registry\\.npm", "js\\.org"].join(""));
@@ -206,8 +221,15 @@ describe("The house", () => {
 
   it("has a layer check that catches an upward import and a cycle", function () {
     this.timeout(60_000);
-    const probe = mkdtempSync(join(root, "src/lib/probe-"));
+    // The probe has a project of its own, because other tests read src/ at the same time.
+    const project = mkdtempSync(join(tmpdir(), "metastore-layers-"));
+    const probe = join(project, "src/lib/probe");
     try {
+      mkdirSync(probe, { recursive: true });
+      mkdirSync(join(project, "src/server/raft"), { recursive: true });
+      writeFileSync(join(project, "src/server/raft/index.ts"), "export type Entry = number;\n");
+      writeFileSync(join(project, "tsconfig.json"), "{}");
+      const program = join(root, "node_modules/.bin/depcruise");
       writeFileSync(
         join(probe, "up.ts"),
         'import type { Entry } from "../../server/raft/index.ts";\nexport type Up = Entry;\n',
@@ -215,8 +237,8 @@ describe("The house", () => {
       writeFileSync(join(probe, "a.ts"), 'import { b } from "./b.ts";\nexport const a = () => b;\n');
       writeFileSync(join(probe, "b.ts"), 'import { a } from "./a.ts";\nexport const b = () => a;\n');
       const run = () =>
-        execFileSync("npx", ["depcruise", "src/lib", "--config", ".dependency-cruiser.cjs"], {
-          cwd: root,
+        execFileSync(program, ["src/lib", "--config", join(root, ".dependency-cruiser.cjs")], {
+          cwd: project,
           stdio: "pipe",
         });
       assert.throws(run, (error: { stdout?: Buffer }) => {
@@ -224,7 +246,7 @@ describe("The house", () => {
         return output.includes("no-up-from-lib") && output.includes("no-circular");
       });
     } finally {
-      rmSync(probe, { recursive: true, force: true });
+      rmSync(project, { recursive: true, force: true });
     }
   });
 });

@@ -16,6 +16,7 @@ import {
 } from "../../src/client/index.ts";
 import { type FakeNetwork, startFakeNetwork, stopFakeNetworks } from "../harness/fake-network.ts";
 import { findProgram } from "../harness/index.ts";
+import { skip } from "../harness/skip.ts";
 import { Cluster } from "./harness/index.ts";
 
 const key = "survival/count";
@@ -162,7 +163,7 @@ describe(`A watch and a lease live through ${reconnects} reconnects, a compactio
 
   it("on etcd with authentication, whose tokens grow old in 3 s", async function () {
     const program = process.env["ETCD_PROGRAM"] ?? findProgram("etcd");
-    if (program === undefined) return this.skip();
+    if (program === undefined) skip(this, "etcd is not on the PATH");
     const flags = ["--auth-token-ttl", "3"];
     cluster = await Cluster.start({ kind: "etcd", size: 3, folder, isProxied: false, program, flags });
     const endpoint = cluster.members[0]!.endpoint;

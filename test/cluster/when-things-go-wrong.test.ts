@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DiskOperation } from "../../src/server/storage/disk/database.ts";
 import { openRocksDatabase } from "../../src/server/storage/disk/rocks-database.ts";
+import { skipIf } from "../harness/skip.ts";
 import { rocksSkipReason } from "../suites/rocks-module.ts";
 import { Hosts, page } from "./harness/index.ts";
 
@@ -157,7 +158,7 @@ describe("What docs/WHEN-THINGS-GO-WRONG.md says", () => {
     for (const storage of storages) {
       it(`helps: ${title} (${storage})`, async function () {
         this.timeout(90_000);
-        if (storage === "rocksdb" && rocksSkipReason !== undefined) this.skip();
+        skipIf(this, storage === "rocksdb" && rocksSkipReason);
         const folder = mkdtempSync(join(tmpdir(), "metastore-page-"));
         folders.push(folder);
         const hosts = await Hosts.prepare(folder, storage);

@@ -7,6 +7,7 @@ import type {
   DiskPair,
   DiskRange,
 } from "../../src/server/storage/disk/database.ts";
+import { skipIf } from "../harness/skip.ts";
 
 const isFull = process.env.METASTORE_FULL === "1";
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
@@ -74,7 +75,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
     let database: DiskDatabase;
 
     before(function () {
-      if (skipReason !== undefined) this.skip();
+      skipIf(this, skipReason);
     });
     beforeEach(async () => {
       fixture = await source.create();

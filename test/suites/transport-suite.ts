@@ -22,6 +22,7 @@ import type {
   TransportFactory,
   TransportOptions,
 } from "../../src/server/api/transport.ts";
+import { skipIf } from "../harness/skip.ts";
 
 const same = (message: Buffer): Buffer => message;
 const MESSAGE_BYTES_MAX = 4_096;
@@ -956,7 +957,10 @@ export function describeTransport(name: string, create: TransportFactory): void 
 
       it("lets a client cancel thousands of calls without a GOAWAY", async function () {
         // Earlier Node versions have the limit of nghttp2 (1,000 at once, 33 a second) without a way to set it.
-        if (name === "@grpc/grpc-js" && Number(process.versions.node.split(".")[0]) < 24) this.skip();
+        skipIf(
+          this,
+          name === "@grpc/grpc-js" && Number(process.versions.node.split(".")[0]) < 24 && "requires Node 24",
+        );
         let count = 0;
         const { port } = await start({
           "/t.T/Chat": duplex((stream) => {

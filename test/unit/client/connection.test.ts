@@ -9,6 +9,7 @@ import { promisify } from "node:util";
 import { connect } from "../../../src/client/index.ts";
 import { encodePutResponse, encodeRangeResponse } from "../../../src/codec/index.ts";
 import { startDeafHost, startFakeNetwork, stopFakeNetworks } from "../../harness/fake-network.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { type FakeServer, openClients, startFakeServer, stopFakeServers, unusedPort } from "./fake-server.ts";
 import { answer, scripted } from "./fake-watch.ts";
 
@@ -116,7 +117,7 @@ describe("A connection", () => {
 
   it("stays where the server's name has another address, which nobody answers", async function () {
     // Others have 127.0.0.1 alone.
-    if (process.platform !== "linux") return this.skip();
+    skipIf(this, process.platform !== "linux" && "requires Linux");
     shortenWait();
     const network = await startFakeNetwork((await startServer()).port);
     const port = Number(network.endpoint.split(":")[1]);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { chownSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { skipIf } from "../../harness/skip.ts";
 import { buildCli } from "./cli-build.ts";
 import { metastore, startTestServer, temporaryFolder } from "./cli-process.ts";
 
@@ -60,14 +61,14 @@ describe("What V8 has compiled", () => {
   });
 
   it("is kept nowhere where there is no home, nor can be one, and the command ends", async function () {
-    if (process.platform !== "linux") return this.skip();
+    skipIf(this, process.platform !== "linux" && "requires Linux");
     writeFileSync(folder, "");
     await runs({ XDG_CACHE_HOME: "/proc/none" });
     await runs({ XDG_CACHE_HOME: "", HOME: "/proc/none" });
   });
 
   it("is not taken from a file that somebody else has written", async function () {
-    if (process.geteuid?.() !== 0) return this.skip();
+    skipIf(this, process.geteuid?.() !== 0 && "requires root");
     await runs();
     const [name = ""] = readdirSync(folder);
     chownSync(join(folder, name), 12345, 12345);

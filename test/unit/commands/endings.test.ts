@@ -6,6 +6,7 @@ import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { inPidNamespace, pidNamespaceSkipReason } from "../../suites/pid-namespace.ts";
 import { Refusal, startFakeServer, stopFakeServers } from "../client/fake-server.ts";
 import { buildCli } from "./cli-build.ts";
@@ -31,10 +32,7 @@ describe("A command ends", function () {
   });
 
   it("not because its reader is outside of the container, where it cannot see it", async function () {
-    if (pidNamespaceSkipReason !== undefined) {
-      console.log(`      ${pidNamespaceSkipReason}`);
-      this.skip();
-    }
+    skipIf(this, pidNamespaceSkipReason);
     const command = [...inPidNamespace, process.execPath, run, "watch", "late"].join(" ");
     const watching = shell(`${command} | head -1`, env);
     let isOver = false;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
+import { skipIf } from "../../harness/skip.ts";
 import { PseudoTerminal, type TerminalEnd } from "../tui/pty.ts";
 import { buildCli } from "./cli-build.ts";
 import { cleanUp, freePort, startTestServer, type TestServer } from "./cli-process.ts";
@@ -45,11 +46,7 @@ describe("The live screen in a terminal", function () {
   }
 
   before(async function () {
-    if (!PseudoTerminal.isPossible) {
-      // Said and not hidden: without Python nothing here was tested.
-      process.stderr.write("skipped: python3 is missing, which makes the terminals for these tests\n");
-      this.skip();
-    }
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     root = await buildCli();
     server = await startTestServer();
   });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "../../../src/client/index.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { inPidNamespace, pidNamespaceSkipReason } from "../../suites/pid-namespace.ts";
 import { rocksSkipReason } from "../../suites/rocks-module.ts";
 import { cleanUp, startTestServer, temporaryFolder } from "./cli-process.ts";
@@ -12,10 +13,7 @@ describe("a data directory that two containers share", function () {
   for (const engine of ["memory", "rocksdb"]) {
     it(`is served by one of them at a time, and by the next after kill -9 (${engine})`, async function () {
       const skipReason = pidNamespaceSkipReason ?? (engine === "rocksdb" ? rocksSkipReason : undefined);
-      if (skipReason !== undefined) {
-        console.log(`      ${skipReason}`);
-        this.skip();
-      }
+      skipIf(this, skipReason);
       const flags = ["--listen-peer-urls=http://127.0.0.1:0", `--storage=${engine}`];
       const options = { dataDir: temporaryFolder(), flags, under: inPidNamespace };
       const first = await startTestServer(options);

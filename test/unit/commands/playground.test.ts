@@ -6,6 +6,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
 import { freePorts } from "../../harness/index.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { PseudoTerminal } from "../tui/pty.ts";
 import { buildCli } from "./cli-build.ts";
 import { cleanUp, temporaryFolder } from "./cli-process.ts";
@@ -158,10 +159,7 @@ describe("metastore playground", function () {
   });
 
   it("kills and starts members from the keyboard, and ends with Ctrl-C", async function () {
-    if (!PseudoTerminal.isPossible) {
-      process.stderr.write("skipped: python3 is missing, which makes the terminals for these tests\n");
-      this.skip();
-    }
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
     const [port] = await freePorts(1);
     const terminal = PseudoTerminal.run(
@@ -187,7 +185,7 @@ describe("metastore playground", function () {
   });
 
   it("shows the live screen with --tui, with keys to disturb members, and restores the terminal", async function () {
-    if (!PseudoTerminal.isPossible) this.skip();
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
     const [port] = await freePorts(1);
     const terminal = PseudoTerminal.run(

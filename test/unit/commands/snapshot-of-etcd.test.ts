@@ -4,6 +4,7 @@ import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { allKeys, between, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { findProgram, repositoryRoot, ServerProcess } from "../../harness/index.ts";
+import { skip } from "../../harness/skip.ts";
 import { cleanUp, shell, startTestServer, temporaryFolder } from "./cli-process.ts";
 
 const MANY_KEYS = 100_000;
@@ -100,10 +101,7 @@ describe("Backups in etcd's place, and etcd in ours", function () {
   };
   before(function () {
     if (["etcd", "etcdctl", "etcdutl"].every((name) => findProgram(name) !== undefined)) return;
-    console.log(
-      "      etcd, etcdctl and etcdutl are not on the PATH (npm run yardstick builds them): skipped",
-    );
-    this.skip();
+    skip(this, "etcd, etcdctl and etcdutl are not on the PATH");
   });
   after(async () => {
     for (const client of clients) client.close();

@@ -7,6 +7,7 @@ import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/i
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { findProgram } from "../../harness/index.ts";
+import { skip } from "../../harness/skip.ts";
 import { startFakeServer, stopFakeServers } from "../client/fake-server.ts";
 import { buildCli } from "./cli-build.ts";
 import {
@@ -127,10 +128,7 @@ describe("The snapshot commands, as processes", function () {
 
   it("are what etcdctl saves too", async function () {
     const etcdctl = findProgram("etcdctl");
-    if (etcdctl === undefined) {
-      console.log("      there is no etcdctl on the PATH: skipped");
-      this.skip();
-    }
+    if (etcdctl === undefined) skip(this, "etcdctl is not on the PATH");
     const path = join(folder, "etcdctl.snap");
     const env = { ETCDCTL_ENDPOINTS: server.endpoint };
     const saved = await shell(`${etcdctl} snapshot save ${path}`, env);

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { until } from "../../cluster/harness/index.ts";
 import { freePorts } from "../../harness/index.ts";
+import { skip } from "../../harness/skip.ts";
 import { buildCli } from "./cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "./cli-process.ts";
 
@@ -40,10 +41,7 @@ describe("Under a unit of systemd with Type=notify", function () {
     until(text, 20_000, () => lines.find((line) => line.includes(text)));
 
   async function listen(test: Mocha.Context) {
-    if (missing !== undefined) {
-      console.log(`      skipped: ${missing} is not installed`);
-      test.skip();
-    }
+    if (missing !== undefined) skip(test, `${missing} is not installed`);
     const path = join(temporaryFolder(), "notify");
     const heard = run("python3", ["-c", listener, path]);
     await lineWith("bound", heard);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { PseudoTerminal } from "../tui/pty.ts";
 import { buildCli } from "./cli-build.ts";
 import { cleanUp, startTestServer, type TestServer } from "./cli-process.ts";
@@ -14,10 +15,7 @@ describe("On a terminal", function () {
   let client: MetaStoreClient;
 
   before(async function () {
-    if (!PseudoTerminal.isPossible) {
-      process.stderr.write("skipped: python3 is missing, which makes the terminals for these tests\n");
-      this.skip();
-    }
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     server = await startTestServer();
     client = connect({ endpoints: server.endpoint });
     await client.kv.put(hostile, hostile);

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { DirectoryLocked, errorCode, NodeFs } from "../../../src/lib/fs.ts";
 import { encodeLockOwner } from "../../../src/lib/lock-owner.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { inPidNamespace, pidNamespaceSkipReason } from "../../suites/pid-namespace.ts";
 
 /** The owner's socket, where there is one, is named after an id that is drawn. */
@@ -68,10 +69,7 @@ describe("A lock of the real file system", () => {
   });
 
   it("is refused to a process with pids of its own, as in another container, until its holder was killed", async function () {
-    if (pidNamespaceSkipReason !== undefined) {
-      console.log(`      ${pidNamespaceSkipReason}`);
-      this.skip();
-    }
+    skipIf(this, pidNamespaceSkipReason);
     this.timeout(60_000);
     // Too long for the address of a socket.
     const deep = join(directory, "d".repeat(120));
@@ -178,7 +176,7 @@ describe("A lock of the real file system", () => {
 
 describe("The real file system without file descriptors", () => {
   it("still opens, lists and syncs what the log and a snapshot need at a time, again and again", async function () {
-    if (process.platform === "win32") this.skip();
+    skipIf(this, process.platform === "win32" && "does not apply to Windows");
     this.timeout(60_000);
     const directory = mkdtempSync(join(tmpdir(), "metastore-descriptors-"));
     const source = pathToFileURL(join(import.meta.dirname, "../../../src/lib/fs.ts")).href;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { exponentialBuckets, MetricsRegistry } from "../../../src/lib/metrics.ts";
+import { skipIf } from "../../harness/skip.ts";
 
 describe("The metrics registry", () => {
   let registry: MetricsRegistry;
@@ -74,7 +75,7 @@ describe("The metrics registry", () => {
   });
 
   it("tells the file descriptors under both of their names, where the system does", async function () {
-    if (process.platform !== "linux") this.skip();
+    skipIf(this, process.platform !== "linux" && "requires Linux");
     registry.collectProcessMetrics();
     const text = await registry.render();
     const gaugeOf = (name: string): number =>

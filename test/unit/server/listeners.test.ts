@@ -20,6 +20,7 @@ import { type Listeners, openListeners } from "../../../src/server/listeners.ts"
 import { openMemberTls } from "../../../src/server/member-tls.ts";
 import { ServerMetrics } from "../../../src/server/metrics/metrics.ts";
 import { freePorts } from "../../harness/ports.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { authority, certificate } from "../tls/tls-world.ts";
 import { FakeNode } from "./api/fake-node.ts";
 import { load } from "./config/config-world.ts";
@@ -204,7 +205,7 @@ describe("The listeners of a server", () => {
       server.listen(0, "::1", () => resolve(true));
     });
     server.close();
-    if (!isServed) this.skip();
+    skipIf(this, !isServed && "this host has no IPv6 loopback address");
     const { addresses, clientPorts } = await listen({ "listen-client-urls": "http://[::1]:0" });
     assert.deepEqual(addresses.client, [`[::1]:${clientPorts[0]}`]);
     await put(addresses.client[0] ?? "");

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { op } from "../../../src/client/index.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { rocksSkipReason } from "../../suites/rocks-module.ts";
 import { ServerWorld } from "./server-world.ts";
 
@@ -129,10 +130,7 @@ describe("The metrics of a running server", () => {
   });
 
   it("tell how long commands wait for their records where these are on disk", async function () {
-    if (rocksSkipReason !== undefined) {
-      console.log(`      ${rocksSkipReason}`);
-      this.skip();
-    }
+    skipIf(this, rocksSkipReason);
     const server = await world.start({ storage: "rocksdb", metrics: "extensive" });
     await world.connect(server).kv.put("a", "1");
     const text = await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();

@@ -7,6 +7,7 @@ import { startServer } from "../../../src/server/server.ts";
 import { clusterVersionKnown } from "../../../src/server/state/index.ts";
 import { until } from "../../cluster/harness/index.ts";
 import { freePorts } from "../../harness/index.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { rocksSkipReason } from "../../suites/rocks-module.ts";
 import { saying } from "./config/config-world.ts";
 import { ServerWorld, tlsFile } from "./server-world.ts";
@@ -100,10 +101,7 @@ describe("A server", () => {
   });
 
   it("finds its keys again with its records on disk, and refuses to start with the other engine", async function () {
-    if (rocksSkipReason !== undefined) {
-      console.log(`      ${rocksSkipReason}`);
-      this.skip();
-    }
+    skipIf(this, rocksSkipReason);
     const first = await world.start({ storage: "rocksdb" });
     const client = world.connect(first);
     for (let i = 0; i < 50; i++) await client.kv.put(`k${i}`, `${i}`);

@@ -14,6 +14,7 @@ import { openMemberStorage } from "../../../../src/server/member-storage.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
 import { until } from "../../../cluster/harness/index.ts";
 import { findProgram, freePorts, ServerProcess } from "../../../harness/index.ts";
+import { skip, skipIf } from "../../../harness/skip.ts";
 import { SimClock } from "../../../sim/clock.ts";
 import { SimFs } from "../../../sim/disk.ts";
 import { createState, inMemory } from "../../../sim/member.ts";
@@ -38,8 +39,7 @@ describe("A data directory that etcdutl has restored", function () {
 
   before(function () {
     if (restorer === undefined || findProgram("etcd") === undefined) {
-      console.log("      there is no etcd with its tools on the PATH: skipped");
-      this.skip();
+      skip(this, "etcd and its tools are not on the PATH");
     }
   });
   beforeEach(async () => {
@@ -102,7 +102,7 @@ describe("A data directory that etcdutl has restored", function () {
 
   for (const storage of ["memory", "rocksdb"]) {
     it(`is one cluster with two others, started with or without --initial-cluster, over a restart too (${storage})`, async function () {
-      if (storage === "rocksdb" && rocksSkipReason !== undefined) this.skip();
+      skipIf(this, storage === "rocksdb" && rocksSkipReason);
       const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
       const cluster = { "initial-cluster": urls.map((url, i) => `m${i}=${url}`).join(",") };
       const members = urls.map((url, i) => {
@@ -123,7 +123,7 @@ describe("A data directory that etcdutl has restored", function () {
   }
 
   it("keeps its bump of the revision and its mark of compaction, up to restoredRevisionMax", async function () {
-    if (etcdutl === undefined) this.skip();
+    if (etcdutl === undefined) skip(this, "etcdutl is not on the PATH");
     const bumped = async (by: number) =>
       open(await diskWith(filesOf(restore({ "bump-revision": `${by}`, "mark-compacted": "true" }))));
     const { store } = (await bumped(10_000)).state;

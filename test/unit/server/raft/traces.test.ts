@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import { skip } from "../../../harness/skip.ts";
 import { describeDifference, runTraceFile, traceFilesBelow } from "../../../traces/trace-file.ts";
 
 const root = fileURLToPath(new URL("../../../../", import.meta.url));
@@ -21,5 +22,12 @@ describe("Our own traces pass byte for byte:", () => pass(ours));
 
 describe("The public traces of Raft pass byte for byte:", () => {
   if (existsSync(publicTraces)) pass(publicTraces);
-  else it.skip(`there is no folder ${relative(root, publicTraces)}; METASTORE_RAFT_TRACES names another`);
+  else {
+    it("all files", function () {
+      skip(
+        this,
+        `the folder ${relative(root, publicTraces)} does not exist; set METASTORE_RAFT_TRACES to the testdata folder of etcd-io/raft`,
+      );
+    });
+  }
 });

@@ -12,6 +12,7 @@ import {
   type MemberPaths,
   openWal,
 } from "../../../../src/server/storage/index.ts";
+import { skipIf } from "../../../harness/skip.ts";
 import { SimFs } from "../../../sim/disk.ts";
 import { identity, logWorld, salt } from "./wal/wal-world.ts";
 
@@ -263,7 +264,7 @@ describe("The data directory", () => {
   });
 
   it("is for its owner only, on the real file system too (CVE-2020-15113, etcd PR 11798)", async function () {
-    if (process.platform === "win32") this.skip();
+    skipIf(this, process.platform === "win32" && "does not apply to Windows");
     const parent = mkdtempSync(join(tmpdir(), "metastore-dir-"));
     try {
       const store = join(parent, "a", "b");

@@ -13,6 +13,7 @@ import {
   type RocksWriteBatch,
   rocksPackage,
 } from "../../../../../src/server/storage/disk/rocks-database.ts";
+import { skipIf } from "../../../../harness/skip.ts";
 import { rocksSkipReason } from "../../../../suites/rocks-module.ts";
 
 const isFull = process.env.METASTORE_FULL === "1";
@@ -141,7 +142,7 @@ describe("RocksDatabase", () => {
   describe(`with the module${rocksSkipReason === undefined ? "" : ` (skipped: ${rocksSkipReason})`}`, function () {
     this.timeout(isFull ? 600_000 : 60_000);
     before(function () {
-      if (rocksSkipReason !== undefined) this.skip();
+      skipIf(this, rocksSkipReason);
     });
 
     const open = (at = path): Promise<DiskDatabase> => openRocksDatabase({ path: at, ...sizes });

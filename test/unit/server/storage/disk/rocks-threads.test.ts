@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { NodeFs } from "../../../../../src/lib/fs.ts";
 import { lowerCompactionPriority } from "../../../../../src/server/storage/disk/rocks-threads.ts";
 import { openRocksDatabase } from "../../../../../src/server/storage/index.ts";
+import { skipIf } from "../../../../harness/skip.ts";
 import { rocksSkipReason } from "../../../../suites/rocks-module.ts";
 
 const fs = new NodeFs();
@@ -23,7 +24,7 @@ describe("The priority of compactions", () => {
   }
 
   it("is lowered for the threads that compact, and for no other", async function () {
-    if (process.platform !== "linux") this.skip();
+    skipIf(this, process.platform !== "linux" && "requires Linux");
     // Processes of our own stand for threads: both have a priority by the same call.
     const processes = [0, 1].map(() => spawn(process.execPath, ["-e", "setInterval(() => {}, 1000)"]));
     try {
@@ -40,7 +41,7 @@ describe("The priority of compactions", () => {
   });
 
   it("stays as it is where a thread ends while it is looked at, or allows no change", async function () {
-    if (process.platform !== "linux") this.skip();
+    skipIf(this, process.platform !== "linux" && "requires Linux");
     await mkdir(join(tasks, "4194305"));
     assert.equal(await lowerCompactionPriority(fs, tasks), 0);
     await writeFile(join(tasks, "4194305", "comm"), "rocksdb:low\n");
@@ -49,10 +50,7 @@ describe("The priority of compactions", () => {
   });
 
   it("is lowered in a process that has opened a database", async function () {
-    if (process.platform !== "linux" || rocksSkipReason !== undefined) {
-      console.log(`      ${rocksSkipReason ?? "not on Linux"}`);
-      this.skip();
-    }
+    skipIf(this, process.platform === "linux" ? rocksSkipReason : "requires Linux");
     const options = { path: join(tasks, "db"), cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 };
     const database = await openRocksDatabase(options);
     const names = await Promise.all(
