@@ -67,8 +67,6 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
       ...{ past: unknownPast, isHealthy: true },
     }),
     observer,
-    // The bound on the rate is not what is measured.
-    limits: { snapshotBytesPerSecond: 4_000_000_000 },
   });
   return { network, handler: new Receiver() };
 }

@@ -55,8 +55,6 @@ export const peerLimits = {
   /** Members are asked about strangers this often at most, and have this long to answer. */
   introductionIntervalMs: 200,
   introductionTimeoutMs: 1_000,
-  /** All snapshots going out, together: at about 4 ms of CPU a MiB on each side, a sixteenth of a core. */
-  snapshotBytesPerSecond: 16_777_216,
   /** No byte of a snapshot moved for this long: given up, on both sides. */
   snapshotStallMs: 30_000,
   /** From the last byte to the answer: the receiver makes the state durable meanwhile. */

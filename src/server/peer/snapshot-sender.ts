@@ -7,7 +7,6 @@ import { type Dialer, readRefusal, type Way } from "./dialer.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 import { paths } from "./headers.ts";
 import type { PeerLimits } from "./limits.ts";
-import type { Pacer } from "./pacer.ts";
 import { encodeSnapshotRecord } from "./snapshot-record.ts";
 
 /** The peer answered that it has the whole snapshot. */
@@ -23,7 +22,6 @@ export interface SnapshotSenderOptions {
   readonly headers: OutgoingHttpHeaders;
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  readonly pacer: Pacer;
   readonly onSent: (bytes: number) => void;
   /** Called once, never from within the constructor or start(). `state` is closed by then. */
   readonly onEnd: (outcome: SnapshotOutcome) => void;
@@ -41,7 +39,7 @@ class NotReached extends Error {}
 
 /**
  * One snapshot on its way to one peer, on a connection of its own. Chunks are made only as fast as the peer takes
- * them and the pacer allows. Whatever ends it, the state is closed once and the outcome told once.
+ * them. Whatever ends it, the state is closed once and the outcome told once.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -179,13 +177,11 @@ export class SnapshotSender {
     if (!isTimely) throw new Error("the peer did not say whether it has the snapshot");
   }
 
-  /** Resolves when the next frame may be made: the pacer's time has come and the socket has taken this one. */
+  /** Writes a frame and resolves once the socket has accepted it. */
   async #write(frame: Buffer): Promise<void> {
-    const { clock, pacer, limits, onSent } = this.#options;
-    const delayMs = pacer.reserve(frame.length);
-    if (delayMs >= 1) await this.#until(() => false, delayMs);
-    // Making chunks must not hold up what else this thread has to do.
-    else await turnEnd(clock);
+    const { clock, limits, onSent } = this.#options;
+    // Yield to the event loop after every chunk, so that requests are served during the transfer.
+    await turnEnd(clock);
     this.#throwIfOver();
     if (this.#status !== undefined) return;
     this.#isDrained = this.#request?.write(frame) ?? false;

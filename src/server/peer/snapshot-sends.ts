@@ -6,7 +6,6 @@ import type { StateSnapshot } from "../state/index.ts";
 import type { Dialer, Way } from "./dialer.ts";
 import { hexId, SNAPSHOT_BYTES_HEADER } from "./headers.ts";
 import type { PeerLimits } from "./limits.ts";
-import { Pacer } from "./pacer.ts";
 import { SnapshotPauses } from "./snapshot-pauses.ts";
 import { type SnapshotOutcome, SnapshotSender } from "./snapshot-sender.ts";
 import type { PeerObserver } from "./types.ts";
@@ -22,10 +21,9 @@ export interface SnapshotSendsOptions {
   readonly onEnd: (peer: bigint, succeeded: boolean) => void;
 }
 
-/** The snapshots on their way to peers: one for each, a few in all, and together no faster than the rate. */
+/** Outgoing snapshots: at most one per peer, and `snapshotSendsMax` in total. */
 export class SnapshotSends {
   readonly #options: SnapshotSendsOptions;
-  readonly #pacer: Pacer;
   readonly #pauses: SnapshotPauses;
   readonly #underWay = new Map<bigint, SnapshotSender>();
   #onIdle: () => void = () => {};
@@ -33,7 +31,6 @@ export class SnapshotSends {
   constructor(options: SnapshotSendsOptions) {
     this.#options = options;
     this.#pauses = new SnapshotPauses(options.clock, options.limits);
-    this.#pacer = new Pacer(options.clock, options.limits.snapshotBytesPerSecond);
   }
 
   /**
@@ -71,7 +68,6 @@ export class SnapshotSends {
       headers: { ...headersFor(peer), [SNAPSHOT_BYTES_HEADER]: contentBytes },
       clock,
       limits,
-      pacer: this.#pacer,
       onSent: (bytes) => observer.sent(peer, bytes),
       onEnd: (outcome) => this.#ended(peer, fields, clock.nowMs() - startMs, outcome),
     });

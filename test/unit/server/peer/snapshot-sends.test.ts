@@ -126,19 +126,6 @@ describe("Snapshots on their way to peers", () => {
     assert.deepEqual(a!.handler.snapshotsSent, [{ peer: 2n, succeeded: false }]);
   });
 
-  it("keep to snapshotBytesPerSecond", async () => {
-    const [a] = await world.cluster(2, { limits: { snapshotBytesPerSecond: 4_000_000 } });
-    const startMs = performance.now();
-    a!.network.sendSnapshot(
-      snapshotMessage(1n, 2n),
-      stateOf(Array.from({ length: 16 }, () => Buffer.alloc(100_000))),
-    );
-    await until(() => a!.handler.snapshotsSent.length === 1, "told");
-    const durationMs = performance.now() - startMs;
-    // 1.6 MB at 4 MB a second, less the last chunk and what may be caught up with.
-    assert.ok(a!.handler.snapshotsSent[0]!.succeeded && durationMs >= 260, `${durationMs} ms`);
-  });
-
   it("are counted", async () => {
     const [a, b] = await world.cluster(2);
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
