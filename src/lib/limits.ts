@@ -47,7 +47,7 @@ export const limits = {
   /** Passwords that wait to be hashed or compared, which takes 100 ms each; and those of one client's address. */
   passwordsWaitingMax: 256,
   passwordsWaitingPerPeerMax: 16,
-  /** Default storage quota (flag --quota-backend-bytes). */
+  /** Default storage quota, if it fits in memory (flag --quota-backend-bytes). */
   quotaBytes: 2_147_483_648,
   /** What an engine on disk keeps in memory by default, and at least (flag --storage-cache-bytes). */
   storageCacheBytes: 268_435_456,

@@ -15,5 +15,5 @@ export {
   saveBackup,
 } from "./backup/index.ts";
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
-export { type Config, loadConfig, readGoFlags, serveFlags } from "./config/index.ts";
+export { type Config, defaultQuotaBytes, loadConfig, readGoFlags, serveFlags } from "./config/index.ts";
 export { type RunningServer, startServer } from "./server.ts";

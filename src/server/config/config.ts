@@ -6,6 +6,14 @@ import { type AuthenticationConfig, authenticationOf } from "./authentication.ts
 import { type CorruptionChecks, corruptionChecksOf } from "./corruption-checks.ts";
 import { type Discovery, discoveryOf, type SrvDiscovery, srvDiscoveryOf } from "./discovery.ts";
 import { type FailpointConfig, failpointsOf } from "./failpoints.ts";
+import {
+  availableMemory,
+  defaultQuotaBytes,
+  type MemoryBudget,
+  memoryAdvice,
+  memoryBudgetOf,
+  quotaBytesMax,
+} from "./memory-budget.ts";
 import { type AutoCompaction, parseAutoCompaction } from "./retention.ts";
 import { Settings } from "./settings.ts";
 import { type ConfigInput, resolveValues } from "./sources.ts";
@@ -34,7 +42,8 @@ export interface Config extends Topology {
   readonly slowRequestMs: number;
   /** Defragment at start when so much would come back; undefined: never. */
   readonly startDefragBytesMin: number | undefined;
-  /** Number.MAX_SAFE_INTEGER when the quota is switched off. */
+  readonly memory: MemoryBudget;
+  /** The effective quota. Number.MAX_SAFE_INTEGER if it is disabled, which only RocksDB allows. */
   readonly quotaBytes: number;
   /** Whether the NOSPACE alarm goes by itself when there is room again. */
   readonly isQuotaAlarmClearing: boolean;
@@ -105,8 +114,7 @@ export function loadConfig(input: ConfigInput): Config {
     discovery: discoveryOf(settings),
     srvDiscovery: srvDiscoveryOf(settings),
     dataDir: dataDirOf(settings, topology.name),
-    engine: settings.choice("storage") === "rocksdb" ? "rocksdb" : "memory",
-    cacheSizeBytes: cacheSizeOf(settings),
+    ...storageOf(settings, memoryBudgetOf(input.memory ?? availableMemory()), warnings),
     isForcedAlone: settings.boolean("force-new-cluster"),
     snapshotCount: settings.integer("snapshot-count", { min: 1, max: Number.MAX_SAFE_INTEGER }),
     heartbeatIntervalMs,
@@ -114,7 +122,6 @@ export function loadConfig(input: ConfigInput): Config {
     slowApplyMs: settings.durationMs("warning-apply-duration"),
     slowRequestMs: settings.durationMs("warning-unary-request-duration"),
     startDefragBytesMin: startDefragOf(settings),
-    quotaBytes: quotaOf(settings),
     isQuotaAlarmClearing: settings.boolean("quota-auto-clear"),
     autoCompaction: parseAutoCompaction(
       settings.choice("auto-compaction-mode"),
@@ -226,14 +233,34 @@ function startDefragOf(settings: Settings): number | undefined {
   return mebibytes === 0 ? undefined : mebibytes * 1_048_576;
 }
 
-/** As in etcd: 0 is the default, and less switches the quota off. */
-function quotaOf(settings: Settings): number {
-  const bytes = settings.integer("quota-backend-bytes", {
+function storageOf(
+  settings: Settings,
+  memory: MemoryBudget,
+  warnings: string[],
+): Pick<Config, "engine" | "memory" | "cacheSizeBytes" | "quotaBytes"> {
+  const engine = settings.choice("storage") === "rocksdb" ? "rocksdb" : "memory";
+  const quotaBytes = quotaOf(settings, engine, memory, warnings);
+  return { engine, memory, cacheSizeBytes: cacheSizeOf(settings), quotaBytes };
+}
+
+/**
+ * Returns the effective quota. As in etcd, 0 selects the default and a negative value disables the quota. A quota that
+ * does not fit in memory is capped rather than rejected, so that command lines written for etcd still start.
+ */
+function quotaOf(settings: Settings, engine: EngineKind, memory: MemoryBudget, warnings: string[]): number {
+  const given = settings.integer("quota-backend-bytes", {
     min: Number.MIN_SAFE_INTEGER,
     max: Number.MAX_SAFE_INTEGER,
   });
-  if (bytes === 0) return limits.quotaBytes;
-  return bytes < 0 ? Number.MAX_SAFE_INTEGER : bytes;
+  if (given === 0) return defaultQuotaBytes(engine, memory);
+  const requestedBytes = given < 0 ? Number.MAX_SAFE_INTEGER : given;
+  const bytesMax = quotaBytesMax(engine, memory);
+  if (requestedBytes <= bytesMax) return requestedBytes;
+  warnings.push(
+    `--quota-backend-bytes=${given} does not fit in memory, so the quota is ${bytesMax} bytes. ` +
+      memoryAdvice(given < 0 ? 2 * bytesMax : given),
+  );
+  return bytesMax;
 }
 
 function tlsOf(settings: Settings, topology: Topology, warnings: string[]): TlsConfig | undefined {

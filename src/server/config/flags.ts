@@ -326,7 +326,7 @@ const limitFlags: readonly FlagSpec[] = [
     "quota-backend-bytes",
     "integer",
     "0",
-    `Storage quota in bytes; 0 = ${limits.quotaBytes}, negative = none.`,
+    `Storage quota in bytes; 0 = ${limits.quotaBytes}, negative = none. With --storage memory, the quota is capped at what fits in memory.`,
   ),
   served(
     "etcd",

@@ -7,6 +7,7 @@ export type { FlagSpec } from "./flag-spec.ts";
 export { defaultClusterToken, serveFlags } from "./flags.ts";
 export { readGoFlags } from "./go-flags.ts";
 export { type InitialMember, type InitialMembers, initialMembersOf } from "./members.ts";
+export { defaultQuotaBytes, type MemoryBudget, memoryAdvice } from "./memory-budget.ts";
 export { Settings } from "./settings.ts";
 export { type ConfigInput, resolveValues } from "./sources.ts";
 export type { NamedFile, PairFiles, TlsConfig, TlsFiles } from "./tls.ts";

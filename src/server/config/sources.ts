@@ -2,6 +2,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { parseConfigFile } from "./file.ts";
 import { environmentNames, type FlagSpec } from "./flag-spec.ts";
 import { serveFlags } from "./flags.ts";
+import type { AvailableMemory } from "./memory-budget.ts";
 import { isDefault, type RawValue } from "./values.ts";
 
 export interface ConfigInput {
@@ -12,6 +13,8 @@ export interface ConfigInput {
   readonly readFile: (path: string) => string;
   /** Whether stderr is a terminal. */
   readonly isTerminal?: boolean;
+  /** The memory that the member may use. Defaults to what this process has. */
+  readonly memory?: AvailableMemory;
 }
 
 /** The values that count, by flag name, after precedence; flags left at their default are absent. */

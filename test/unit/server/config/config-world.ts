@@ -11,6 +11,8 @@ export interface GivenConfig {
 
 export function load({ flags = {}, env = {}, files = {}, isTerminal = false }: GivenConfig = {}): Config {
   return loadConfig({
+    // Enough for every default and quota in these tests, whatever the host has.
+    memory: { totalBytes: 2 ** 37, heapBytes: 2 ** 36 },
     ...{ flags, env, isTerminal },
     readFile(path) {
       const text = files[path];

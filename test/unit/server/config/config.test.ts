@@ -93,7 +93,10 @@ describe("The configuration", () => {
 
   it("reads the quota as etcd does: 0 is the default, negative is none", () => {
     assert.equal(load({ flags: { "quota-backend-bytes": 0 } }).quotaBytes, limits.quotaBytes);
-    assert.equal(load({ flags: { "quota-backend-bytes": -1 } }).quotaBytes, Number.MAX_SAFE_INTEGER);
+    assert.equal(
+      load({ flags: { "quota-backend-bytes": -1, storage: "rocksdb" } }).quotaBytes,
+      Number.MAX_SAFE_INTEGER,
+    );
     assert.equal(load({ flags: { "quota-backend-bytes": "8589934592" } }).quotaBytes, 8_589_934_592);
     assert.deepEqual([load().engine, load({ flags: { storage: "rocksdb" } }).engine], ["memory", "rocksdb"]);
     assert.equal(load().cacheSizeBytes, limits.storageCacheBytes);

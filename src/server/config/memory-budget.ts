@@ -1,0 +1,103 @@
+import { totalmem } from "node:os";
+import { getHeapStatistics } from "node:v8";
+import { limits } from "../../lib/limits.ts";
+import type { EngineKind } from "../storage/index.ts";
+
+const MIB = 1_048_576;
+/** Memory that a member needs without any data: Node itself, the program, request buffers and uncollected garbage. */
+const PROCESS_RESERVE_BYTES = 144 * MIB;
+/** The part of that reserve that is on the heap. */
+const HEAP_RESERVE_BYTES = 32 * MIB;
+/**
+ * Heap needed per byte of stored data. A member holds two copies while it installs a snapshot, V8 leaves up to a third of
+ * a page unused between large values, and deleting keys adds tombstones before compaction frees anything.
+ */
+const HEAP_PER_STORED_BYTE = 3.5;
+/** Memory needed per byte of stored data: the heap, garbage that is not collected yet, and the Raft log. */
+const MEMORY_PER_STORED_BYTE = 6;
+/** Lower bound of every budget, so that a member with very little memory still starts and accepts requests. */
+const BUDGET_BYTES_MIN = 4 * MIB;
+/** Share of V8's default heap limit that long-lived objects can use. The remainder is the young generation. */
+const OLD_GENERATION_SHARE = 0.9;
+
+/** The memory that a process may use. */
+export interface AvailableMemory {
+  /** The container's limit, or the host's memory if that is less. */
+  readonly totalBytes: number;
+  /** V8's limit for long-lived objects (`node --max-old-space-size`). */
+  readonly heapBytes: number;
+}
+
+/** How a member divides its memory between everything that grows with the stored data. */
+export interface MemoryBudget extends AvailableMemory {
+  /** Maximum size of the data that is kept in memory, counted as the storage quota counts it. */
+  readonly storeBytes: number;
+  /** Maximum size of applied log entries that are kept for followers that are slightly behind. */
+  readonly appliedLogBytes: number;
+  /** Maximum size of the log that a leader keeps for a follower that catches up from a snapshot. */
+  readonly catchUpLogBytes: number;
+  /** Maximum size of proposals that are not applied yet. The store can exceed its quota by this much. */
+  readonly proposalBytes: number;
+}
+
+/** Returns the memory that this process may use. */
+export function availableMemory(): AvailableMemory {
+  const nodeOptions = [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv].join(" ");
+  return {
+    // Without a limit, Node returns undefined, 0 or a huge number, depending on its version and the system.
+    totalBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+    heapBytes: oldGenerationBytes(getHeapStatistics().heap_size_limit, nodeOptions),
+  };
+}
+
+/**
+ * Returns the part of V8's heap limit that stored data can use. V8 reports only the sum of both generations, and
+ * `--max-old-space-size` does not shrink the young one, which is up to 192 MiB.
+ */
+export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string): number {
+  const mebibytes = Number(
+    [...nodeOptions.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0,
+  );
+  return mebibytes > 0
+    ? Math.min(heapLimitBytes, mebibytes * MIB)
+    : Math.floor(heapLimitBytes * OLD_GENERATION_SHARE);
+}
+
+/** Divides the available memory. DESIGN.md explains the shares. */
+export function memoryBudgetOf(memory: AvailableMemory): MemoryBudget {
+  const spareBytes = memory.totalBytes - PROCESS_RESERVE_BYTES;
+  const spareHeapBytes = memory.heapBytes - HEAP_RESERVE_BYTES;
+  const storeBytes = smallest(spareBytes / MEMORY_PER_STORED_BYTE, spareHeapBytes / HEAP_PER_STORED_BYTE);
+  return {
+    ...memory,
+    storeBytes,
+    appliedLogBytes: smallest(limits.appliedLogBytesMax, storeBytes / 4),
+    catchUpLogBytes: smallest(spareBytes / 3, spareHeapBytes / 2),
+    proposalBytes: smallest(limits.proposalBytesInFlightMax, storeBytes / 4),
+  };
+}
+
+/** Returns the storage quota of a member that runs with `memory` and without `--quota-backend-bytes`. */
+export function defaultQuotaBytes(engine: EngineKind, memory = availableMemory()): number {
+  return Math.min(limits.quotaBytes, quotaBytesMax(engine, memoryBudgetOf(memory)));
+}
+
+/** Returns the largest storage quota that fits in memory. RocksDB keeps its records on disk, so any quota fits. */
+export function quotaBytesMax(engine: EngineKind, budget: MemoryBudget): number {
+  return engine === "memory" ? budget.storeBytes : Number.MAX_SAFE_INTEGER;
+}
+
+/** Returns a sentence that tells the operator how to give a member enough memory for `storeBytes` of data. */
+export function memoryAdvice(storeBytes: number): string {
+  const heapMib = Math.ceil((storeBytes * HEAP_PER_STORED_BYTE + HEAP_RESERVE_BYTES) / MIB);
+  const totalMib = Math.ceil((storeBytes * MEMORY_PER_STORED_BYTE + PROCESS_RESERVE_BYTES) / MIB);
+  return (
+    `To store ${Math.ceil(storeBytes / MIB)} MiB, give the server at least ${totalMib} MiB of memory and set ` +
+    `NODE_OPTIONS=--max-old-space-size=${heapMib}, or use --storage rocksdb.`
+  );
+}
+
+/** Returns the smaller bound, rounded down to whole MiB, but at least BUDGET_BYTES_MIN. */
+function smallest(firstBytes: number, secondBytes: number): number {
+  return Math.max(BUDGET_BYTES_MIN, Math.floor(Math.min(firstBytes, secondBytes) / MIB) * MIB);
+}

@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { limits } from "../../../../src/lib/limits.ts";
+import { loadConfig } from "../../../../src/server/config/index.ts";
+import {
+  type AvailableMemory,
+  defaultQuotaBytes,
+  memoryBudgetOf,
+  oldGenerationBytes,
+} from "../../../../src/server/config/memory-budget.ts";
+
+const MIB = 1_048_576;
+const memoryOf = (totalMib: number, heapMib: number): AvailableMemory => ({
+  totalBytes: totalMib * MIB,
+  heapBytes: heapMib * MIB,
+});
+const configWith = (memory: AvailableMemory, flags: Record<string, string> = {}) =>
+  loadConfig({ flags, env: {}, readFile: () => "", memory });
+
+describe("The memory budget", () => {
+  it("derives the default quota from the heap limit if the host has plenty of memory", () => {
+    assert.equal(configWith(memoryOf(65_536, 256)).quotaBytes, 64 * MIB);
+  });
+
+  it("derives the default quota from the container limit if the heap limit exceeds it", () => {
+    assert.equal(configWith(memoryOf(528, 8_192)).quotaBytes, 64 * MIB);
+  });
+
+  it("uses etcd's default quota if it fits, and always with RocksDB", () => {
+    assert.equal(defaultQuotaBytes("memory", memoryOf(65_536, 16_384)), limits.quotaBytes);
+    assert.equal(defaultQuotaBytes("rocksdb", memoryOf(256, 128)), limits.quotaBytes);
+  });
+
+  it("caps an explicit quota that cannot fit, and names settings with which it fits", () => {
+    const flags = { "quota-backend-bytes": "8589934592" };
+    const capped = configWith(memoryOf(2_048, 256), flags);
+    assert.equal(capped.quotaBytes, 64 * MIB);
+    const advice = /at least (\d+) MiB of memory .*--max-old-space-size=(\d+)/.exec(capped.warnings.join());
+    const enlarged = configWith(memoryOf(Number(advice?.[1]), Number(advice?.[2])), flags);
+    assert.equal(enlarged.quotaBytes, 8_589_934_592);
+    assert.deepEqual(enlarged.warnings, []);
+  });
+
+  it("caps a disabled quota with the memory engine, but not with RocksDB", () => {
+    const flags = { "quota-backend-bytes": "-1" };
+    const capped = configWith(memoryOf(2_048, 256), flags);
+    assert.equal(capped.quotaBytes, 64 * MIB);
+    assert.match(capped.warnings.join(), /--quota-backend-bytes=-1 does not fit in memory/);
+    const onDisk = configWith(memoryOf(2_048, 256), { ...flags, storage: "rocksdb" });
+    assert.equal(onDisk.quotaBytes, Number.MAX_SAFE_INTEGER);
+  });
+
+  it("leaves room for the largest default request if there is less memory than the reserve", () => {
+    const budget = memoryBudgetOf(memoryOf(64, 16));
+    for (const bytes of Object.values(budget)) assert.ok(bytes > limits.requestSizeBytesMax);
+  });
+
+  it("excludes the young generation from the heap limit", () => {
+    const options = "--max-old-space-size=4096 --max_old_space_size=256";
+    assert.equal(oldGenerationBytes(448 * MIB, options), 256 * MIB);
+    assert.equal(oldGenerationBytes(1_000 * MIB, "--enable-source-maps"), 900 * MIB);
+  });
+});
