@@ -104,8 +104,8 @@ export const limits = {
    * may have fewer than twice as many, half.
    */
   descriptorsReserved: 1_024,
-  /** Connections to the addresses that only metrics and health are asked at: clients of the store do not take their place. */
-  metricsConnectionsMax: 32,
+  /** Maximum number of connections to the metrics URLs, counted apart from clients. At the limit, a new connection replaces the oldest. */
+  metricsConnectionsMax: 256,
   /** How long a new connection may take to show which protocol it speaks, TLS handshake included, each. */
   protocolSniffMsMax: 10_000,
   /** A connection waits so long for a member that starts. Its client has given up by then; a write in it must not be done hours later. */

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { hostname } from "node:os";
 import type { Clock, Timer } from "../lib/clock.ts";
+import { descriptorsMax } from "../lib/descriptors.ts";
 import { limits } from "../lib/limits.ts";
 import type { Log } from "../lib/log.ts";
 import type { TlsSource } from "../tls/index.ts";
@@ -10,6 +11,7 @@ import {
   ConnectionRoom,
   ETCD_API_VERSION,
   type MethodTable,
+  metricsConnectionsMax,
   type Operations,
 } from "./api/index.ts";
 import type { Config, ListenAddress } from "./config/index.ts";
@@ -44,7 +46,8 @@ export class HttpDoors {
 
   constructor(options: HttpDoorsOptions) {
     this.#options = options;
-    this.#metricsRoom = new ConnectionRoom(limits.metricsConnectionsMax, options.clock, options.log);
+    const countMax = metricsConnectionsMax(descriptorsMax());
+    this.#metricsRoom = new ConnectionRoom(countMax, options.clock, options.log, "any");
   }
 
   /** `at`: undefined for the port of gRPC, which hands its HTTP/1.1 connections over. */

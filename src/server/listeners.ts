@@ -53,6 +53,8 @@ export interface ListenersOptions {
   readonly tls: TlsSource | undefined;
   readonly tracer: Tracing["tracer"] | undefined;
   readonly earlyPorts?: EarlyPorts;
+  /** Runs once the metrics URLs are served. The other listeners open when it resolves, as in etcd. */
+  readonly beforeClients?: () => Promise<void>;
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Log;
@@ -102,8 +104,10 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     audit?.close();
   };
   try {
+    for (const each of separate) if (each.surface === "metrics") each.port = await each.endpoint.listen();
+    await options.beforeClients?.();
     await transport.listen();
-    for (const each of separate) each.port = await each.endpoint.listen();
+    for (const each of separate) if (each.surface !== "metrics") each.port = await each.endpoint.listen();
   } catch (error) {
     await close(0);
     throw error;
@@ -113,16 +117,24 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     const address = shown(at, transport.ports[i] ?? at.port);
     log.info(`serving client traffic ${at.isTls ? "with" : "without"} TLS`, { address });
   }
+  return {
+    addresses: addressesInUse(config, transport.ports, separate),
+    clientPorts: transport.ports,
+    close,
+  };
+}
+
+function addressesInUse(
+  { clientListeners }: Config,
+  clientPorts: readonly number[],
+  separate: readonly { readonly at: ListenAddress; readonly surface: HttpSurface; readonly port: number }[],
+): ServerAddresses {
   const shownOf = (surface: HttpSurface): string[] =>
     separate.filter((each) => each.surface === surface).map((each) => shown(each.at, each.port));
   return {
-    addresses: {
-      client: config.clientListeners.map((at, i) => shown(at, transport.ports[i] ?? at.port)),
-      keys: shownOf("keys")[0],
-      metrics: shownOf("metrics"),
-    },
-    clientPorts: transport.ports,
-    close,
+    client: clientListeners.map((at, i) => shown(at, clientPorts[i] ?? at.port)),
+    keys: shownOf("keys")[0],
+    metrics: shownOf("metrics"),
   };
 }
 

@@ -124,10 +124,7 @@ async function start(
     signal?.addEventListener("abort", onAbort);
     if (signal?.aborted) onAbort();
     log.info("speaking with other members", { peer: parts.network.addresses });
-    const isJoining = member.begin?.kind === "join";
-    await (isJoining ? node.start() : startBesideOthers(context, node, identity));
-    sayOpened(log, config.dataDir, member.storage, clock.nowMs() - startedMs);
-    const addresses = await serve(context, parts, node, member.storage, earlyPorts);
+    const addresses = await serve(context, parts, node, member, earlyPorts, startedMs);
     signal?.removeEventListener("abort", onAbort);
     sayReady(log, config.name, identity, addresses);
     let closing: Promise<void> | undefined;
@@ -147,24 +144,34 @@ async function start(
   }
 }
 
-/** The node has all that its log holds: clients may come, and the others are told where. Answers where. */
+/**
+ * Serves the metrics URLs, starts the node, which waits for a quorum, then serves clients and publishes the client URLs.
+ * Returns the addresses in use.
+ */
 async function serve(
   context: StartContext,
   parts: Parts,
   node: MemberNode,
-  { markVersion, paths }: MemberStorage,
+  { storage, begin }: OpenedMember,
   earlyPorts: EarlyPorts,
+  startedMs: number,
 ): Promise<ServerAddresses> {
   const { config, metrics, tls, tracing, fs, clock, log } = context;
-  parts.versions = new VersionKeeper(node, { clock, log: log.forModule("node"), markData: markVersion });
-  parts.versions.start();
-  if (config.corruptionChecks.isAtStart)
-    await new CorruptionCheck(node, clock, log.forModule("corruption")).refuseOwnDifference();
+  const { markVersion, paths, identity } = storage;
+  const versions = new VersionKeeper(node, { clock, log: log.forModule("node"), markData: markVersion });
+  const beforeClients = async (): Promise<void> => {
+    await (begin?.kind === "join" ? node.start() : startBesideOthers(context, node, identity));
+    sayOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
+    parts.versions = versions;
+    versions.start();
+    if (config.corruptionChecks.isAtStart)
+      await new CorruptionCheck(node, clock, log.forModule("corruption")).refuseOwnDifference();
+  };
   const shared = { node, config, metrics, tls: tls.client, tracer: tracing?.tracer, fs, clock };
-  parts.listeners = await openListeners({ ...shared, earlyPorts, log: log.forModule("api") });
+  parts.listeners = await openListeners({ ...shared, earlyPorts, beforeClients, log: log.forModule("api") });
   await node.publish(advertisedUrls(config, parts.listeners.clientPorts));
   // A new member has agreed on its version by now. Who has read that it serves may end it, and remove its directory at once.
-  await parts.versions.markKnown();
+  await versions.markKnown();
   parts.housekeeping = await startHousekeeping(context, node, { paths });
   return parts.listeners.addresses;
 }

@@ -13,6 +13,11 @@ export function clientConnectionsMax(descriptorsMax: number): number {
   return Math.floor(Math.max(shared, descriptorsMax / 2));
 }
 
+/** Returns the connection limit of the metrics URLs. They use at most a quarter of the descriptors that clients leave free. */
+export function metricsConnectionsMax(descriptorsMax: number): number {
+  return Math.min(limits.metricsConnectionsMax, Math.floor(descriptorsMax / 8));
+}
+
 /**
  * The connections that clients may have, over all listeners. Without a bound they would use up the descriptors, and the log
  * could not begin its next file. When there is no room, a new connection takes the place of the oldest that has not said a
@@ -20,6 +25,7 @@ export function clientConnectionsMax(descriptorsMax: number): number {
  */
 export class ConnectionRoom {
   readonly #countMax: number;
+  readonly #evicts: "silent" | "any";
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #reclaimers: (() => void)[] = [];
@@ -31,7 +37,12 @@ export class ConnectionRoom {
   #isFullLogged = false;
   #reclaimedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(countMax: number, clock: Clock, log: Log) {
+  /**
+   * @param evicts - Which connections a new one may replace. "any" suits health probes and scrapes: they finish within
+   *   milliseconds, so the oldest connection is the least likely to be in use, and no connection is ever rejected.
+   */
+  constructor(countMax: number, clock: Clock, log: Log, evicts: "silent" | "any" = "silent") {
+    this.#evicts = evicts;
     this.#countMax = countMax;
     this.#clock = clock;
     this.#log = log;
@@ -54,7 +65,7 @@ export class ConnectionRoom {
 
   #admit(socket: Socket): boolean {
     if (this.#count >= this.#countMax) {
-      this.#tell();
+      if (this.#evicts === "silent") this.#tell();
       if (!this.#closeSilent()) {
         socket.destroy();
         this.#reclaim();
@@ -79,7 +90,7 @@ export class ConnectionRoom {
       const socket = this.#silent.get(number);
       if (socket === undefined) continue;
       this.#silent.delete(number);
-      if (socket.bytesRead > 0) continue;
+      if (this.#evicts === "silent" && socket.bytesRead > 0) continue;
       socket.destroy();
       return true;
     }

@@ -1,7 +1,7 @@
 /** The services of the etcd API, and the transports that carry them. */
 
 export { auditHttp } from "./audit.ts";
-export { ConnectionRoom, clientConnectionsMax } from "./connection-room.ts";
+export { ConnectionRoom, clientConnectionsMax, metricsConnectionsMax } from "./connection-room.ts";
 export type { AuthenticationSettings } from "./credentials/credentials.ts";
 export { EarlyPort } from "./early-port.ts";
 export { headerDebugText, isHeaderDebugOn } from "./header-debug.ts";

@@ -104,7 +104,14 @@ const memberFlags: readonly FlagSpec[] = [
     "http://localhost:2379",
     "URLs that clients are told; those of --listen-client-urls when not given.",
   ),
-  served("etcd", "MEMBER", "listen-metrics-urls", "urls", "", "Further URLs for health and metrics alone."),
+  served(
+    "etcd",
+    "MEMBER",
+    "listen-metrics-urls",
+    "urls",
+    "",
+    "Additional URLs for health checks and metrics. Unlike client URLs, they respond while the member waits for a quorum.",
+  ),
   served("etcd", "MEMBER", "config-file", "string", "", "YAML file with etcd's flag names as keys."),
   served(
     "etcd",

@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import type { IncomingMessage } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { request as httpsRequest } from "node:https";
-import { connect as connectTcp, createServer } from "node:net";
+import { connect as connectTcp, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
@@ -235,17 +235,29 @@ describe("The listeners of a server", () => {
     assert.equal((await fetch(`http://${addresses.client[0]}/a`)).status, 404);
   });
 
-  it("answer health checks beside silent connections, whose number at a port for metrics is metricsConnectionsMax", async () => {
-    const { addresses } = await listen({ "listen-metrics-urls": everyPort });
-    const [host = "", port] = addresses.metrics[0]?.split(":") ?? [];
-    const silent = Array.from({ length: limits.metricsConnectionsMax + 5 }, () =>
-      connectTcp(Number(port), host).on("error", () => {}),
-    );
-    await Promise.all(silent.map((socket) => once(socket, "connect")));
-    assert.equal((await fetch(`http://${host}:${port}/health`)).status, 200);
-    assert.equal(silent.filter((socket) => socket.closed).length, 6);
-    for (const socket of silent) socket.destroy();
-  });
+  for (const [state, sent] of [
+    ["silent", ""],
+    ["partway through a request", "G"],
+    ["idle after a request", "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n"],
+  ] as const) {
+    it(`serve /livez on a metrics URL while metricsConnectionsMax connections are ${state}`, async () => {
+      const { addresses } = await listen({ "listen-metrics-urls": everyPort });
+      const [host = "", port] = addresses.metrics[0]?.split(":") ?? [];
+      const idle: Socket[] = [];
+      while (idle.length < limits.metricsConnectionsMax) {
+        const socket = connectTcp(Number(port), host).on("error", () => {});
+        idle.push(socket.resume());
+        await new Promise((resolve) => socket.write(sent, resolve));
+        if (sent.endsWith("\n")) await once(socket, "data");
+      }
+      const firstClosed = new Promise((resolve) => {
+        for (const socket of idle) socket.once("close", () => resolve(idle.indexOf(socket)));
+      });
+      assert.equal((await fetch(`http://${host}:${port}/livez`)).status, 200);
+      assert.equal(await firstClosed, 0);
+      for (const socket of idle) socket.destroy();
+    });
+  }
 
   it("are all closed again when one of them cannot be opened", async () => {
     const taken = createServer();

@@ -6,7 +6,11 @@ import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLog } from "../../../../src/lib/log.ts";
-import { ConnectionRoom, clientConnectionsMax } from "../../../../src/server/api/connection-room.ts";
+import {
+  ConnectionRoom,
+  clientConnectionsMax,
+  metricsConnectionsMax,
+} from "../../../../src/server/api/connection-room.ts";
 import type { MethodTable } from "../../../../src/server/api/transport.ts";
 import { createWireTransport } from "../../../../src/server/api/wire/index.ts";
 import { transportOptions } from "../../../suites/transport-suite.ts";
@@ -106,6 +110,11 @@ describe("The room for connections of clients", () => {
     );
     for (const each of sessions) each.destroy();
     await transport.close(0);
+  });
+
+  it("lowers the limit of the metrics URLs if the process has few descriptors", () => {
+    assert.equal(metricsConnectionsMax(Number.POSITIVE_INFINITY), limits.metricsConnectionsMax);
+    assert.equal(metricsConnectionsMax(256), 32);
   });
 
   it("leaves descriptorsReserved to the member, or half of what there is", () => {

@@ -67,6 +67,27 @@ describe("Clients that come before a member can serve", () => {
     });
   }
 
+  it("get liveness, local health and metrics from a metrics URL without a quorum, as on etcd", async () => {
+    const giveUp = new AbortController();
+    const url = `http://127.0.0.1:${port}`;
+    const start = startServer(world.config({ ...flagsOf("a"), "listen-metrics-urls": url }), giveUp.signal);
+    const get = async (path: string): Promise<string> => {
+      const response = await fetch(url + path);
+      return `${response.status} ${await response.text()}`;
+    };
+    try {
+      (await reach(port)).destroy();
+      assert.equal(await get("/livez"), "200 ok\n");
+      assert.equal(await get("/health?serializable=true"), '200 {"health":"true","reason":""}');
+      assert.match(await get("/health"), /^503 .*RAFT NO LEADER/);
+      assert.match(await get("/metrics"), /^200 .*^etcd_server_has_leader 0$/ms);
+    } finally {
+      giveUp.abort();
+      await assert.rejects(start, { code: "stopped" });
+    }
+    await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
+  });
+
   it("are let go, and the port is free again, when the start is given up", async () => {
     const giveUp = new AbortController();
     const config = world.config({ ...flagsOf("a"), "listen-client-urls": `http://127.0.0.1:${port}` });
