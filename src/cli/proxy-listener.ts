@@ -1,3 +1,4 @@
+import { constants } from "node:crypto";
 import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from "node:http";
 import {
   createServer as createHttp2Server,
@@ -45,6 +46,8 @@ const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967
  */
 const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
 
+const secureOptions = constants.SSL_OP_NO_RENEGOTIATION;
+
 /** HTTP/2 and HTTP/1.1 on one port. */
 export class ProxyListener {
   readonly #http: HttpServer;
@@ -63,7 +66,7 @@ export class ProxyListener {
         ? createServer({ noDelay: true }, (socket) => this.#serveByFirstBytes(socket))
         : createTlsServer(
             {
-              ...{ ...tls, ALPNProtocols: ["h2", "http/1.1"] },
+              ...{ ...tls, secureOptions, ALPNProtocols: ["h2", "http/1.1"] },
               ...(tls.ca === undefined ? {} : { requestCert: true, rejectUnauthorized: true }),
             },
             (socket) => (socket.alpnProtocol === "h2" ? this.#http2 : this.#http).emit("connection", socket),
@@ -92,7 +95,7 @@ export class ProxyListener {
 
   /** For connections from now on; only where it speaks TLS. */
   setTls(tls: ProxyTls): void {
-    if (this.#server instanceof TlsServer) this.#server.setSecureContext(tls);
+    if (this.#server instanceof TlsServer) this.#server.setSecureContext({ ...tls, secureOptions });
   }
 
   close(): void {

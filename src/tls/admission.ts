@@ -1,6 +1,11 @@
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { checkServerIdentity, type DetailedPeerCertificate, type PeerCertificate, TLSSocket } from "node:tls";
+import {
+  checkServerIdentity,
+  type DetailedPeerCertificate,
+  type PeerCertificate,
+  type TLSSocket,
+} from "node:tls";
 import { certificatesIn } from "./pem.ts";
 import type { TlsSource } from "./source.ts";
 
@@ -74,23 +79,28 @@ export function objectionToHost(host: string, certificate: PeerCertificate): Err
   return new X509Certificate(certificate.raw).checkIP(host) === undefined ? error : undefined;
 }
 
-const certificates = new WeakMap<object, PeerCertificate>();
-
-/** The certificate that the other side of a connection has shown; undefined when there is none, or the connection is gone. */
-export function certificateOf(socket: object): PeerCertificate | undefined {
-  if (!(socket instanceof TLSSocket)) return undefined;
-  // Null where the socket is destroyed, whatever the types say.
-  const known: PeerCertificate | null = certificates.get(socket) ?? socket.getPeerCertificate();
-  if (known === null) return undefined;
-  certificates.set(socket, known);
-  return Object.keys(known).length === 0 ? undefined : known;
+interface Identity {
+  readonly certificate: PeerCertificate;
+  readonly commonName: string | undefined;
 }
 
-/** The common name in that certificate, where an authority that is trusted here has signed it. */
+const identities = new WeakMap<object, Identity>();
+
+/** Records the verified certificate of a connection. Call this once, when the handshake completes. */
+export function recordIdentity(socket: TLSSocket): void {
+  if (!socket.authorized) return;
+  const certificate = socket.getPeerCertificate();
+  identities.set(socket, { certificate, commonName: commonNameIn(certificate) });
+}
+
+/** Returns the certificate that was verified in the connection's handshake, if any. */
+export function certificateOf(socket: object): PeerCertificate | undefined {
+  return identities.get(socket)?.certificate;
+}
+
+/** Returns the common name of the certificate that was verified in the connection's handshake, if any. */
 export function verifiedCommonName(socket: object): string | undefined {
-  const certificate = certificateOf(socket);
-  const isVerified = certificate !== undefined && (socket as TLSSocket).authorized;
-  return isVerified ? commonNameIn(certificate) : undefined;
+  return identities.get(socket)?.commonName;
 }
 
 /** The last one, as Go reads a subject that has several: Node gives a list of them. */

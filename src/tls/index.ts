@@ -1,5 +1,5 @@
 /** TLS for both ends: what listeners and dialers are told, who may stay, and certificates of our own. */
-export { certificateOf, objectionToHost, verifiedCommonName } from "./admission.ts";
+export { certificateOf, objectionToHost, recordIdentity, verifiedCommonName } from "./admission.ts";
 export { type CertificateRequest, type CertifiedKey, makeCertificate } from "./certificate-maker.ts";
 export { diallingOptions } from "./dialling.ts";
 export { listeningOptions, secure } from "./listening.ts";

@@ -4,7 +4,7 @@ import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:t
 import type { Clock } from "../lib/clock.ts";
 import { queueHandshakes } from "../lib/handshake-queue.ts";
 import type { Log, LogFields } from "../lib/log.ts";
-import { objectionToClient } from "./admission.ts";
+import { objectionToClient, recordIdentity } from "./admission.ts";
 import { protocolOf, type TlsSource } from "./source.ts";
 
 /** What a TLS or HTTPS server is made with, before `secure` takes it over. */
@@ -20,12 +20,10 @@ export function listeningOptions(source: TlsSource, handshakeMsMax: number): Tls
 
 function contextOptions({ material, rules }: TlsSource): SecureContextOptions {
   const { cert, key, ca } = material;
-  return {
-    ...{ cert, key, ca },
-    ...protocolOf(rules),
-    // Who comes back with a ticket shows its own certificate, and not those between it and the authority: one may be revoked.
-    ...(rules.isClientCertRequired ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
-  };
+  const { secureOptions = 0, ...protocol } = protocolOf(rules);
+  // A resumed session does not include the client's intermediate certificates, and one of those may be revoked.
+  const noTickets = rules.isClientCertRequired ? constants.SSL_OP_NO_TICKET : 0;
+  return { cert, key, ca, ...protocol, secureOptions: secureOptions | noTickets };
 }
 
 /** Clients that Node runs say no word about a certificate that they do not trust. The first words are those of etcd's log. */
@@ -64,6 +62,7 @@ export function secure<S extends Server>(server: S, options: SecureOptions): S {
   server.on("secureConnection", (socket) => {
     const objection = objectionToClient(socket, source);
     if (objection === undefined) {
+      recordIdentity(socket);
       for (const listener of accept) listener.call(server, socket);
       return;
     }

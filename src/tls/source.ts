@@ -1,3 +1,4 @@
+import { constants } from "node:crypto";
 import type { SecureContextOptions, SecureVersion } from "node:tls";
 
 /** A certificate with those that lead to its authority, and its key, in PEM. */
@@ -49,6 +50,8 @@ export function protocolOf({ versionMin, versionMax, ciphers }: TlsRules): Secur
     minVersion: versionMin ?? "TLSv1.2",
     maxVersion: versionMax ?? "TLSv1.3",
     ciphers: ciphers ?? CIPHERS,
+    // A second handshake could replace the verified certificate, and Node would still report the socket as authorized.
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
   };
 }
 

@@ -7,7 +7,8 @@ import {
 } from "node:http";
 import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
-import { diallingOptions, type TlsSource } from "../../tls/index.ts";
+import type { TLSSocket } from "node:tls";
+import { diallingOptions, recordIdentity, type TlsSource } from "../../tls/index.ts";
 import { HostLookup } from "./host-lookup.ts";
 import type { PeerLimits } from "./limits.ts";
 
@@ -60,6 +61,9 @@ export class Dialer {
       ...common,
       ...diallingOptions(this.#tls, target.address.host),
       agent: options.isShared === true ? this.#https : false,
+    }).once("socket", (socket) => {
+      if (!(socket as TLSSocket).authorized)
+        socket.once("secureConnect", () => recordIdentity(socket as TLSSocket));
     });
   }
 

@@ -3,12 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { connect, createServer, type Server } from "node:tls";
-import {
-  diallingOptions,
-  type TlsMaterial,
-  type TlsRules,
-  verifiedCommonName,
-} from "../../../src/tls/index.ts";
+import { diallingOptions, type TlsMaterial, type TlsRules } from "../../../src/tls/index.ts";
 import { authority, certificate } from "./tls-world.ts";
 
 describe("A dialler with TLS", () => {
@@ -23,7 +18,7 @@ describe("A dialler with TLS", () => {
       { ...served, ca: ca.cert, requestCert: true, rejectUnauthorized: false },
       (socket) => {
         socket.on("error", () => {});
-        socket.end(verifiedCommonName(socket) ?? "nobody");
+        socket.end(String(socket.getPeerCertificate().subject.CN));
       },
     );
     await once(server.listen(0, "127.0.0.1"), "listening");

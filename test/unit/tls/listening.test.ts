@@ -15,7 +15,7 @@ import {
   type TlsSource,
   verifiedCommonName,
 } from "../../../src/tls/index.ts";
-import { authority, certificate } from "./tls-world.ts";
+import { authority, canRenegotiate, certificate } from "./tls-world.ts";
 
 describe("A listener with TLS", () => {
   const ca = authority("CA");
@@ -127,6 +127,16 @@ describe("A listener with TLS", () => {
       assert.equal(await said(port, member), "hello n1");
     }
   });
+
+  for (const isClientCertRequired of [true, false]) {
+    it(`rejects renegotiation if client certificates are ${isClientCertRequired ? "required" : "not requested"}`, async () => {
+      const source = { rules: { isClientCertRequired }, material: { ...pair, ca: Buffer.from(ca.cert) } };
+      const server = createServer(listeningOptions(source, 10_000), (socket) => socket.on("error", () => {}));
+      open.push(server.listen(0, "127.0.0.1"));
+      await once(server, "listening");
+      assert.equal(await canRenegotiate((server.address() as AddressInfo).port, member), false);
+    });
+  }
 
   it("gives nobody a ticket to come back without the certificates that would be looked at", async () => {
     const { port } = await listen({ versionMax: "TLSv1.2" });

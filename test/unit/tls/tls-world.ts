@@ -1,6 +1,8 @@
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { connect } from "node:tls";
 import { type CertificateRequest, type CertifiedKey, makeCertificate } from "../../../src/tls/index.ts";
 
 const DAY_MS = 86_400_000;
@@ -33,4 +35,24 @@ export function revocationList(folder: string, ca: CertifiedKey, revoked: readon
   }
   run("-gencrl", "-crldays", "1", "-out", "list.pem");
   return readFileSync(join(folder, "list.pem"));
+}
+
+/** Connects with TLS 1.2 and returns whether the server completes a second handshake on the same connection. */
+export async function canRenegotiate(port: number, client?: CertifiedKey): Promise<boolean> {
+  const socket = connect({
+    port,
+    host: "127.0.0.1",
+    maxVersion: "TLSv1.2",
+    rejectUnauthorized: false,
+    ...client,
+  });
+  await once(socket.resume(), "secureConnect");
+  try {
+    return await new Promise((resolve) => {
+      socket.on("error", () => resolve(false)).on("close", () => resolve(false));
+      socket.renegotiate({ rejectUnauthorized: false }, (error) => resolve(error === null));
+    });
+  } finally {
+    socket.destroy();
+  }
 }
