@@ -1,21 +1,26 @@
-import { link, mkdir, readdir, readFile, rename, rm, rmdir, unlink, writeFile } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { connect, createServer, type Server } from "node:net";
+import { basename, dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { crc32 } from "./crc32.ts";
 import { errorCode } from "./errors.ts";
-import { isListenedTo, LifeSign } from "./life-sign.ts";
-import {
-  decodeLockOwner,
-  encodeLockOwner,
-  isOwnerAlive,
-  type LockOwner,
-  type ProcessStat,
-  parseProcessStat,
-} from "./lock-owner.ts";
 import { secretUint32 } from "./secret.ts";
 
-/** A guard is held for a few file operations: a live process that keeps it for two seconds has stopped in them. */
-const GUARD_WAIT_MS = 5;
-const GUARD_WAITS_MAX = 400;
+/**
+ * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a lock entry with a
+ * unique name and then lists the directory. It holds the lock if no other entry belongs to a live process.
+ *
+ * An entry is a Unix socket on which its owner listens. The kernel closes the socket when the process exits, and finds it by
+ * its inode, so the check also works between containers. If the file system has no sockets, the entry is an empty file, and
+ * the process id and start time in its name decide.
+ */
+
+const POLL_INTERVAL_MS = 10;
+/** Maximum number of times that a process waits for competitors that started later to withdraw. */
+const POLLS_MAX = 200;
+/** Name of an entry after the prefix: creation time, random part, process id, process start, directory id. */
+const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
+const UNKNOWN_START = "0";
 
 /** The lock belongs to a live process. */
 export class DirectoryLocked extends Error {
@@ -30,173 +35,155 @@ export class DirectoryLocked extends Error {
 
 /** A lock that this process has taken. */
 export interface HeldLock {
+  /** Returns false if the entry is gone. A process on another host cannot see that this one is alive, and removes it. */
   isHeld(): Promise<boolean>;
-  /** False when it was another's by now, and stays. */
-  release(): Promise<boolean>;
+  release(): Promise<void>;
 }
 
+interface LockEntry {
+  readonly path: string;
+  readonly pid: number;
+  readonly isLive: boolean;
+}
+
+/** Names of the entries that this process owns. Any other entry with this process id was left by an earlier process. */
+const ownEntries = new Set<string>();
+
 /**
- * Takes the file `path` as a lock of this process. Beside it, under names that begin with its own and the id of the
- * owner, are the socket on which the owner listens and, while it is being taken, drafts. Throws DirectoryLocked.
+ * Locks the directory of `prefix` with an entry named `prefix.*`, and removes stale entries.
+ *
+ * @throws {@link DirectoryLocked} if a live process holds the lock.
  */
-export async function lockFile(path: string): Promise<HeldLock> {
-  const owner = await currentOwner();
-  const record = encodeLockOwner(owner);
-  const own = `${path}.${owner.id}`;
-  // Before all else: whoever meets a trace of this process can ask whether it lives.
-  const sign = await LifeSign.begin(own);
-  const draft = `${own}.draft`;
+export async function lockFile(prefix: string, platform = process.platform): Promise<HeldLock> {
+  const path = await newEntryPath(prefix);
+  const lock = await createEntry(path, platform);
   try {
-    await writeFile(draft, record, { mode: 0o600, flag: "w" });
-    // A link appears with its contents whole, which creating the file and then writing it would not.
-    while (!(await linkIfAbsent(draft, path))) {
-      await underGuard(path, owner, () => removeStaleLock(path));
+    for (let polls = 0; ; polls++) {
+      const others = (await listEntries(prefix, platform)).filter((entry) => entry.path !== path);
+      for (const entry of others) if (!entry.isLive) await rm(entry.path, { force: true });
+      const rival = others.find((entry) => entry.isLive);
+      if (rival === undefined) break;
+      // The oldest entry stays and the others withdraw, so that one of several concurrent processes succeeds.
+      if (rival.path < path || polls === POLLS_MAX) throw new DirectoryLocked(prefix, rival.pid);
+      await sleep(POLL_INTERVAL_MS);
     }
+    if (await lock.isHeld()) return lock;
   } catch (error) {
-    await sign?.end();
+    await lock.release();
     throw error;
-  } finally {
-    await rm(draft, { force: true });
   }
-  if (sign !== undefined) await removeLeftBehind(path, owner.id);
-  return {
-    isHeld: async () => (await readIfPresent(path)) === record,
-    // The lock goes first: with nobody listening it could be taken over, and then be removed here.
-    release: () => releaseLock(path, record).finally(() => sign?.end()),
+  // A competitor probed the socket between bind(2) and listen(2) and removed it as stale.
+  await lock.release();
+  return await lockFile(prefix, platform);
+}
+
+/** Throws {@link DirectoryLocked} if a live process holds the lock. Writes nothing to the directory. */
+export async function assertUnlocked(prefix: string, platform = process.platform): Promise<void> {
+  const holder = (await listEntries(prefix, platform)).find((entry) => entry.isLive);
+  if (holder !== undefined) throw new DirectoryLocked(prefix, holder.pid);
+}
+
+async function newEntryPath(prefix: string): Promise<string> {
+  const parts = [
+    Date.now().toString(16).padStart(12, "0"),
+    secretUint32().toString(16).padStart(8, "0"),
+    process.pid,
+    await processStart(process.pid),
+    await directoryId(dirname(prefix)),
+  ];
+  return join(dirname(prefix), `${basename(prefix)}.${parts.join("-")}`);
+}
+
+async function createEntry(path: string, platform: string): Promise<HeldLock> {
+  const server = createServer((probe) => probe.on("error", () => undefined).destroy()).unref();
+  const release = async (): Promise<void> => {
+    server.close();
+    ownEntries.delete(basename(path));
+    await rm(path, { force: true });
   };
-}
-
-async function currentOwner(): Promise<LockOwner> {
-  const stat = await processStat(process.pid);
-  const id = [secretUint32(), secretUint32()].map((part) => part.toString(16).padStart(8, "0")).join("");
-  return { pid: process.pid, bootId: await bootId(), startTicks: stat?.startTicks ?? 0, id };
-}
-
-/** False when there is a lock already. */
-async function linkIfAbsent(draft: string, path: string): Promise<boolean> {
+  ownEntries.add(basename(path));
   try {
-    await link(draft, path);
-    return true;
+    // If the cause is not a lack of socket support, creating the file fails too and reports it.
+    await withSocketAddress(path, platform, (address) => listen(server, address)).catch(() =>
+      writeFile(path, "", { mode: 0o600 }),
+    );
   } catch (error) {
-    if (errorCode(error) === "EEXIST") return false;
+    ownEntries.delete(basename(path));
     throw error;
   }
+  return { isHeld: async () => (await statIfPresent(path)) !== undefined, release };
 }
 
-/**
- * Runs `work` while holding a directory, the guard: stale locks are removed by one starter at a time, so that none
- * removes the lock that another has just taken. It holds one file, which names its owner and has a name of its own:
- * whoever finds that owner gone removes this very file, and never what the next one has put there. Empty, it is nobody's.
- * Throws DirectoryLocked when a live process keeps it.
- */
-async function underGuard(path: string, owner: LockOwner, work: () => Promise<void>): Promise<void> {
-  const guard = `${path}.takeover`;
-  const own = `${path}.${owner.id}.guard`;
+/** Returns the entries, oldest first. */
+async function listEntries(prefix: string, platform: string): Promise<LockEntry[]> {
+  const directory = dirname(prefix);
+  const namePrefix = `${basename(prefix)}.`;
+  const ownDirectoryId = await directoryId(directory);
+  const entries: LockEntry[] = [];
+  for (const name of (await readdir(directory)).sort()) {
+    const match = name.startsWith(namePrefix) ? ENTRY_NAME.exec(name.slice(namePrefix.length)) : null;
+    if (match === null) continue;
+    const [path, pid] = [join(directory, name), Number(match[1])];
+    // An entry that was copied from another directory locks nothing here, even if it is a hard link to a live socket.
+    const isLive = match[3] === ownDirectoryId && (await isOwnerAlive(path, pid, match[2]!, platform));
+    entries.push({ path, pid, isLive });
+  }
+  return entries;
+}
+
+async function isOwnerAlive(path: string, pid: number, start: string, platform: string): Promise<boolean> {
+  const entry = await statIfPresent(path);
+  if (entry === undefined) return false;
+  if (entry.isSocket()) {
+    const code = await withSocketAddress(path, platform, probeSocket).then(() => "connected", errorCode);
+    // EAGAIN means that the owner is alive and its backlog is full.
+    if (code === "connected" || code === "EAGAIN") return true;
+    if (code === "ECONNREFUSED") return false;
+  }
+  if (pid === process.pid) return ownEntries.has(basename(path));
+  if (!processExists(pid)) return false;
+  const actualStart = await processStart(pid);
+  return start === UNKNOWN_START || actualStart === UNKNOWN_START || actualStart === start;
+}
+
+/** Calls `use` with a short alias of `path`, because a socket address is limited to about 100 bytes. */
+async function withSocketAddress(
+  path: string,
+  platform: string,
+  use: (address: string) => Promise<void>,
+): Promise<void> {
+  if (platform === "win32") throw new Error("Node does not support Unix sockets on Windows");
+  if (platform === "linux") {
+    const directory = await open(dirname(path), "r");
+    return await use(`/proc/self/fd/${directory.fd}/${basename(path)}`).finally(() => directory.close());
+  }
+  // The per-user temporary directory of macOS is too long for this.
+  const scratch = await mkdtemp("/tmp/metastore-");
   try {
-    await mkdir(own, { mode: 0o700 });
-    await writeFile(join(own, owner.id), encodeLockOwner(owner), { mode: 0o600 });
-    for (let waits = 0; !(await takeGuard(own, guard)); waits++) {
-      const holder = await clearGuard(guard, path);
-      if (holder !== undefined && waits >= GUARD_WAITS_MAX) throw new DirectoryLocked(guard, holder.pid);
-      if (holder !== undefined) await sleep(GUARD_WAIT_MS);
-    }
+    await symlink(resolve(dirname(path)), join(scratch, "d"));
+    await use(join(scratch, "d", basename(path)));
   } finally {
-    await rm(own, { recursive: true, force: true });
-  }
-  try {
-    await work();
-  } finally {
-    await rm(join(guard, owner.id), { force: true });
-    await removeIfEmpty(guard);
+    await rm(scratch, { recursive: true });
   }
 }
 
-/** False when it is not empty. A directory takes the place of an empty one in one step. */
-async function takeGuard(own: string, guard: string): Promise<boolean> {
-  try {
-    await rename(own, guard);
-    return true;
-  } catch (error) {
-    const code = errorCode(error);
-    if (code !== "ENOTEMPTY" && code !== "EEXIST") throw error;
-    return false;
-  }
+function listen(server: Server, path: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    // The listener stays, so that a failed accept(2) is ignored. The probing process has its result by then.
+    server.on("error", reject);
+    // Any user who can reach the directory must be able to probe the socket.
+    server.listen({ path, writableAll: true }, resolve);
+  });
 }
 
-/** Removes what a process that is gone has left in the guard; answers who is alive and holds it. */
-async function clearGuard(guard: string, path: string): Promise<LockOwner | undefined> {
-  for (const name of await namesIn(guard)) {
-    const file = join(guard, name);
-    const record = await readIfPresent(file);
-    const owner = record === undefined ? undefined : decodeLockOwner(record);
-    if (owner !== undefined && (await isAlive(owner, path))) return owner;
-    await rm(file, { force: true });
-  }
-  return undefined;
-}
-
-async function namesIn(directory: string): Promise<string[]> {
-  try {
-    return await readdir(directory);
-  } catch (error) {
-    if (errorCode(error) === "ENOENT") return [];
-    throw error;
-  }
-}
-
-/** Another may have taken it by now. */
-async function removeIfEmpty(directory: string): Promise<void> {
-  try {
-    await rmdir(directory);
-  } catch (error) {
-    const code = errorCode(error);
-    if (code !== "ENOENT" && code !== "ENOTEMPTY" && code !== "EEXIST") throw error;
-  }
-}
-
-/** Removes the lock when its owner is gone; throws DirectoryLocked when it is alive. Under the guard. */
-async function removeStaleLock(path: string): Promise<void> {
-  if (await isLeftBehind(path)) await unlink(path);
-}
-
-/** Throws DirectoryLocked when a live process holds the lock. Another may take it as soon as this has looked. */
-export async function assertUnlocked(path: string): Promise<void> {
-  await isLeftBehind(path);
-}
-
-/** False when there is no lock; throws DirectoryLocked when its owner is alive. */
-async function isLeftBehind(path: string): Promise<boolean> {
-  const record = await readIfPresent(path);
-  if (record === undefined) return false;
-  const owner = decodeLockOwner(record);
-  if (owner !== undefined && (await isAlive(owner, path))) throw new DirectoryLocked(path, owner.pid);
-  return true;
-}
-
-/** Removes the sockets and drafts of processes that were killed. What stays, the next one removes. */
-async function removeLeftBehind(path: string, ownId: string): Promise<void> {
-  const directory = dirname(path);
-  const prefix = `${basename(path)}.`;
-  for (const name of await readdir(directory)) {
-    const id = name.startsWith(prefix) ? /^[0-9a-f]{16}/.exec(name.slice(prefix.length))?.[0] : undefined;
-    if (id === undefined || id === ownId || name.endsWith(".new")) continue;
-    const isUsed = await isListenedTo(join(directory, `${prefix}${id}`)).catch(() => true);
-    if (!isUsed) await rm(join(directory, name), { recursive: true, force: true });
-  }
-}
-
-/** Removes the lock if it is still ours. */
-async function releaseLock(path: string, record: string): Promise<boolean> {
-  if ((await readIfPresent(path)) !== record) return false;
-  await unlink(path);
-  return true;
-}
-
-/** A pid tells of processes that this one sees, a socket of all on this computer. */
-async function isAlive(owner: LockOwner, path: string): Promise<boolean> {
-  if (owner.id !== "" && (await isListenedTo(`${path}.${owner.id}`))) return true;
-  const exists = processExists(owner.pid);
-  return isOwnerAlive(owner, { bootId: await bootId(), exists, stat: await processStat(owner.pid) });
+function probeSocket(address: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(address, () => {
+      socket.destroy();
+      resolve();
+    });
+    socket.on("error", reject);
+  });
 }
 
 function processExists(pid: number): boolean {
@@ -204,25 +191,36 @@ function processExists(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    // EPERM: there is such a process, of another user.
+    // EPERM means that the process exists and belongs to another user.
     return errorCode(error) !== "ESRCH";
   }
 }
 
-async function bootId(): Promise<string> {
-  return ((await readIfPresent("/proc/sys/kernel/random/boot_id")) ?? "").trim();
-}
-
-async function processStat(pid: number): Promise<ProcessStat | undefined> {
-  const text = await readIfPresent(join("/proc", String(pid), "stat"));
-  return text === undefined ? undefined : parseProcessStat(text);
-}
-
-async function readIfPresent(path: string): Promise<string | undefined> {
+/** Returns a hash of the boot id and the start time of a process, which distinguishes processes with the same id. */
+async function processStart(pid: number): Promise<string> {
   try {
-    return await readFile(path, "utf8");
-  } catch (error) {
-    if (errorCode(error) === "ENOENT" || errorCode(error) === "ESRCH") return undefined;
-    throw error;
+    const bootId = await readFile("/proc/sys/kernel/random/boot_id", "latin1");
+    const status = await readFile(`/proc/${pid}/stat`, "latin1");
+    // The state and the start time are fields 3 and 22 in proc(5). Field 2, the command, can contain spaces.
+    const fields = status.slice(status.lastIndexOf(")") + 2).split(" ");
+    return fields[0] === "Z" ? "zombie" : shortHash(`${bootId} ${fields[19]}`);
+  } catch {
+    return UNKNOWN_START;
   }
+}
+
+async function directoryId(directory: string): Promise<string> {
+  const { dev, ino } = await stat(directory, { bigint: true });
+  return shortHash(`${dev} ${ino}`);
+}
+
+function shortHash(text: string): string {
+  return crc32(Buffer.from(text)).toString(16);
+}
+
+function statIfPresent(path: string) {
+  return stat(path).catch((error: unknown) => {
+    if (errorCode(error) === "ENOENT") return undefined;
+    throw error;
+  });
 }

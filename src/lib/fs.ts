@@ -33,8 +33,8 @@ export interface Fs {
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): Promise<void>;
   /**
-   * Takes the file `path` as a lock of this process. Rejects with DirectoryLocked when a live process holds it;
-   * takes over the lock of a process that is gone.
+   * Locks the directory of `path` with an entry whose name begins with `path`. Rejects with DirectoryLocked if a live
+   * process holds the lock. A stale or copied lock is removed.
    */
   lock(path: string): Promise<FsLock>;
   /** Rejects with DirectoryLocked when a live process holds the lock. Takes nothing: another may, as soon as it has looked. */
@@ -71,7 +71,7 @@ export interface FileStat {
 }
 
 export interface FsLock {
-  /** Whether the file still names this process: another computer cannot see that it lives, and may have taken it. */
+  /** Returns false if a process on another host, which cannot see that this one is alive, has taken the lock. */
   isHeld(): Promise<boolean>;
   release(): Promise<void>;
 }
@@ -170,12 +170,8 @@ export class NodeFs implements Fs {
     return assertUnlocked(path);
   }
 
-  async lock(path: string): Promise<FsLock> {
-    const lock = await lockFile(path);
-    const release = async (): Promise<void> => {
-      if (await lock.release()) await this.syncDirectory(dirname(path));
-    };
-    return { isHeld: lock.isHeld, release };
+  lock(path: string): Promise<FsLock> {
+    return lockFile(path);
   }
 }
 

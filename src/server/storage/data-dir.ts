@@ -40,7 +40,7 @@ interface Metadata {
 
 /**
  * A member's data directory, locked for this process:
- *   <dir>/lock                names the process that uses the directory; beside it, lock.ID: it listens there
+ *   <dir>/lock.*              the lock entry of the process that uses the directory (lib/file-lock.ts)
  *   <dir>/member/metadata     format version, cluster and member id, engine
  *   <dir>/member/db           the records, where the engine keeps them on disk
  *   <dir>/member/wal, snap    the log and the snapshots
