@@ -90,11 +90,14 @@ export async function retire(fs: Fs, path: string): Promise<string> {
  * Removes a file that nothing needs any more, a few blocks at a time, with rests between them. A file system that tells
  * its disk what it frees (mounted with "discard") lets other syncs wait meanwhile: 100 MiB at once keep the log waiting for
  * 160 ms, and step after step 300 ms with hardly a write. Without `pace` it goes on step after step.
+ *
+ * A file that has another hard link is only unlinked, because truncating it would destroy the other copy.
  */
 export async function freeInSteps(fs: Fs, path: string, pace?: Pace): Promise<void> {
   const file = await fs.open(path, { access: "write" });
   try {
     for (let bytes = await file.size(); bytes > FREED_BYTES_MAX; ) {
+      if ((await fs.stat(path))?.linkCount !== 1) break;
       const fromMs = pace?.clock.nowMs() ?? 0;
       bytes -= FREED_BYTES_MAX;
       await file.truncate(bytes);

@@ -44,7 +44,7 @@ export interface Fs {
 export interface OpenOptions {
   /** "create": the file must not exist; mode 0600. "write": it must exist. */
   readonly access: "read" | "write" | "create";
-  /** Each write is durable when it is done (O_DSYNC): one system call instead of two. */
+  /** Each write is durable when it completes: by O_DSYNC, or by a sync after the write if that flag is not sufficient. */
   readonly durable?: boolean;
 }
 
@@ -68,6 +68,8 @@ export interface FileStat {
   readonly sizeBytes: number;
   /** Permission bits. */
   readonly mode: number;
+  /** Number of hard links. */
+  readonly linkCount: number;
 }
 
 export interface FsLock {
@@ -81,9 +83,17 @@ const TRANSFER_BYTES_MAX = 0x4000_0000;
 
 /** The real file system. */
 export class NodeFs implements Fs {
+  /** The flag that makes each write durable, or undefined if each write needs a separate sync. */
+  readonly #durableFlag: number | undefined;
+
+  constructor(platform = process.platform) {
+    // On macOS only fcntl(F_FULLFSYNC) flushes the drive's cache. libuv uses it for fsync and fdatasync; O_DSYNC does not.
+    this.#durableFlag = platform === "darwin" ? undefined : nodeFs.constants.O_DSYNC;
+  }
+
   async open(path: string, options: OpenOptions): Promise<FsFile> {
     const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = nodeFs.constants;
-    const durableFlag: number | undefined = nodeFs.constants.O_DSYNC;
+    const durableFlag = this.#durableFlag;
     let flags = options.access === "read" ? O_RDONLY : O_RDWR;
     if (options.access === "create") flags |= O_CREAT | O_EXCL;
     const isDurable = options.durable === true;
@@ -96,7 +106,7 @@ export class NodeFs implements Fs {
     try {
       const stat = await nodeFs.promises.stat(path);
       const kind = stat.isFile() ? "file" : stat.isDirectory() ? "directory" : "other";
-      return { kind, sizeBytes: stat.size, mode: stat.mode & 0o777 };
+      return { kind, sizeBytes: stat.size, mode: stat.mode & 0o777, linkCount: stat.nlink };
     } catch (error) {
       if (errorCode(error) === "ENOENT" || errorCode(error) === "ENOTDIR") return undefined;
       throw error;

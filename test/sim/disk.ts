@@ -149,7 +149,8 @@ export class SimFs implements Fs {
   async stat(path: string): Promise<FileStat | undefined> {
     const node = this.#find(path);
     if (node === undefined) return undefined;
-    return { kind: node.kind, sizeBytes: node.kind === "file" ? node.content.length : 0, mode: node.mode };
+    const sizeBytes = node.kind === "file" ? node.content.length : 0;
+    return { kind: node.kind, sizeBytes, mode: node.mode, linkCount: 1 };
   }
 
   async readDirectory(path: string): Promise<string[]> {

@@ -114,7 +114,12 @@ export function fsSuite(
     it("tells kind, size and mode, and nothing of what is not there", async () => {
       await put(`${directory}/a`, "123");
       await fs.createDirectory(`${directory}/d`);
-      assert.deepEqual(await fs.stat(`${directory}/a`), { kind: "file", sizeBytes: 3, mode: 0o600 });
+      assert.deepEqual(await fs.stat(`${directory}/a`), {
+        kind: "file",
+        sizeBytes: 3,
+        mode: 0o600,
+        linkCount: 1,
+      });
       const stat = await fs.stat(`${directory}/d`);
       assert.equal(stat?.kind, "directory");
       assert.equal(stat?.mode, 0o700);

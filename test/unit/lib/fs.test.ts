@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import nodeFs, { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { writeFully } from "../../../src/lib/file-operations.ts";
 import { errorCode, NodeFs } from "../../../src/lib/fs.ts";
 
 describe("The real file system without file descriptors", () => {
@@ -75,5 +77,39 @@ describe("A directory of the real file system", () => {
       ["EEXIST", "ENOTDIR", "ENOENT"],
     );
     if (process.platform === "linux") assert.equal(await codeAt("/proc/none/a"), "ENOENT");
+  });
+});
+
+describe("A durable write", () => {
+  /** Returns the number of fdatasync calls that had completed when the write was reported as done. */
+  async function syncsOn(platform: NodeJS.Platform): Promise<number> {
+    const directory = mkdtempSync(join(tmpdir(), "metastore-sync-"));
+    const { fdatasync } = nodeFs;
+    let syncs = 0;
+    const counting = (fd: number, done: nodeFs.NoParamCallback): void =>
+      fdatasync(fd, (error) => {
+        syncs++;
+        done(error);
+      });
+    Object.assign(nodeFs, { fdatasync: counting });
+    syncBuiltinESMExports();
+    const file = await new NodeFs(platform).open(join(directory, "a"), { access: "create", durable: true });
+    try {
+      await writeFully(file, [Buffer.from("a")], 0);
+      return syncs;
+    } finally {
+      Object.assign(nodeFs, { fdatasync });
+      syncBuiltinESMExports();
+      await file.close();
+      rmSync(directory, { recursive: true });
+    }
+  }
+
+  it("waits for fdatasync on macOS, where O_DSYNC does not flush the drive's cache", async () => {
+    assert.equal(await syncsOn("darwin"), 1);
+  });
+
+  it("needs no separate sync on Linux", async () => {
+    assert.equal(await syncsOn("linux"), 0);
   });
 });

@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
-import { writeFully } from "../../../lib/file-operations.ts";
-import type { FsFile } from "../../../lib/fs.ts";
+import { readWhole, writeAtomically, writeFully } from "../../../lib/file-operations.ts";
+import type { Fs, FsFile } from "../../../lib/fs.ts";
 import { secretUint32 } from "../../../lib/secret.ts";
 import { type Entry, emptyHardState, type HardState, type SnapshotMetadata } from "../../raft/index.ts";
 import { walFailure } from "./failure.ts";
@@ -64,6 +64,7 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
   const { sizeBytes } = header;
   let writer: SegmentWriter;
   try {
+    await breakHardLink(options.fs, last.path);
     const file = await options.fs.open(last.path, { access: "write", durable: true });
     await settle(options, recovered, file);
     const active: ActiveSegment = { ...last, file, sizeBytes, seed: recovered.seed };
@@ -81,6 +82,15 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
   const { state: hardState, lastIndex, entries, newestMark: snapshotMark } = replay;
   const wal = new Wal(options, writer, preparer, { segments: [...segments], hardState, lastIndex, marks });
   return { wal, hardState, entries, snapshotMark, repaired };
+}
+
+/**
+ * Replaces a segment that has another hard link, as after `cp -al`, with a private copy. The last segment is written in place,
+ * so each of the two data directories would otherwise corrupt the other.
+ */
+async function breakHardLink(fs: Fs, path: string): Promise<void> {
+  if ((await fs.stat(path))?.linkCount === 1) return;
+  await writeAtomically(fs, path, await readWhole(fs, path));
 }
 
 /**

@@ -126,7 +126,7 @@ describe("A backup file", () => {
     await assert.rejects(saveBackup(fs, "/backups", blocksOf(bytes)), refused);
     await assert.rejects(saveBackup(fs, "/none/b.snap", blocksOf(bytes)), refused);
     const device = new SimFs({ seed: 1 });
-    device.stat = async () => ({ kind: "other", sizeBytes: 0, mode: 0o666 });
+    device.stat = async () => ({ kind: "other", sizeBytes: 0, mode: 0o666, linkCount: 1 });
     await assert.rejects(saveBackup(device, "/dev/null", blocksOf(bytes)), /not a regular file/);
   });
 
@@ -136,7 +136,7 @@ describe("A backup file", () => {
     await assert.rejects(inspect(fs, "/backups"), UsageError);
     await assert.rejects(inspect(fs, path), StorageFailure);
     const pipe = new SimFs({ seed: 1 });
-    pipe.stat = async () => ({ kind: "other", sizeBytes: 0, mode: 0o600 });
+    pipe.stat = async () => ({ kind: "other", sizeBytes: 0, mode: 0o600, linkCount: 1 });
     await assert.rejects(inspect(pipe, "/pipe"), /not a regular file/);
   });
 });
