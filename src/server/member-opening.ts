@@ -56,6 +56,7 @@ export async function openMember(
           clock,
           observer,
           onWritten: metrics.timings.databaseWritten,
+          onRewriteSkipped: (error) => log.warn(error.message),
           onFailure,
         }),
       segmentBytes: SEGMENT_BYTES,

@@ -36,6 +36,8 @@ export interface MemberStateOptions {
   readonly compactionPace?: Config["compactionPace"];
   /** StoreOptions.deletesPerTurnMax. */
   readonly deletesPerTurnMax?: number;
+  /** See DiskEngineOptions.onRewriteSkipped. */
+  readonly onRewriteSkipped?: (error: Error) => void;
 }
 
 /** Throws UsageError where a new member could not have the engine: to be asked before a directory is made for it. */
@@ -107,6 +109,7 @@ export async function openDurableState(
       readBytesMax: Math.floor(getHeapStatistics().heap_size_limit * READ_SHARE),
       yieldTurn: () => turnEnd(clock),
       onFailure,
+      onRewriteSkipped: options.onRewriteSkipped,
     });
     const state = stateOver(engine, options);
     const durable = new DurableState(state, engine);

@@ -19,7 +19,7 @@ import {
   encodeStatusResponse,
   type StatusResponse,
 } from "../../../codec/index.ts";
-import { errorTable, grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
+import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../lib/errors.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { converted } from "../operations.ts";
@@ -55,7 +55,12 @@ export function createMaintenanceService(context: ServiceContext): Record<string
 
   const defragment: UnaryHandler = (_bytes, call) => {
     guard.admit(call, false);
-    return node.defragment().then(() => encodeDefragmentResponse({ header: undefined }));
+    return node.defragment().then(
+      () => encodeDefragmentResponse({ header: undefined }),
+      (error: Error) => {
+        throw isDiskFull(error) ? new StatusError(grpcCode.resourceExhausted, error.message) : error;
+      },
+    );
   };
 
   /** etcd hashes its file here; any value that is equal on equal members serves clients as well. */

@@ -19,7 +19,10 @@ export interface DiskDatabase {
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void>;
   /** Removes all keys from `start` up to, not including, `end`; for many keys. Not in one piece: a crash leaves some. */
   clear(start: Uint8Array, end: Uint8Array): Promise<void>;
-  /** Rewrites the range, so that what was removed gives its space back. */
+  /**
+   * Rewrites the range to reclaim the space of removed keys. Rejects with code ENOSPC if the disk is too full for that, and
+   * the database stays usable.
+   */
   compact(start: Uint8Array, end: Uint8Array): Promise<void>;
   /** Bytes that the files take. */
   sizeBytes(): number;

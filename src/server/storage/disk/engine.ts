@@ -1,4 +1,5 @@
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
+import { isDiskFull } from "../../../lib/errors.ts";
 import {
   type Engine,
   type EngineLoader,
@@ -70,6 +71,8 @@ export interface DiskEngineOptions {
   readonly yieldTurn: () => Promise<void>;
   /** A write failed, or what was read is damaged. Called once. */
   readonly onFailure: (error: Error) => void;
+  /** Called if the disk is too full to rewrite the files after a compaction. The next compaction tries again. */
+  readonly onRewriteSkipped?: ((error: Error) => void) | undefined;
 }
 
 /**
@@ -221,7 +224,7 @@ export class DiskEngine implements Engine {
 
   /**
    * Rewrites the files, so that what was removed gives its space back; not when next to nothing would come of it.
-   * Writes and reads go on meanwhile.
+   * Writes and reads go on meanwhile. Rejects with code ENOSPC if the disk is too full, and the engine stays usable.
    */
   async defragment(): Promise<void> {
     await this.#content.flush(false);
@@ -321,7 +324,10 @@ export class DiskEngine implements Engine {
 
   #rewriteSoon(): void {
     if (this.#rewriting !== undefined || this.#hasFailed || this.#isClosing) return;
-    this.#rewrite().catch((error: unknown) => this.#fail(error as Error));
+    this.#rewrite().catch((error: Error) => {
+      if (isDiskFull(error)) this.#options.onRewriteSkipped?.(error);
+      else this.#fail(error);
+    });
   }
 
   /** One at a time: who asks while one is under way gets that. */
@@ -335,8 +341,9 @@ export class DiskEngine implements Engine {
   async #rewriteAll(): Promise<void> {
     const { database } = this.#options;
     const { generation } = this.#content.layout;
-    this.#removedSinceRewrite = 0;
+    const removed = this.#removedSinceRewrite;
     await database.compact(generationStart(generation), generationStart(generation + 1));
+    this.#removedSinceRewrite -= removed;
     this.#rewrittenBytes = database.sizeBytes();
   }
 

@@ -2,6 +2,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../lib/fs.ts";
+import { limits } from "../../../lib/limits.ts";
 import type {
   DiskDatabase,
   DiskDatabaseOptions,
@@ -111,7 +112,7 @@ export async function openRocksDatabase(
     });
     await rocks.ready();
     await lowerCompactionPriority(fs);
-    const database = new RocksDatabase(rocks, path, lock);
+    const database = new RocksDatabase(rocks, fs, path, lock);
     await database.measure();
     return database;
   } catch (error) {
@@ -167,15 +168,19 @@ async function lockDirectory(fs: Fs, path: string): Promise<FsLock> {
   }
 }
 
-/** Removes RocksDB's logs of changes, and the old ones of its messages, which it would keep by the thousand. */
+/**
+ * Removes RocksDB's write-ahead logs, its old message logs, and its LOCK file. In a copy made with hard links, the original's
+ * process may hold the lock on that file. Our own lock already protects the directory.
+ */
 async function removeLogs(fs: Fs, path: string): Promise<void> {
   for (const name of await fs.readDirectory(path)) {
-    if (/^\d+\.log$|^LOG\.old\.\d+$/.test(name)) await fs.unlink(join(path, name));
+    if (/^\d+\.log$|^LOG\.old\.\d+$|^LOCK$/.test(name)) await fs.unlink(join(path, name));
   }
 }
 
 class RocksDatabase implements DiskDatabase {
   readonly #rocks: Rocks;
+  readonly #fs: Fs;
   readonly #path: string;
   readonly #lock: FsLock;
   #isClosed = false;
@@ -194,7 +199,8 @@ class RocksDatabase implements DiskDatabase {
   #sizeBytesSinceMeasured = 0;
   #measuring: Promise<void> | undefined;
 
-  constructor(rocks: Rocks, path: string, lock: FsLock) {
+  constructor(rocks: Rocks, fs: Fs, path: string, lock: FsLock) {
+    this.#fs = fs;
     this.#rocks = rocks;
     this.#path = path;
     this.#lock = lock;
@@ -244,8 +250,22 @@ class RocksDatabase implements DiskDatabase {
   async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
     this.#checkOpen();
     await this.#written;
-    // The binding takes a Buffer in the second place for options: it compacts up to the last key.
-    await this.#guard(() => this.#rocks.compactRange(start, end));
+    if (this.#failure !== undefined) throw this.#failure;
+    await this.measure();
+    // RocksDB deletes the old files only after it has written the new ones.
+    const neededBytes = this.sizeBytes() + limits.snapshotSpareBytes;
+    const freeBytes = await this.#fs.freeBytes(this.#path);
+    if (freeBytes < neededBytes)
+      throw noSpaceToRewrite(`${neededBytes} bytes are needed and ${freeBytes} are free`);
+    try {
+      // The binding takes a Buffer in the second place for options: it compacts up to the last key.
+      await this.#rocks.compactRange(start, end);
+    } catch (error) {
+      // The old files are intact, and RocksDB deletes the incomplete new ones.
+      if (/No space left on device|quota exceeded/i.test(reasonOf(error)))
+        throw noSpaceToRewrite(reasonOf(error));
+      throw this.#fail(error);
+    }
     await this.measure();
   }
 
@@ -330,13 +350,17 @@ class RocksDatabase implements DiskDatabase {
     try {
       await change();
     } catch (error) {
-      this.#failure ??= new StorageFailure(
-        `writing to the database in ${this.#path} failed: ${reasonOf(error)}`,
-        "Check the disk and the space on it, then start again: what had been acknowledged is in the log.",
-        { cause: error },
-      );
-      throw this.#failure;
+      throw this.#fail(error);
     }
+  }
+
+  #fail(error: unknown): StorageFailure {
+    this.#failure ??= new StorageFailure(
+      `writing to the database in ${this.#path} failed: ${reasonOf(error)}`,
+      "Check the disk and the space on it, then start again: what had been acknowledged is in the log.",
+      { cause: error },
+    );
+    return this.#failure;
   }
 
   #checkOpen(): void {
@@ -530,6 +554,11 @@ class PairStream {
 
 function sizeBytesOf(pair: DiskPair): number {
   return pair.key.length + pair.value.length;
+}
+
+function noSpaceToRewrite(reason: string): Error {
+  const message = `not enough disk space to rewrite the database files: ${reason}. Free disk space, then defragment`;
+  return Object.assign(new Error(message), { code: "ENOSPC" });
 }
 
 function readFailure(path: string, error: unknown): StorageFailure {

@@ -130,6 +130,14 @@ describe("Maintenance service", () => {
     assert.equal(node.defragments, 1);
   });
 
+  it("rejects a defragmentation with RESOURCE_EXHAUSTED if the disk is nearly full", async () => {
+    node.defragment = () => Promise.reject(Object.assign(new Error("not enough space"), { code: "ENOSPC" }));
+    await assert.rejects(api.call(`${MAINTENANCE}/Defragment`, empty), {
+      grpc: 8,
+      message: "not enough space",
+    });
+  });
+
   it("hands leadership over, and answers without a header", async () => {
     const answer = await api.call(`${MAINTENANCE}/MoveLeader`, encodeMoveLeaderRequest({ targetId: 9n }));
     assert.deepEqual(decodeHeaderOnlyResponse(answer), { header: undefined });

@@ -559,6 +559,31 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
+  it("skips the rewrite after a compaction and rejects a defragmentation if the disk is nearly full", async () => {
+    const database = new PlainDiskDatabase();
+    await (await openWithPast(database, 500)).sync();
+    const noSpace = Object.assign(new Error("no space"), { code: "ENOSPC" });
+    const failures: Error[] = [];
+    const skipped: Error[] = [];
+    const engine = await DiskEngine.open({
+      database,
+      cacheSizeBytes: 0,
+      yieldTurn: turn,
+      onFailure: (error) => failures.push(error),
+      onRewriteSkipped: (error) => skipped.push(error),
+    });
+    const { compact } = database;
+    database.compact = () => Promise.reject(noSpace);
+    while (!(await engine.compactStep(1_001, 100)));
+    await assert.rejects(engine.defragment(), noSpace);
+    assert.deepEqual({ failures, skipped }, { failures: [], skipped: [noSpace] });
+    database.compact = compact;
+    const rewrites = countRewrites(database);
+    await engine.defragment();
+    assert.equal(rewrites(), 1);
+    await engine.close();
+  });
+
   it("goes on with a compaction where its last bite ended, not at what is removed already", async () => {
     const database = new PlainDiskDatabase();
     const engine = await openWithPast(database, 500);

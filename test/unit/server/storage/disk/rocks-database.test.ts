@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { StorageFailure, UsageError } from "../../../../../src/lib/errors.ts";
+import { isDiskFull, StorageFailure, UsageError } from "../../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../../src/lib/fs.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import type { DiskDatabase, DiskPair } from "../../../../../src/server/storage/disk/database.ts";
 import {
@@ -113,6 +114,36 @@ describe("RocksDatabase", () => {
       binding.failFlushes = false;
       assert.equal(await failureOf(write(database, 2, false)), failure);
       assert.equal(binding.writes, 1);
+      await database.close();
+    });
+
+    it("does not start a rewrite that would leave the WAL without space, and still accepts writes", async () => {
+      const binding = new FakeBinding();
+      binding.filesSizeBytes = 1_000_000;
+      const fs = new NodeFs();
+      let freeBytes = limits.snapshotSpareBytes + binding.filesSizeBytes - 1;
+      fs.freeBytes = async () => freeBytes;
+      const database = await openRocksDatabase({ path, ...sizes }, binding.load, fs);
+      await assert.rejects(database.compact(start, end), isDiskFull);
+      assert.equal(binding.compactions, 0);
+      await database.write([], { isSynced: false });
+      freeBytes++;
+      await database.compact(start, end);
+      assert.equal(binding.compactions, 1);
+      await database.close();
+    });
+
+    it("still accepts writes after the disk has filled up during a rewrite, but not after another error", async () => {
+      const binding = new FakeBinding();
+      const database = await openRocksDatabase({ path, ...sizes }, binding.load);
+      binding.compactionError = new Error(
+        "IO error: No space left on device: While appending to file: 9.sst",
+      );
+      await assert.rejects(database.compact(start, end), isDiskFull);
+      await write(database, 1, false);
+      binding.compactionError = new Error("Corruption: block checksum mismatch");
+      const failure = await failureOf(database.compact(start, end));
+      assert.equal(await failureOf(write(database, 2, false)), failure);
       await database.close();
     });
 
@@ -309,6 +340,9 @@ async function failureOf(work: Promise<unknown>): Promise<StorageFailure> {
 class FakeBinding {
   writes = 0;
   flushes = 0;
+  compactions = 0;
+  compactionError: Error | undefined;
+  filesSizeBytes = 0;
   failWrites = false;
   failFlushes = false;
   isClosed = false;
@@ -328,8 +362,11 @@ class FakeBinding {
         });
       },
       write: () => this.#batch(),
-      getProperty: async () => "0",
-      compactRange: async () => undefined,
+      getProperty: async (name) => String(name.includes("sst") ? this.filesSizeBytes : 0),
+      compactRange: async () => {
+        this.compactions++;
+        if (this.compactionError !== undefined) throw this.compactionError;
+      },
       read: () => assert.fail(),
       iterator: () => assert.fail(),
       snapshot: () => assert.fail(),
