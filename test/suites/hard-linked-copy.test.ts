@@ -15,6 +15,7 @@ import { freeInSteps } from "../../src/lib/file-operations.ts";
 import { NodeFs } from "../../src/lib/fs.ts";
 import { entryType } from "../../src/server/raft/index.ts";
 import { createWal, openRocksDatabase, openWal, type Wal } from "../../src/server/storage/index.ts";
+import { skipIf } from "../harness/skip.ts";
 import { logWorld } from "../unit/server/storage/wal/wal-world.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
@@ -75,10 +76,7 @@ describe("A copy made with hard links", function () {
   });
 
   it("does not share RocksDB's LOCK file with the original, so that both can be open", async function () {
-    if (rocksSkipReason !== undefined) {
-      console.log(`      skipped: ${rocksSkipReason}`);
-      this.skip();
-    }
+    skipIf(this, rocksSkipReason);
     const open = (path: string) =>
       openRocksDatabase({ path, cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 });
     const [key, value] = [Buffer.from("k"), Buffer.from("v")];

@@ -16,6 +16,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { assertUnlocked, lockFile } from "../../../src/lib/file-lock.ts";
 import { DirectoryLocked, errorCode, NodeFs } from "../../../src/lib/fs.ts";
+import { skipIf } from "../../harness/skip.ts";
 import { inPidNamespace, pidNamespaceSkipReason } from "../../suites/pid-namespace.ts";
 
 describe("A lock of the real file system", () => {
@@ -72,10 +73,7 @@ describe("A lock of the real file system", () => {
   });
 
   it("is refused to a process with pids of its own, as in another container, until its holder was killed", async function () {
-    if (pidNamespaceSkipReason !== undefined) {
-      console.log(`      ${pidNamespaceSkipReason}`);
-      this.skip();
-    }
+    skipIf(this, pidNamespaceSkipReason);
     this.timeout(60_000);
     // Too long for the address of a socket.
     const deep = join(directory, "d".repeat(120));
@@ -146,7 +144,7 @@ describe("A lock of the real file system", () => {
 
   for (const platform of ["linux", "darwin", "win32"] as const) {
     it(`goes to exactly one of several concurrent callers with the method for ${platform}`, async function () {
-      if (platform === "linux" && process.platform !== "linux") this.skip();
+      skipIf(this, platform === "linux" && process.platform !== "linux" && "needs /proc");
       this.timeout(30_000);
       directory = join(directory, "d".repeat(120));
       mkdirSync(directory);

@@ -7,10 +7,11 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { writeFully } from "../../../src/lib/file-operations.ts";
 import { errorCode, NodeFs } from "../../../src/lib/fs.ts";
+import { skipIf } from "../../harness/skip.ts";
 
 describe("The real file system without file descriptors", () => {
   it("still opens, lists and syncs what the log and a snapshot need at a time, again and again", async function () {
-    if (process.platform === "win32") this.skip();
+    skipIf(this, process.platform === "win32" && "does not apply to Windows");
     this.timeout(60_000);
     const directory = mkdtempSync(join(tmpdir(), "metastore-descriptors-"));
     const source = pathToFileURL(join(import.meta.dirname, "../../../src/lib/fs.ts")).href;
