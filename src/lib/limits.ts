@@ -19,8 +19,6 @@ export const limits = {
   previousBytesMax: 33_554_432,
   /** Levels of nested transactions: all that txnOpsMax allows, 128 with an operation each and an empty one within. etcd has no such limit. */
   txnDepthMax: 129,
-  /** The same while a member may be of a build that reads no more (features.deepTxns). */
-  txnDepthEarlierMax: 64,
   /**
    * Keys that one transaction may look at, those of its compares, ranges, counts and deletes together, nested ones and both
    * branches included: some tens of milliseconds of work, on every member.

@@ -4,7 +4,7 @@ import type { Fs } from "../lib/fs.ts";
 import type { Log } from "../lib/log.ts";
 import { type DurableState, isWithoutPromise } from "./node/index.ts";
 import type { SnapshotMetadata } from "./raft/index.ts";
-import type { StateMachine } from "./state/index.ts";
+import { clusterVersionBaseline, type StateMachine } from "./state/index.ts";
 import {
   createWal,
   DataDir,
@@ -204,7 +204,7 @@ async function recover(
 
 /** The format of a data directory whose cluster is at that version. */
 export function dataFormatOf(clusterVersion: number): number {
-  return dataDirFormats.first + clusterVersion;
+  return dataDirFormats.first + clusterVersion - clusterVersionBaseline;
 }
 
 async function load(

@@ -1,5 +1,6 @@
 /** What conformance, crash and bench share: servers as child processes, a bare client. */
 export { build, checkBuild } from "./build.ts";
+export { buildNextVersion, nextVersionText } from "./next-version.ts";
 export { freePorts } from "./ports.ts";
 export { findProgram, repositoryRoot, versionOf } from "./programs.ts";
 export {

@@ -340,10 +340,10 @@ export const nodeMutants: readonly Mutant[] = [
   {
     number: 183,
     rule: "a lease time that another member has stamped does not enter the log",
-    file: "node.ts",
-    from: "this.#forwarded.admitted(withoutForeignLeaseTimes(messages))",
-    to: "this.#forwarded.admitted(messages)",
-    tests: amongOthers,
+    file: "forwarded-proposals.ts",
+    from: "command.leaseTimeMs === LEASE_TIME_UNKNOWN ? undefined",
+    to: "true ? undefined",
+    tests: ["test/unit/server/node/forwarded-proposals.test.ts"],
   },
   {
     number: 185,

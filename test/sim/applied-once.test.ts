@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/lib/bytes.ts";
 import { messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { digestOf } from "./member.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember } from "./scripted-cluster.ts";
 
@@ -19,7 +18,6 @@ describe("a snapshot that begins while a delete of many keys is under way", () =
     );
     await cluster.begin();
     const { leader } = cluster;
-    await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
     for (let i = 0; i < 60; i++) await cluster.settle(put(leader, `a${100 + i}`));
     await cluster.pass(500);
     const member = cluster.member(3n);
@@ -63,9 +61,6 @@ describe("a snapshot that begins while a delete of many keys is under way", () =
   it("does not hold the delete as applied: a follower that is far behind", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries: 1 } }));
     await cluster.begin();
-    await cluster.settle(
-      cluster.leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }),
-    );
     await cluster.pass(500);
     const { leader } = cluster;
     const behind = cluster.followers[0] as ScriptedMember;
@@ -94,7 +89,6 @@ describe("a member whose clock went back, which is started twice", () => {
     await cluster.begin();
     const old = cluster.leader;
     const [member, other] = cluster.followers as [ScriptedMember, ScriptedMember];
-    await cluster.settle(old.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
     await cluster.settle(put(member, "first"));
 
     // The clock goes back by an hour, and the member starts again.
@@ -154,9 +148,7 @@ describe("a member whose clock shows the same time whenever it starts", () => {
   it("does not take its commands for those of the run before", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
-    const { leader } = cluster;
     const [member] = cluster.followers as [ScriptedMember];
-    await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
     const { clock } = cluster;
     const wallMs = clock.wallMs.bind(clock);
     for (const run of ["a", "b", "c"]) {
@@ -178,7 +170,6 @@ describe("a write that the old leader never had", () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries } }));
       await cluster.begin();
       const { leader } = cluster;
-      await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
       await cluster.pass(200);
       const [asked, next] = cluster.followers as [ScriptedMember, ScriptedMember];
       cluster.passes = (from, to) => from !== asked.id && to !== asked.id;

@@ -1,6 +1,6 @@
 import { type Log, silentLog } from "../../src/lib/log.ts";
 import type { InitialMembers } from "../../src/server/config/members.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
+import { clusterVersionBaseline, clusterVersionKnown } from "../../src/server/state/index.ts";
 import type { MemberIdentity } from "../../src/server/storage/index.ts";
 import type { Storage } from "../harness/storages.ts";
 import { type CrashMode, SimFs } from "./disk.ts";
@@ -137,7 +137,7 @@ export class Cluster {
   add(flags: InitialMembers): void {
     const id = idAt(flags.self.peerUrls);
     const place: Place = {
-      ...{ id, flags, runs: 0, versionKnown: 0, member: undefined, backup: undefined },
+      ...{ id, flags, runs: 0, versionKnown: clusterVersionBaseline, member: undefined, backup: undefined },
       ...{ isRemoved: false, isDiskFailing: false, isHeld: false, isStray: false },
       ...this.#emptyDisk(id, 0),
     };
@@ -343,9 +343,14 @@ export class Cluster {
   /** Nobody goes back to an older build, and nobody joins with one once he would be kept out. */
   #nextBuild({ id, runs, versionKnown }: Place): number {
     const { seed, settings } = this.#options;
-    const isAgreed = this.members().some((member) => (member.state?.clusterVersion ?? 0) > 0);
-    if (!settings.isUpgraded || this.#isAtPeace || versionKnown > 0 || isAgreed) return clusterVersionKnown;
-    return new Random(seed, `build ${id} ${runs}`).chance(runs === 0 ? 0.2 : 0.6) ? clusterVersionKnown : 0;
+    const isAgreed = this.members().some(
+      (member) => (member.state?.clusterVersion ?? 0) > clusterVersionBaseline,
+    );
+    if (!settings.isUpgraded || this.#isAtPeace || versionKnown > clusterVersionBaseline || isAgreed)
+      return clusterVersionKnown;
+    return new Random(seed, `build ${id} ${runs}`).chance(runs === 0 ? 0.2 : 0.6)
+      ? clusterVersionKnown
+      : clusterVersionBaseline;
   }
 
   /** A process that says that it must end. */

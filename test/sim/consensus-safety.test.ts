@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import type { RequestError } from "../../src/lib/errors.ts";
 import { type Entry, entryType, type Message, messageType } from "../../src/server/raft/index.ts";
 import { type MessageFields, makeMessage } from "../../src/server/raft/messages.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { digestOf } from "./member.ts";
 import {
   chunksOf,
@@ -224,7 +223,6 @@ describe("a membership change beside another one", () => {
       await cluster.begin();
       const { leader } = cluster;
       const [follower] = cluster.followers as [ScriptedMember];
-      await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
       await cluster.pass(200);
       const { node } = asked === "leader" ? leader : follower;
       // The first one cannot end before the others hear of it.

@@ -15,8 +15,6 @@ const CLIENT = 2_000;
 const VALUE_BYTES = 1_500_000;
 /** To look for an interval counts as ten keys at least. */
 const RANGES = TXN_KEYS_MAX / 10 + 1;
-/** Of the cluster; older members have no limit. A number of its own, so that the members cannot put the check off. */
-const LIMITED_FROM_VERSION = 1;
 const LEASE_FIRST = 0x7000_0000;
 const LEASE_KEYS = 12;
 const LARGE_VALUES = 6;
@@ -140,7 +138,6 @@ export class GreedyClient {
     const { door, tripwire, counts } = this.#context;
     const member = door.pick(this.#random);
     if (member === undefined) return;
-    const isLimited = (member.state?.clusterVersion ?? 0) >= LIMITED_FROM_VERSION;
     const all: RequestOp = { case: "range", request: rangeRequest("k", "l", 0) };
     const txnOf = (success: RequestOp[]): TxnRequest => ({ compare: [], success, failure: [] });
     const ranges = txnOf(Array.from({ length: RANGES }, () => all));
@@ -151,7 +148,7 @@ export class GreedyClient {
       CALL_TIMEOUT_MS,
     );
     if (outcome.kind === "refused") counts.add("greedy transactions refused");
-    if (!isLimited || outcome.kind !== "answered") return;
+    if (outcome.kind !== "answered") return;
     const detail = `member ${member.id} has answered ${RANGES} ranges of one transaction`;
     tripwire.guard(() => tripwire.fail("no transaction looks at more keys than it may", detail));
   }

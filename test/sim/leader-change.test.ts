@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { createPrng } from "../../src/lib/prng.ts";
 import { type Message, messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { digestOf } from "./member.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember, urlOf } from "./scripted-cluster.ts";
 
@@ -13,7 +12,6 @@ async function setUp() {
   const cluster = new ScriptedCluster([1n, 2n, 3n]);
   await cluster.begin();
   const { leader } = cluster;
-  await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
   await cluster.pass(200);
   const [asked, other] = cluster.followers as [ScriptedMember, ScriptedMember];
   return { cluster, leader, asked, other };

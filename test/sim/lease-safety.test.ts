@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { ScriptedCluster, type ScriptedMember } from "./scripted-cluster.ts";
 
 describe("a renewal of a lease that was revoked before", () => {
@@ -114,7 +113,6 @@ describe("a lease that a leader was asked for and could tell no other member of 
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
-    await cluster.settle(old.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
     await cluster.pass(100_000);
     cluster.passes = (from, to) => from !== old.id && to !== old.id;
     const grant = old.node.leaseGrant(7n, TTL);

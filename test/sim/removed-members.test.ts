@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember } from "./scripted-cluster.ts";
 
 describe("the removal of one of two members (node/DESIGN.md, I12)", () => {
@@ -45,7 +44,6 @@ describe("changes of members that would cost the quorum", () => {
     const { leader } = cluster;
     const [gone, late, down] = cluster.followers as [ScriptedMember, ScriptedMember, ScriptedMember];
     await cluster.settle(Promise.all(cluster.members.map(({ node }) => node.publish([]))));
-    await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
     await cluster.pass(6_000);
     cluster.kill(down.id, "clean");
     // It takes the change into its log, and hears no more.
@@ -122,7 +120,6 @@ describe("a write of a member that was removed since", () => {
     await cluster.begin();
     const old = cluster.leader;
     const [asked, next] = cluster.followers as [ScriptedMember, ScriptedMember];
-    await cluster.settle(old.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
     await cluster.pass(200);
     old.pause();
     await cluster.settle(put(asked, "a", "old"));

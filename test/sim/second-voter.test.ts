@@ -6,8 +6,6 @@ describe("a voter that is added to a single one", () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);
-    first.node.raiseClusterVersion();
-    await cluster.pass(100);
     const { member } = await cluster.settle(first.node.memberAdd([urlOf(2n)], false));
     assert.equal(member.isLearner, true);
     await cluster.settle(put(first, "a"));
@@ -31,8 +29,6 @@ describe("a voter that is added to a single one", () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);
-    first.node.raiseClusterVersion();
-    await cluster.pass(100);
     const second = await join(cluster, 2n, false);
     await cluster.until(() => !second.node.isLearner);
     const late = await join(cluster, 3n, true);

@@ -18,6 +18,7 @@ import type { ClusterMembers } from "../../src/server/peer/index.ts";
 import type { SnapshotMetadata } from "../../src/server/raft/index.ts";
 import {
   type Command,
+  clusterVersionKnown,
   type LogPlace,
   pastInLog,
   StateMachine,
@@ -70,7 +71,7 @@ export interface WorldMemberOptions {
   readonly firstMembers: FirstMembers;
   /** Its directory is its own, and it is about to speak; throws what must keep it from that. */
   readonly onOpened: (identity: MemberIdentity) => void;
-  /** What its build knows: 0 for one that does not raise the cluster version, and must never meet a newer one. */
+  /** The newest cluster version that its build supports. An older build never raises the version or meets a newer one. */
   readonly versionKnown: number;
   readonly nowMs: () => number;
   readonly onFatal: (error: Error) => void;
@@ -283,7 +284,7 @@ export class WorldMember {
     const comparison = new CorruptionCheck(node, clock, { ...log, error: differ });
     this.#running = { node, client: seams.client?.(node) ?? node, state, storage, versions, comparison };
     await node.start();
-    if (versionKnown > 0) versions.start();
+    if (versionKnown === clusterVersionKnown) versions.start();
     if (settings.isCompared) comparison.start(COMPARISON_TIMES);
     this.#isServing = true;
     await node.publish([`http://m${id}:2379`]);

@@ -51,7 +51,7 @@ export interface WorldSettings {
   /** Mean between two operations of one client. */
   readonly thinkMs: number;
   readonly keys: number;
-  /** Members begin in a build that knows of no cluster version, and come back in this one, sooner or later. */
+  /** Members start with a build that supports only the baseline cluster version, and are upgraded later. */
   readonly isUpgraded: boolean;
   /** Leaders compare what the members hold, all the time. */
   readonly isCompared: boolean;

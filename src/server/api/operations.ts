@@ -37,7 +37,7 @@ import {
   txnCost,
 } from "../mvcc/index.ts";
 import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
-import { type Command, features } from "../state/index.ts";
+import type { Command } from "../state/index.ts";
 import { type AuthenticationSettings, Credentials } from "./credentials/credentials.ts";
 import { Guard, type GuardOptions } from "./guard.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
@@ -121,8 +121,7 @@ export class Operations {
     const command = { kind: "txn", request } as const;
     const refusal = this.guard.refuseByQuota(txnCost(request), () => this.#assertCommand(command, call));
     if (refusal !== undefined) return refusal;
-    const isDeep = this.node.clusterVersion >= features.deepTxns;
-    assertValidTxn(request, this.#txnOpsMax, isDeep ? limits.txnDepthMax : limits.txnDepthEarlierMax);
+    assertValidTxn(request, this.#txnOpsMax);
     if (!isReadOnlyTxn(request)) {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
       return converted(this.ask<"txn">(command, call, assertAffordable), answer);

@@ -56,15 +56,11 @@ export function assertValidDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * Throws tooManyOps (also for more than `depthMax` levels), emptyKey, keyNotFound for an empty operation,
+ * Throws tooManyOps (also for more than `limits.txnDepthMax` levels), emptyKey, keyNotFound for an empty operation,
  * what the rules of the operations throw, or duplicateKey.
  */
-export function assertValidTxn(
-  request: TxnRequest,
-  operationsMax: number,
-  depthMax: number = limits.txnDepthMax,
-): void {
-  assertTxnShape(request, operationsMax, depthMax);
+export function assertValidTxn(request: TxnRequest, operationsMax: number): void {
+  assertTxnShape(request, operationsMax, limits.txnDepthMax);
   if (operationsIn(request) > Math.max(operationsMax, limits.txnOpsNestedMax))
     throw new RequestError("tooManyOps");
   assertNoDuplicates(request);

@@ -1,6 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { DecodeError, RequestError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/log.ts";
+import { LEASE_TIME_UNKNOWN } from "../lease/index.ts";
 import { assertValidDeleteRange, assertValidPut, assertValidTxn } from "../mvcc/index.ts";
 import { type Entry, entryType, type Message, messageType } from "../raft/index.ts";
 import {
@@ -156,6 +157,9 @@ function objectionToCommand(command: Command): string | undefined {
       // How many operations a transaction may have is the other member's own flag.
       assertValidTxn(command.request, Number.POSITIVE_INFINITY);
       return undefined;
+    case "leaseGrant":
+      // Another member's lease clock may be hours ahead of this leader's, and the entry would advance the clock by as much.
+      return command.leaseTimeMs === LEASE_TIME_UNKNOWN ? undefined : "only the leader may set a lease time";
     case "leaseTick":
     case "leaseFloat":
       return "only a leader counts lease time, and proposes it itself";

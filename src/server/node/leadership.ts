@@ -62,7 +62,6 @@ export class Leadership {
     this.#changes = new MemberChanges({
       ...{ memberId, membership, newMemberId: options.newMemberId },
       ...options.reconfiguration,
-      knowVotersToBe: () => state.has("votersToBe"),
       connectedForMs: (member) => {
         const sinceMs = connectedSinceMs(member);
         return sinceMs === undefined ? undefined : clock.nowMs() - sinceMs;
@@ -168,7 +167,6 @@ export class Leadership {
     change: Omit<MemberChange, "id">,
   ): Promise<Member[]> {
     const here = (): Promise<Member[]> => this.#proposeChange(type, nodeId, change);
-    if (!this.#options.state.has("memberChangeCall")) return await here();
     const context = encodeProposedChange(change);
     return await this.#only.doneOnce(here, (leader) =>
       this.#remote.memberChange(leader, { type, nodeId, context }),

@@ -14,8 +14,6 @@ export interface MemberChangesOptions {
   /** Refuse what would cost the quorum (flag --strict-reconfig-check). */
   readonly isStrict: boolean;
   readonly learnersMax: number;
-  /** Whether all members know of learners that are to vote (the feature votersToBe). */
-  readonly knowVotersToBe: () => boolean;
   /** The id of a member that is added now. */
   readonly newMemberId: (peerUrls: readonly string[]) => bigint;
   /** How long this member has been connected to the other without a break, in milliseconds; undefined: it is not. */
@@ -65,7 +63,7 @@ export class MemberChanges {
       this.#assertRoom(type === confChangeType.addLearnerNode);
     }
     const isVoter = type === confChangeType.addNode && !change.isPromotion;
-    if (!isVoter || this.#voters().length !== 1 || !this.#options.knowVotersToBe()) return { type, change };
+    if (!isVoter || this.#voters().length !== 1) return { type, change };
     return {
       type: confChangeType.addLearnerNode,
       change: { ...change, isVoterToBe: true, learnersMax: 0 },

@@ -24,7 +24,6 @@ import { Applier } from "./applier.ts";
 import { Consensus, type LogWriter } from "./consensus.ts";
 import { DiskStall } from "./disk-stall.ts";
 import type { DurableState } from "./durable-state.ts";
-import { withoutForeignLeaseTimes } from "./forwarded-grants.ts";
 import { ForwardedProposals, RUNS_AHEAD_MAX } from "./forwarded-proposals.ts";
 import { LeaderLoss } from "./leader-loss.ts";
 import { Leadership } from "./leadership.ts";
@@ -271,7 +270,6 @@ export class MemberNode implements ServerNode {
       run,
       requestSizeBytesMax: this.#options.requestSizeBytesMax,
       appliedIndex: () => this.#state.appliedIndex,
-      isRepeatable: () => this.#state.has("sessions"),
       isAuthenticated: () => this.#state.access.users.isEnabled,
       wake: () => this.#consensus.wake(),
       isEnded: () => this.#isEnded,
@@ -755,9 +753,7 @@ export class MemberNode implements ServerNode {
       peerUrls: this.#state.membership.get(this.memberId)?.peerUrls ?? [],
     });
     return {
-      // First without the lease times: what is admitted is remembered by its bytes.
-      receive: (messages) =>
-        this.#consensus.receive(this.#forwarded.admitted(withoutForeignLeaseTimes(messages))),
+      receive: (messages) => this.#consensus.receive(this.#forwarded.admitted(messages)),
       receiveSnapshot: (message, chunks, contentBytes) =>
         this.#exchange.receive(message, chunks, contentBytes),
       unreachable: (peer) => {

@@ -36,8 +36,8 @@ export interface PeerNetwork {
   /** Since when (Clock.nowMs) this member has had an unbroken connection to the peer; undefined while it has none. */
   connectedSinceMs(peer: bigint): number | undefined;
   /**
-   * The cluster version that the process at the other end of the connection knows (an index of clusterVersions): 0 for
-   * builds that name none, undefined while there is no connection. One that knows less than the cluster has agreed on is
+   * The newest cluster version that the connected peer supports, or undefined if there is no connection.
+   * One that knows less than the cluster has agreed on is
    * not spoken with.
    */
   versionKnown(peer: bigint): number | undefined;

@@ -35,8 +35,6 @@ export interface ProposerOptions {
   readonly run: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
-  /** All members know what they have applied: a command may come into the log twice. */
-  readonly isRepeatable: () => boolean;
   /** Authentication is on: who asks for a command goes with it. */
   readonly isAuthenticated: () => boolean;
   /** There is something for raft to do. */
@@ -60,7 +58,7 @@ export class Proposer {
    * must not reach the log through another member. Throws stopped, requestTooLarge, notLeader and tooManyRequests.
    */
   ask(command: Command, isForLeaderOnly: boolean, caller?: Caller): Pending<unknown> {
-    const { raw, proposals, requestSizeBytesMax, appliedIndex, isRepeatable, wake, isEnded } = this.#options;
+    const { raw, proposals, requestSizeBytesMax, appliedIndex, wake, isEnded } = this.#options;
     const run = this.#run;
     if (isEnded()) throw new RequestError("stopped");
     const sequence = proposals.nextSequence;
@@ -88,7 +86,7 @@ export class Proposer {
     }
     const answer = proposals.wait(sequence, data.length, {
       proposed: isOfClient(command) ? proposed : undefined,
-      repeatable: isRepeatable() ? repeatableData(proposed, data, isForLeaderOnly) : undefined,
+      repeatable: repeatableData(proposed, data, isForLeaderOnly),
       term,
     });
     wake();

@@ -50,7 +50,7 @@ export interface ServerNode {
   /** Committed and applied log indexes. */
   readonly raftIndex: number;
   readonly appliedIndex: number;
-  /** What all members know: an index of clusterVersions. */
+  /** The cluster version that all members support (see state/cluster-version.ts). */
   readonly clusterVersion: number;
   readonly kv: KvReader;
   /** Who may do what, as the log has it that is applied here. */

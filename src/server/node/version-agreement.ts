@@ -1,5 +1,5 @@
 import type { RawNode } from "../raft/index.ts";
-import { clusterVersionKnown, type StateMachine } from "../state/index.ts";
+import { clusterVersionKnown, hasStarted, type StateMachine } from "../state/index.ts";
 
 export interface VersionAgreementOptions {
   readonly memberId: bigint;
@@ -12,8 +12,10 @@ export interface VersionAgreementOptions {
 }
 
 /**
- * The leader's part of the cluster version: it goes up once every member, learners too, is connected and knows more. Who
- * is down or was never heard of counts as the oldest build there is.
+ * Raises the cluster version on the leader once every member, including learners, supports a newer one.
+ *
+ * A disconnected member blocks the change unless it has never started. A new cluster therefore reaches the current version
+ * as soon as it has a leader, even if one of its initial members is missing.
  */
 export class VersionAgreement {
   readonly #options: VersionAgreementOptions;
@@ -44,6 +46,10 @@ export class VersionAgreement {
   #knownToAll(): number {
     const { memberId, state, versionKnown } = this.#options;
     const others = state.membership.list().filter(({ id }) => id !== memberId);
-    return Math.min(clusterVersionKnown, ...others.map(({ id }) => versionKnown(id) ?? 0));
+    const versions = others.map(
+      (member) =>
+        versionKnown(member.id) ?? (hasStarted(member) ? state.clusterVersion : clusterVersionKnown),
+    );
+    return Math.min(clusterVersionKnown, ...versions);
   }
 }

@@ -87,7 +87,7 @@ export function lossShownBy(raft: RaftState, message: Message): StorageFailure |
 
 /**
  * A leader's heartbeat says of which term the entry is that it commits: a member that has another one there has lost what it had
- * acknowledged, though its log may be longer. The rules of raft leave that field empty, and so do earlier builds.
+ * acknowledged, though its log may be longer. The rules of raft leave that field empty.
  */
 export function withCommitTerm(raft: RaftState, message: Message): Message {
   if (message.type !== messageType.heartbeat || message.commit === 0) return message;

@@ -3,7 +3,7 @@ import { type AlarmMember, type AlarmRequest, alarmAction, alarmType } from "../
 /** The replicated alarms: (member, type) pairs, in the order they were raised. */
 export class Alarms {
   readonly #active = new Map<string, AlarmMember>();
-  /** By type, for each write asks: the log of an earlier version may hold any number of alarms. */
+  /** Indexed by type, because every write checks for alarms. */
   readonly #counts = new Map<number, number>();
 
   /**

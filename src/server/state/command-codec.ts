@@ -42,7 +42,6 @@ export interface ProposedCommand {
 const PROPOSER_TAG = 0x08;
 const RUN_TAG = 0x10;
 const SEQUENCE_TAG = 0x18;
-const LEASE_GRANT_TAG = 0x42;
 const MEMBER_ATTRIBUTES_TAG = 0x6a;
 
 type CommandOf<K extends Command["kind"]> = Extract<Command, { kind: K }>;
@@ -90,12 +89,7 @@ const encodeRun = encoder((writer: Writer, { proposer, runId }: Omit<CommandId, 
   writer.bigUint64(PROPOSER_TAG, proposer);
 });
 
-/** Whether a log entry grants a lease, by its first tags: without decoding it. */
-export function isLeaseGrant(entry: Uint8Array): boolean {
-  return kindTagOf(entry) === LEASE_GRANT_TAG;
-}
-
-/** The same for one that tells a member's name and client URLs. */
+/** Returns whether a log entry publishes a member's name and client URLs, without decoding the entry. */
 export function isMemberAttributes(entry: Uint8Array): boolean {
   return kindTagOf(entry) === MEMBER_ATTRIBUTES_TAG;
 }
@@ -125,7 +119,7 @@ function writeCommand(writer: Writer, command: Command): void {
       writer.message(0x3a, command.request, writeCompactionRequest);
       break;
     case "leaseGrant":
-      writer.message(LEASE_GRANT_TAG, command, writeLeaseGrant);
+      writer.message(0x42, command, writeLeaseGrant);
       break;
     case "leaseRevoke":
       writer.message(0x4a, command.request, writeLeaseId);
@@ -186,7 +180,7 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
       case 0x3a:
         command = { kind: "compaction", request: reader.message(readCompactionRequest) };
         break;
-      case LEASE_GRANT_TAG:
+      case 0x42:
         command = reader.message(readLeaseGrant);
         break;
       case 0x4a:

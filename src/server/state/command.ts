@@ -35,5 +35,5 @@ export type Command =
       readonly clientUrls: readonly string[];
     }
   | { readonly kind: "auth"; readonly change: AuthChange }
-  /** All members know this version (an index of clusterVersions): what came with it is in use from here on. */
+  /** Raises the cluster version. Its commands and rules apply from this entry on. */
   | { readonly kind: "clusterVersion"; readonly version: number };

@@ -107,7 +107,6 @@ export class Membership {
       if (this.#isLastVoter(known!)) throw new RequestError("memberNotEnoughStarted");
       return;
     }
-    // The log of an earlier version may hold members with thousands of URLs.
     const given = new Set(peerUrls);
     for (const other of this.#members.values()) {
       if (other.id !== id && other.peerUrls.some((url) => given.has(url))) {

@@ -25,7 +25,6 @@ export interface StateMeta {
   readonly members: readonly Member[];
   /** Ids of members that were removed. */
   readonly removed: readonly bigint[];
-  /** An index of clusterVersions. */
   readonly clusterVersion: number;
   readonly sessions: readonly Session[];
   /** ClusterMark; "": none. */

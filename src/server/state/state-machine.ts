@@ -27,7 +27,7 @@ import {
 import { Access } from "./access.ts";
 import { Alarms } from "./alarms.ts";
 import { ClusterMark } from "./cluster-mark.ts";
-import { assertClusterVersionKnown, type Feature, features } from "./cluster-version.ts";
+import { assertClusterVersionKnown, clusterVersionBaseline } from "./cluster-version.ts";
 import type { Command } from "./command.ts";
 import type { CommandId } from "./command-codec.ts";
 import { Membership } from "./membership.ts";
@@ -108,7 +108,7 @@ export class StateMachine {
   readonly membership = new Membership();
   readonly #sessions = new Sessions();
   readonly #mark = new ClusterMark();
-  #clusterVersion = 0;
+  #clusterVersion = clusterVersionBaseline;
   /** The last entry, and the one before it, at which the state stands until a command of many turns has ended. */
   #place = beforeLog;
   #placeBefore = beforeLog;
@@ -145,7 +145,7 @@ export class StateMachine {
     return this.#isTorn;
   }
 
-  /** What all members know: an index of clusterVersions. */
+  /** The cluster version that all members support (see state/cluster-version.ts). */
   get clusterVersion(): number {
     return this.#clusterVersion;
   }
@@ -158,11 +158,6 @@ export class StateMachine {
   /** No command was applied since the cluster began, or was restored. */
   get isAtBeginning(): boolean {
     return this.#mark.isDue;
-  }
-
-  /** Whether all members know it, so that the log may hold it and the state may go by it. */
-  has(feature: Feature): boolean {
-    return this.#clusterVersion >= features[feature];
   }
 
   /** Keys and values with their history. */
@@ -199,7 +194,7 @@ export class StateMachine {
         return wantsOfTxn(command.request, {
           compactRevision,
           isAwaited,
-          isCounted: this.has("txnKeysMax"),
+          isCounted: true,
         });
       }
       case "leaseRevoke":
@@ -212,7 +207,6 @@ export class StateMachine {
   /** Whether the command that was proposed under this id is to be applied: it may have been, or come too late. */
   admit(id: CommandId): Novelty {
     this.#mark.admit(id);
-    if (!this.has("sessions")) return "first";
     // Its session has ended: what comes of it now may have been applied.
     if (this.membership.isRemoved(id.proposer)) return "outdated";
     this.#admitted = id;
@@ -230,12 +224,9 @@ export class StateMachine {
     this.#place = place;
   }
 
-  /**
-   * False for a transaction that is refused because of how many keys it would look at. One that the log of an earlier
-   * version holds is applied whatever it costs, over many turns.
-   */
+  /** Returns false for a transaction that would read more than `limits.txnKeysMax` keys. */
   isAffordable(command: Command): boolean {
-    return command.kind !== "txn" || !this.has("txnKeysMax") || this.store.isAffordable(command.request);
+    return command.kind !== "txn" || this.store.isAffordable(command.request);
   }
 
   /**
@@ -277,10 +268,7 @@ export class StateMachine {
         return this.store.put(command.request);
       case "deleteRange":
         this.#refuseWhenCorrupt();
-        return this.store.deleteRange(
-          command.request,
-          this.has("previousBounded") ? limits.previousBytesMax : undefined,
-        );
+        return this.store.deleteRange(command.request, limits.previousBytesMax);
       case "txn":
         this.#refuseWhenCorrupt();
         return this.#txn(command, isAwaited, isLoaded);
@@ -353,7 +341,7 @@ export class StateMachine {
     this.membership.restore(meta);
     this.#clusterVersion = meta.clusterVersion;
     this.#sessions.restore(meta.sessions);
-    this.#mark.restore(meta.clusterMark, meta.members);
+    this.#mark.restore(meta.clusterMark);
     this.access.users.restore(meta.auth);
     this.#place = place;
     this.store.recover(meta);
@@ -423,7 +411,7 @@ export class StateMachine {
         this.membership.restore(meta);
         this.#clusterVersion = meta.clusterVersion;
         this.#sessions.restore(meta.sessions);
-        this.#mark.restore(meta.clusterMark, meta.members);
+        this.#mark.restore(meta.clusterMark);
         this.access.users.restore(meta.auth);
         this.#place = place;
         records.finish();

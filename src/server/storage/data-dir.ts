@@ -10,10 +10,10 @@ import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts"
 import { removeSnapshotDrafts } from "./snapshot/index.ts";
 
 /**
- * The formats of the data directory that this build reads. They differ in nothing but who may open it: the format goes up
- * with the cluster version, so that a build from before says so in place of misreading log and state.
+ * The range of data directory formats that this build reads. There is one format for each cluster version, so that a
+ * build rejects a directory whose log it would apply under the wrong rules. Formats 1 to 3 belonged to unreleased builds.
  */
-export const dataDirFormats = { first: 1, last: 3 } as const;
+export const dataDirFormats = { first: 4, last: 4 } as const;
 
 /** Whose data a directory holds. */
 export interface MemberIdentity {
@@ -75,11 +75,12 @@ export class DataDir {
 
   /**
    * Creates the directory when there is none, locks it and reads whose it is. Throws UsageError when another
-   * process uses it, it is etcd's or a restore into it broke off, StorageFailure when it is damaged or of a newer
-   * format.
+   * process uses it, it is etcd's or a restore into it broke off, StorageFailure when it is corrupt or has an
+   * unsupported format.
    */
   static async open(fs: Fs, path: string, log: Log, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
     await guard(path, () => fs.createDirectory(path));
+    await guard(path, () => assertReadableMetadata(fs, path));
     const lock = await takeLock(fs, path);
     try {
       const metadata = await guard(path, () => inspect(fs, path, log, purpose));
@@ -263,6 +264,12 @@ async function takeLock(fs: Fs, path: string): Promise<FsLock> {
   }
 }
 
+/** Runs before the lock is taken, so that a directory in an unsupported format is not modified at all. */
+async function assertReadableMetadata(fs: Fs, directory: string): Promise<void> {
+  const path = join(directory, "member", "metadata");
+  if ((await fs.stat(path)) !== undefined) decodeMetadata((await readWhole(fs, path)).toString("utf8"), path);
+}
+
 async function inspect(
   fs: Fs,
   path: string,
@@ -308,19 +315,8 @@ async function inspect(
 /** One line of JSON, for people too; the checksum covers the line without itself. */
 function encodeMetadata({ format, identity, engine }: Metadata): Buffer {
   const { clusterId, memberId } = identity;
-  const fields = metadataFields(format, clusterId.toString(16), memberId.toString(16), engine);
+  const fields = { format, clusterId: clusterId.toString(16), memberId: memberId.toString(16), engine };
   return Buffer.from(`${JSON.stringify({ ...fields, checksum: checksumOf(fields) })}\n`, "utf8");
-}
-
-/** The memory engine is not named: directories are older than the other one. */
-function metadataFields(
-  format: number,
-  clusterId: string,
-  memberId: string,
-  engine: EngineKind,
-): Record<string, unknown> {
-  const fields = { format, clusterId, memberId };
-  return engine === "memory" ? fields : { ...fields, engine };
 }
 
 function checksumOf(fields: Record<string, unknown>): string {
@@ -335,7 +331,7 @@ function decodeMetadata(text: string, path: string): Metadata {
     throw damagedMetadata(path, error);
   }
   if (typeof value !== "object" || value === null) throw damagedMetadata(path);
-  const { format, clusterId, memberId, engine = "memory", checksum } = value as Record<string, unknown>;
+  const { format, clusterId, memberId, engine, checksum } = value as Record<string, unknown>;
   if (typeof format !== "number") throw damagedMetadata(path);
   if (format > dataDirFormats.last) {
     throw new StorageFailure(
@@ -343,11 +339,12 @@ function decodeMetadata(text: string, path: string): Metadata {
       "The data was written by a newer MetaStore: start that version or a later one.",
     );
   }
+  if (format < dataDirFormats.first) throw unreleasedFormat(path, format);
   if (typeof clusterId !== "string" || typeof memberId !== "string") throw damagedMetadata(path);
   if (engine !== "memory" && engine !== "rocksdb") throw damagedMetadata(path);
-  const fields = metadataFields(format, clusterId, memberId, engine);
+  const fields = { format, clusterId, memberId, engine };
   const isHex = /^[0-9a-f]{1,16}$/.test(clusterId) && /^[0-9a-f]{1,16}$/.test(memberId);
-  if (format < dataDirFormats.first || !isHex || checksum !== checksumOf(fields)) {
+  if (!isHex || checksum !== checksumOf(fields)) {
     throw damagedMetadata(path);
   }
   return {
@@ -355,6 +352,16 @@ function decodeMetadata(text: string, path: string): Metadata {
     identity: { clusterId: BigInt(`0x${clusterId}`), memberId: BigInt(`0x${memberId}`) },
     engine,
   };
+}
+
+function unreleasedFormat(path: string, format: number): StorageFailure {
+  return new StorageFailure(
+    `${path} has format ${format}, which only development builds before MetaStore 0.1.0 can read`,
+    "The directory was not changed. To keep its data, save a backup with the build that wrote it: metastore snapshot save " +
+      `FILE --data-dir ${dirname(dirname(path))} (without --data-dir if the cluster is still running). Then stop all ` +
+      "members and restore that file for each of them with this build: metastore snapshot restore FILE --data-dir " +
+      "NEW-DIRECTORY, with the member's --name, cluster and --storage flags. Start each member on its new directory.",
+  );
 }
 
 function damagedMetadata(path: string, cause?: unknown): StorageFailure {

@@ -2,7 +2,6 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../src/lib/prng.ts";
-import { clusterVersionKnown, clusterVersionText } from "../../../src/server/state/index.ts";
 import { judge } from "../checks/verdict.ts";
 import { Cluster, type Member, patiently, until } from "../harness/index.ts";
 import { Workload } from "../workload/workload.ts";
@@ -19,6 +18,8 @@ export interface RollingUpgradeOptions extends ScenarioOptions {
   /** The bin/run.js of the build that the cluster begins with, and of the one that it is to run at the end. */
   readonly before: string;
   readonly after: string;
+  /** The name of the newest cluster version that `after` supports. */
+  readonly finalVersion: string;
   /** How long clients work, about. */
   readonly seconds: number;
 }
@@ -60,7 +61,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Sc
             "retryable errors": [...recorder.errors.values()].reduce((sum, count) => sum + count, 0),
             "operations checked": verdict.operationsChecked,
             "snapshots between members": snapshotsIn(cluster),
-            "cluster version": clusterVersionText(clusterVersionKnown),
+            "cluster version": options.finalVersion,
           },
         };
       },
@@ -173,7 +174,7 @@ class Roll {
   }
 
   async #agrees(members: readonly Member[]): Promise<void> {
-    const wanted = clusterVersionText(clusterVersionKnown);
+    const wanted = this.#options.finalVersion;
     await until(`all members are at ${wanted}`, AGREED_LIMIT_MS, async () => {
       const found = await Promise.all(members.map(versionsOf));
       return found.every(({ etcdcluster }) => etcdcluster === wanted) || undefined;
@@ -202,10 +203,6 @@ function logOf({ folder }: Member): string {
   return existsSync(path) ? readFileSync(path, "utf8") : "";
 }
 
-/** In the words of this build, and of earlier ones. */
 function snapshotsIn(cluster: Cluster): number {
-  return cluster.members.reduce(
-    (sum, member) => sum + logOf(member).split(/applied snapshot|installed a snapshot/).length - 1,
-    0,
-  );
+  return cluster.members.reduce((sum, member) => sum + logOf(member).split(/applied snapshot/).length - 1, 0);
 }

@@ -18,10 +18,9 @@ import {
   userRevokeRoleRequest,
 } from "../../../codec/index.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
-import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
+import { RequestError } from "../../../lib/errors.ts";
 import type { Eventual } from "../../../lib/eventual.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
-import { features } from "../../state/index.ts";
 import { enabling } from "../credentials/credentials.ts";
 import { completeHeader, headerAt } from "../response-header.ts";
 import type { CallContext, MethodHandler, UnaryHandler } from "../transport.ts";
@@ -29,10 +28,6 @@ import type { ServiceContext } from "./service-context.ts";
 
 /** What the role `root` is said to have. */
 const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
-/** The members of a new cluster agree within moments on what they know. */
-const AGREEMENT_MS_MAX = 3_000;
-const AGREEMENT_LOOK_MS = 50;
-
 /**
  * etcdserverpb.Auth (semantics-cluster-maintenance-auth, part C). Questions are answered after a read barrier; changes go through
  * the log, where whoever asks must be root once authentication is on. Passwords go no further than this.
@@ -95,7 +90,6 @@ function changes(context: ServiceContext): Record<string, UnaryHandler> {
     (change: (bytes: Buffer, call: CallContext) => Eventual<AuthChange>): UnaryHandler =>
     async (bytes, call) => {
       guard.admit(call, false);
-      await untilKnownToAll(context);
       const response = await operations.ask<"auth">(
         { kind: "auth", change: await change(bytes, call) },
         call,
@@ -133,17 +127,4 @@ function changes(context: ServiceContext): Record<string, UnaryHandler> {
       return authChange("roleRevokePermission", { role, permission: { permType: 0, ...range } });
     }),
   };
-}
-
-/** A member that does not know of users would end at the first change of them. Rejects where there is one. */
-async function untilKnownToAll({ node, clock }: ServiceContext): Promise<void> {
-  const endMs = clock.nowMs() + AGREEMENT_MS_MAX;
-  while (node.clusterVersion < features.auth) {
-    if (clock.nowMs() >= endMs)
-      throw new StatusError(
-        grpcCode.failedPrecondition,
-        "etcdserver: not capable: a member is of an earlier version, or has never been there",
-      );
-    await new Promise<void>((resolve) => clock.after(AGREEMENT_LOOK_MS, resolve));
-  }
 }

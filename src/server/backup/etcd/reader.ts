@@ -5,7 +5,12 @@ import type { FsFile } from "../../../lib/fs.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import { FIRST_REVISION, NEVER_COMPACTED, putRecord, tombstoneRecord } from "../../mvcc/index.ts";
 import { emptyConfState } from "../../raft/index.ts";
-import { clusterVersionKnown, clusterVersions, type StateMeta } from "../../state/index.ts";
+import {
+  clusterVersionBaseline,
+  clusterVersionKnown,
+  clusterVersions,
+  type StateMeta,
+} from "../../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../../storage/index.ts";
 import { type BoltPair, BoltReader } from "../bolt/index.ts";
 import { authRecordsOf } from "./auth.ts";
@@ -134,7 +139,7 @@ async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
   return (await pairsIn(bolt, bucketName.alarm)).map(([key]) => decodeAlarmMember(key));
 }
 
-/** An index of clusterVersions: one beyond them for a version that is newer, 0 for one that is older. */
+/** Returns the backup's cluster version: the baseline if it is older, and an unsupported version if it is newer. */
 async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   const pairs = await pairsIn(bolt, bucketName.cluster);
   const version = pairs.find(([key]) => textOf(key) === clusterVersionKey)?.[1];
@@ -142,10 +147,10 @@ async function clusterVersionIn(bolt: BoltReader): Promise<number> {
     .split(".")
     .map(Number);
   const known = clusterVersions.findLastIndex((each) => each.startsWith(`${major}.${minor}.`));
-  if (known >= 0) return known;
-  const [newestMajor = 0, newestMinor = 0] = clusterVersions[clusterVersionKnown]!.split(".").map(Number);
+  if (known >= 0) return clusterVersionBaseline + known;
+  const [newestMajor = 0, newestMinor = 0] = clusterVersions.at(-1)!.split(".").map(Number);
   const isNewer = major > newestMajor || (major === newestMajor && minor > newestMinor);
-  return isNewer ? clusterVersionKnown + 1 : 0;
+  return isNewer ? clusterVersionKnown + 1 : clusterVersionBaseline;
 }
 
 /** Of a bucket that is small. */

@@ -288,8 +288,7 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * Format 2 says that a change is being written in parts: what stands behind `last` is to be undone. A build that does not
- * know that must not open it.
+ * Format 2 says that a change is being written in parts: what stands behind `last` is to be undone.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];

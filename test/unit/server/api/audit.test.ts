@@ -9,7 +9,6 @@ import { putRequest, watchCreate } from "./requests.ts";
 
 describe("The audit log", () => {
   const node = new FakeNode();
-  node.clusterVersion = 1;
   const lines: { readonly message: string; readonly fields: LogFields }[] = [];
   const auditLog = {
     ...silentLog,

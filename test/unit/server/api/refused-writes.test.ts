@@ -22,7 +22,6 @@ describe("Who may not write", () => {
 
   beforeEach(async () => {
     node = new FakeNode();
-    node.clusterVersion = 1;
     api = new FakeApi(node);
     for (const change of [
       authChange("userAdd", { name: "root", passwordHash: "$" }),

@@ -12,7 +12,6 @@ import {
 } from "../../../../src/server/raft/index.ts";
 import {
   type Command,
-  clusterVersionKnown,
   encodeCommand,
   encodeMemberChange,
   encodePeerUrls,
@@ -75,7 +74,7 @@ describe("Applier", () => {
   it("answers the commands of its own run, and nobody for those of others", () => {
     const { answers, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
-    command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, runId: 6 });
+    command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, runId: 8 });
     command({ kind: "put", request: putRequest("a", "3") }, { proposer: 2n, runId: 7 });
     assert.equal(answers.length, 1);
     assert.equal(state.store.currentRevision, 4);
@@ -91,7 +90,7 @@ describe("Applier", () => {
     for (const sequence of [1, 2]) atHand.set(sequence, { id: { ...run, sequence }, command: asProposed });
     command({ kind: "put", request: putRequest("a", "in the log") });
     assert.equal(await valueNow(), "at hand");
-    command({ kind: "put", request: putRequest("a", "in the log") }, { proposer: 1n, runId: 6 });
+    command({ kind: "put", request: putRequest("a", "in the log") }, { proposer: 1n, runId: 8 });
     assert.equal(await valueNow(), "in the log");
   });
 
@@ -199,8 +198,7 @@ describe("Applier", () => {
   });
 
   it("applies a command once, however often it is in the log, and none of a run that is over", () => {
-    const { answers, command, state, seen, apply } = setUp();
-    command({ kind: "clusterVersion", version: clusterVersionKnown }, { proposer: 9n, runId: 1 });
+    const { answers, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
     const again = (sequence: number, runId = run.runId): void => {
       const data = encodeCommand(

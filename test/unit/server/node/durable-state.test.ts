@@ -5,6 +5,7 @@ import { silentLog } from "../../../../src/lib/log.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { DurableState } from "../../../../src/server/node/durable-state.ts";
+import { MemberChanges } from "../../../../src/server/node/member-changes.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import type { DiskEngine, EngineSeal, SideChange } from "../../../../src/server/storage/index.ts";
 import { randomCommands } from "../../../sim/commands.ts";
@@ -20,6 +21,17 @@ async function twins(seed: number): Promise<{ readonly memory: NodeWorld; readon
   await memory.start();
   await disk.start();
   return { memory, disk };
+}
+
+/** Adds a second voter that never starts, bypassing the rule that it joins as a learner first. */
+async function addAbsentVoter(node: NodeWorld["node"]): Promise<void> {
+  const { asProposed } = MemberChanges.prototype;
+  MemberChanges.prototype.asProposed = (type, _id, change) => ({ type, change });
+  try {
+    await node.memberAdd(["http://127.0.0.1:2390"], false);
+  } finally {
+    MemberChanges.prototype.asProposed = asProposed;
+  }
 }
 
 async function contentOf(world: NodeWorld): Promise<unknown> {
@@ -76,7 +88,7 @@ describe("A member whose records are on disk", function () {
       await disk.pass(500);
       const request = { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false };
       const deleted = disk.node.propose({ kind: "deleteRange", request });
-      await disk.settle(Promise.all([deleted, disk.node.memberAdd(["http://127.0.0.1:2390"], false)]));
+      await disk.settle(Promise.all([deleted, addAbsentVoter(disk.node)]));
       await disk.pass(500);
       const fs = disk.fs.reboot("clean", { seed: 2 });
       const database = disk.database!.reboot("clean", { seed });
@@ -168,7 +180,7 @@ describe("A member that was alone", () => {
     // The database has the state up to here, and nothing of what follows.
     await world.restart();
     await world.settle(world.put("a", "2"));
-    await world.settle(world.node.memberAdd(["http://127.0.0.1:2390"], false));
+    await world.settle(addAbsentVoter(world.node));
     const fs = world.fs.reboot("clean", { seed: 2 });
     const database = world.database!.reboot("dropped", { seed: 2 });
     const clock = new SlowClock(world.clock.nowMs());

@@ -55,6 +55,7 @@ const unsound: readonly (readonly [string, Entry])[] = [
   ["a put without a key", command({ kind: "put", request: { ...putRequest("a", "1"), key: fromUtf8("") } })],
   ["an empty operation", command(emptyOperation)],
   ["a lease without an id", command({ kind: "leaseGrant", id: 0n, ttl: 9, leaseTimeMs: -1 })],
+  ["a grant with a lease time", command({ kind: "leaseGrant", id: 5n, ttl: 9, leaseTimeMs: 7_200_000 })],
   ["lease time", command({ kind: "leaseTick", leaseTimeMs: 2 ** 52, fixed: [] })],
   ["a version from nowhere", command({ kind: "clusterVersion", version: 99 })],
   ["a change of no member", change(0n, encodeMemberChange(added))],
@@ -130,7 +131,6 @@ describe("Proposals that other members hand on", () => {
       isAdmitted(2n, clock.wallMs()) && isAdmitted(3n, clock.wallMs()),
       "a follower hands on for a third",
     );
-    assert.ok(isAdmitted(2n, 0xffff_ffff), "earlier builds draw their runs");
     assert.ok(isAdmitted(2n, ahead), "clocks may be wrong");
     assert.ok(!isAdmitted(2n, ahead + 1));
     assert.ok(isAdmitted(3n, 2 ** 50 + RUNS_AHEAD_MAX), "the run after one of the future goes on");

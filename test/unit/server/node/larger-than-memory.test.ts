@@ -5,12 +5,7 @@ import { Lessor } from "../../../../src/server/lease/index.ts";
 import { Store } from "../../../../src/server/mvcc/index.ts";
 import { Applier } from "../../../../src/server/node/applier.ts";
 import { entryType } from "../../../../src/server/raft/index.ts";
-import {
-  type Command,
-  clusterVersionKnown,
-  encodeCommand,
-  StateMachine,
-} from "../../../../src/server/state/index.ts";
+import { type Command, encodeCommand, StateMachine } from "../../../../src/server/state/index.ts";
 import { DiskEngine } from "../../../../src/server/storage/index.ts";
 import { SimClock } from "../../../sim/clock.ts";
 import { SimDiskDatabase } from "../../../sim/disk-database.ts";
@@ -79,7 +74,6 @@ async function setUp() {
     assert.equal(await digestOf(state), await digestOf(twin));
     return [...answers];
   };
-  await apply([{ kind: "clusterVersion", version: clusterVersionKnown }]);
   await apply(keys.map((key) => ({ kind: "put", request: putOf(key, value) })));
   return { state, engine, apply };
 }

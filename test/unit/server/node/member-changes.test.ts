@@ -18,10 +18,7 @@ interface Member {
   readonly match?: number;
 }
 
-function setUp(
-  members: readonly Member[],
-  options: { isStrict?: boolean; leads?: boolean; isOld?: boolean } = {},
-) {
+function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?: boolean } = {}) {
   const { membership } = createState();
   const put = (type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): void =>
     membership.applyConfChange({ type, nodeId: id, context: encodeMemberChange({ ...change, id: nobody }) });
@@ -42,7 +39,6 @@ function setUp(
     isStrict: options.isStrict ?? true,
     learnersMax: 1,
     newMemberId: () => 99n,
-    knowVotersToBe: () => options.isOld !== true,
     connectedForMs: (id) => members.find((member) => member.id === id)?.connectedForMs,
     raftStatus: () =>
       ({
@@ -90,14 +86,11 @@ describe("Changes of members", () => {
     assert.deepEqual(proposed, []);
   });
 
-  it("let a lone member take a second voter as a learner that is to vote, where all members know of such", async () => {
+  it("let a lone member take a second voter as a learner that is to vote", async () => {
     const lone = setUp([up(1n), up(2n, { isLearner: true })]);
     const { member } = await lone.changes.add(["http://x:1"], false);
     assert.deepEqual([lone.proposed, member.isLearner], [[[addLearnerNode, 99n]], true]);
     assert.deepEqual(lone.membership.votersToBe, [99n]);
-    const old = setUp([up(1n)], { isOld: true });
-    await old.changes.add(["http://x:1"], false);
-    assert.deepEqual(old.proposed, [[addNode, 99n]]);
   });
 
   it("let nobody else in before the second voter has started", async () => {

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { encodeLeaseTimeToLiveRequest } from "../../../../src/codec/index.ts";
 import {
   confChangeType,
-  decodeConfChange,
   emptyConfState,
   encodeConfChange,
   entryType,
@@ -159,14 +158,13 @@ describe("A member among others", () => {
     return forwarded().flatMap((command) => (command.kind === "leaseGrant" ? [command.leaseTimeMs] : []));
   }
 
-  it("takes the lease time out of a grant that another member has stamped and sent on", async () => {
-    // Members of the revision before this one do so when they are deposed.
+  it("rejects a forwarded grant that carries the lease time of another member", async () => {
     const grant: Command = { kind: "leaseGrant", id: 9n, ttl: 60, leaseTimeMs: 3_600_000 };
     const data = encodeCommand({ proposer: THIRD, runId: 5, sequence: 1 }, grant);
     const entries = [{ term: 0, index: 0, type: entryType.normal, data }];
     network.handler.receive([message({ type: messageType.prop, from: THIRD, to: ID, entries })]);
     await world.pass(200);
-    assert.equal(await world.ttl(9n), 59);
+    assert.equal(await world.ttl(9n), -1);
     assert.ok(world.member.state.lessor.leaseTimeMs < 60_000);
   });
 
@@ -316,9 +314,7 @@ describe("A member among others", () => {
     assert.equal(world.node.raftIndex, before);
     depose();
     await follow(300);
-    const [removal] = network.of(messageType.prop).flatMap(({ entries }) => entries);
-    assert.equal(removal?.type, entryType.confChange);
-    assert.equal(decodeConfChange(removal.data).nodeId, ID);
+    assert.deepEqual(network.calls, [{ peer: OTHER, method: "member-change" }]);
   });
 
   it("goes on when one peer says that it was removed, for as long as it has a leader", async () => {

@@ -48,7 +48,6 @@ function setUp() {
     run,
     requestSizeBytesMax,
     appliedIndex: () => 0,
-    isRepeatable: () => true,
     isAuthenticated: () => false,
     wake: () => {
       state.wakes++;

@@ -4,13 +4,17 @@ import { confChangeType } from "../../../../src/server/raft/index.ts";
 import { clusterVersionKnown, encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../sim/member.ts";
 
+const NEVER_STARTED = 4n;
+
 /** Member 1, and others of which it has heard what `known` says. */
 function worldOf(others: readonly bigint[], known: Readonly<Record<string, number>> = {}) {
-  const state = createState();
+  const { membership } = createState();
   for (const nodeId of [1n, ...others]) {
     const type = nodeId === 3n ? confChangeType.addLearnerNode : confChangeType.addNode;
-    state.applyConfChange({ type, nodeId, context: encodePeerUrls([`http://m${nodeId}:2380`]) });
+    membership.applyConfChange({ type, nodeId, context: encodePeerUrls([`http://m${nodeId}:2380`]) });
+    if (nodeId !== NEVER_STARTED) membership.setAttributes(nodeId, `m${nodeId}`, []);
   }
+  const state = { membership, clusterVersion: clusterVersionKnown - 2 };
   const world = {
     state,
     raw: { isLeader: true, hasPendingConfChange: false },
@@ -43,18 +47,28 @@ describe("The cluster version", () => {
   it("waits for every member, learners too: who is down or older holds it", () => {
     const { agreement, proposed, known } = worldOf([2n, 3n], { 2: clusterVersionKnown });
     agreement.look();
-    known.set(3n, 0);
+    known.set(3n, clusterVersionKnown - 2);
     agreement.look();
     assert.deepEqual(proposed, []);
-    known.set(3n, 5);
+    known.set(3n, clusterVersionKnown + 1);
+    agreement.look();
+    assert.deepEqual(proposed, [clusterVersionKnown]);
+  });
+
+  it("does not wait for a member that has never started, unless it is connected with an older build", () => {
+    const { agreement, proposed, known } = worldOf([2n, NEVER_STARTED], { 2: clusterVersionKnown });
+    known.set(NEVER_STARTED, clusterVersionKnown - 2);
+    agreement.look();
+    assert.deepEqual(proposed, []);
+    known.delete(NEVER_STARTED);
     agreement.look();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("goes as far as the oldest member knows", () => {
-    const { agreement, proposed } = worldOf([2n, 3n], { 2: 1, 3: clusterVersionKnown });
+    const { agreement, proposed } = worldOf([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
     agreement.look();
-    assert.deepEqual(proposed, [1]);
+    assert.deepEqual(proposed, [clusterVersionKnown - 1]);
   });
 
   it("is proposed by the leader alone, and not while a change of the members is under way", () => {
@@ -79,7 +93,7 @@ describe("The cluster version", () => {
     agreement.look();
     assert.equal(proposed.length, 2);
     await turn();
-    state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
+    state.clusterVersion = clusterVersionKnown;
     agreement.look();
     assert.equal(proposed.length, 2);
   });

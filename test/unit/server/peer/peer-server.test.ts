@@ -33,7 +33,7 @@ describe("The listener for peers", () => {
     const { url } = await world.member(0x8e9e05c52164694dn);
     const version = await fetch(`${url}/version`);
     assert.equal(version.headers.get("content-type"), "application/json");
-    assert.equal(await version.text(), '{"etcdserver":"3.7.0","etcdcluster":"3.6.0","storage":"3.6.0"}');
+    assert.equal(await version.text(), '{"etcdserver":"3.7.0","etcdcluster":"3.7.0","storage":"3.7.0"}');
     const members = await fetch(`${url}/members`);
     assert.equal(members.headers.get("x-etcd-cluster-id"), CLUSTER_ID.toString(16));
     const text = await members.text();

@@ -1,15 +1,19 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { clusterVersionKnown, encodeStateChunk } from "../../../../src/server/state/index.ts";
+import { dataFormatOf } from "../../../../src/server/member-storage.ts";
+import {
+  clusterVersionBaseline,
+  clusterVersionKnown,
+  encodeStateChunk,
+} from "../../../../src/server/state/index.ts";
+import { dataDirFormats } from "../../../../src/server/storage/index.ts";
 import { createState } from "../../../sim/member.ts";
 
 describe("cluster version", () => {
   it("is the first one until the log names another, and never goes back", () => {
     const state = createState();
-    assert.equal(state.clusterVersion, 0);
-    assert.equal(state.has("clusterVersion"), false);
+    assert.equal(state.clusterVersion, clusterVersionBaseline);
     state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
-    assert.equal(state.has("clusterVersion"), true);
     state.apply({ kind: "clusterVersion", version: 0 });
     assert.equal(state.clusterVersion, clusterVersionKnown);
   });
@@ -24,6 +28,13 @@ describe("cluster version", () => {
     assert.throws(() => createState().recover(createState().position, meta, [], []), isTold);
     const chunk = encodeStateChunk({ meta, leases: [], records: [] });
     assert.throws(() => createState().beginRestore().load(chunk), isTold);
+  });
+
+  it("has a data directory format for every supported version", () => {
+    assert.deepEqual(
+      { first: dataFormatOf(clusterVersionBaseline), last: dataFormatOf(clusterVersionKnown) },
+      dataDirFormats,
+    );
   });
 
   it("is part of a snapshot", async () => {

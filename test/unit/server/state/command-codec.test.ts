@@ -11,7 +11,7 @@ import {
   decodeCommand,
   encodeCommand,
   encodeProposed,
-  isLeaseGrant,
+  isMemberAttributes,
   sequenceReader,
 } from "../../../../src/server/state/index.ts";
 import { arbitraryMessage, toWire } from "../../codec/message-model.ts";
@@ -184,14 +184,14 @@ describe("command codec", () => {
     assert.equal(sequenceOf(whole.subarray(0, 7)), 300);
   });
 
-  it("tells a lease grant from other commands without decoding it", () => {
+  it("recognizes a memberAttributes command without decoding it", () => {
     fc.assert(
       fc.property(ids, samples, (id, { command }) => {
-        assert.equal(isLeaseGrant(encodeCommand(id, command)), command.kind === "leaseGrant");
+        assert.equal(isMemberAttributes(encodeCommand(id, command)), command.kind === "memberAttributes");
       }),
     );
     for (const bytes of ["", "08", "0880", "0801"])
-      assert.equal(isLeaseGrant(Buffer.from(bytes, "hex")), false);
+      assert.equal(isMemberAttributes(Buffer.from(bytes, "hex")), false);
   });
 
   it("refuses a command of no kind", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Compare, RequestOp, TxnRequest, TxnResponse } from "../../../../src/codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
-import { type Command, clusterVersionKnown, type StateMachine } from "../../../../src/server/state/index.ts";
+import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { createState, digestOf } from "../../../sim/member.ts";
 
 const KEYS = 1_200;
@@ -40,7 +40,7 @@ const compares = nested({ compare: times(30, unleased) });
 const ranges = nested({ success: times(30, range("k", "l")) });
 
 /** A state with keys, and how many turns others had. */
-function createFilled(version: number): { readonly state: StateMachine; readonly turns: () => number } {
+function createFilled(): { readonly state: StateMachine; readonly turns: () => number } {
   let turns = 0;
   const yieldTurn = (): Promise<void> => {
     turns++;
@@ -48,13 +48,12 @@ function createFilled(version: number): { readonly state: StateMachine; readonly
   };
   const state = createState({ yieldTurn });
   for (let i = 0; i < KEYS; i++) state.apply({ kind: "put", request: put(`k${i}`).request });
-  state.apply({ kind: "clusterVersion", version });
   return { state, turns: () => turns };
 }
 
 describe("Transactions that look at very many keys", () => {
-  it("are refused on every member, before anything has changed, once all members know that rule", async () => {
-    const { state } = createFilled(clusterVersionKnown);
+  it("are refused on every member, before anything has changed", async () => {
+    const { state } = createFilled();
     const before = await digestOf(state);
     for (const command of [compares, ranges]) {
       assert.throws(() => state.apply(command, true), { code: "txnKeysTooMany" });
@@ -63,20 +62,11 @@ describe("Transactions that look at very many keys", () => {
     assert.equal(await digestOf(state), before);
   });
 
-  it("that an earlier version's log holds are applied, and others have their turns meanwhile", async () => {
-    for (const command of [compares, ranges]) {
-      const { state, turns } = createFilled(0);
-      const revision = state.store.currentRevision;
-      await state.apply(command, true);
-      assert.equal(state.store.currentRevision, revision + 1);
-      assert.ok(turns() > 30, `${turns()} turns`);
-    }
-  });
-
   it("read nothing for an answer where nobody waits for one, and write the same", async () => {
-    const [waiting, following] = [createFilled(0), createFilled(0)];
-    await waiting.state.apply(ranges, true);
-    const answer = following.state.apply(ranges, false);
+    const [waiting, following] = [createFilled(), createFilled()];
+    const affordable = nested({ success: times(5, range("k", "l")) });
+    await waiting.state.apply(affordable, true);
+    const answer = following.state.apply(affordable, false);
     assert.ok(!(answer instanceof Promise), "it takes no time");
     const [, inner] = (answer as TxnResponse).responses;
     assert.ok(inner?.case === "txn" && inner.response.responses.length === 0);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { DeleteRangeResponse } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { type Command, clusterVersionKnown, type StateMachine } from "../../../../src/server/state/index.ts";
+import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { createState, digestOf } from "../../../sim/member.ts";
 
 const bytes = (text: string): ByteString => text as ByteString;
@@ -16,31 +16,25 @@ const deleteAll = (prevKv: boolean): Command => ({
   request: { key: bytes("\0"), rangeEnd: bytes("\0"), prevKv },
 });
 
-function createFilled(version: number, keys: number): StateMachine {
+function createFilled(keys: number): StateMachine {
   const state = createState();
   const rest = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (let i = 0; i < keys; i++)
     state.apply({ kind: "put", request: { key: bytes(String.fromCharCode(65 + i)), value, ...rest } });
-  state.apply({ kind: "clusterVersion", version });
   return state;
 }
 
 describe("A delete that gives back what it deletes", () => {
   it("is refused beyond limits.previousBytesMax, and deletes nothing; without that it is done", async () => {
-    const state = createFilled(clusterVersionKnown, KEYS + 1);
+    const state = createFilled(KEYS + 1);
     const before = await digestOf(state);
     assert.throws(() => state.apply(deleteAll(true)), { code: "answerTooLarge" });
     assert.equal(await digestOf(state), before);
     assert.equal((state.apply(deleteAll(false)) as DeleteRangeResponse).deleted, KEYS + 1);
   });
 
-  it("gives back just so much, and as much as there is where a member does not know the rule yet", () => {
-    for (const [version, keys] of [
-      [clusterVersionKnown, KEYS],
-      [0, KEYS + 1],
-    ] as const) {
-      const { prevKvs } = createFilled(version, keys).apply(deleteAll(true)) as DeleteRangeResponse;
-      assert.equal(prevKvs.length, keys);
-    }
+  it("returns all previous values if they fit within the limit", () => {
+    const { prevKvs } = createFilled(KEYS).apply(deleteAll(true)) as DeleteRangeResponse;
+    assert.equal(prevKvs.length, KEYS);
   });
 });

@@ -118,7 +118,6 @@ function toWire({ meta, leases, records }: StateChunk): object {
       lease: String(each.lease),
       tombstone: each.tombstone,
     })),
-    backup: null,
   };
 }
 

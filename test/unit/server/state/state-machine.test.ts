@@ -5,12 +5,7 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { type LeaseRecord, Lessor } from "../../../../src/server/lease/index.ts";
 import { areKeysNow, Store } from "../../../../src/server/mvcc/index.ts";
 import { confChangeType } from "../../../../src/server/raft/index.ts";
-import {
-  type Command,
-  clusterVersionKnown,
-  encodePeerUrls,
-  StateMachine,
-} from "../../../../src/server/state/index.ts";
+import { type Command, encodePeerUrls, StateMachine } from "../../../../src/server/state/index.ts";
 import type { Want } from "../../../../src/server/storage/index.ts";
 import { randomCommands } from "../../../sim/commands.ts";
 import { applyTo, createState, digestOf } from "../../../sim/member.ts";
@@ -217,7 +212,6 @@ describe("StateMachine", () => {
 
   it("knows after a snapshot which commands it has applied", async () => {
     const state = createState();
-    state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
     const id = { proposer: 5n, runId: 9, sequence: 1 };
     assert.equal(state.admit(id), "first");
     const copy = await copyOf(state);
@@ -227,7 +221,6 @@ describe("StateMachine", () => {
 
   it("applies nothing more of a member that was removed: what comes of it late may have been applied", () => {
     const state = createState();
-    state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
     for (const nodeId of [5n, 6n]) {
       const context = encodePeerUrls([`http://m${nodeId}:2380`]);
       state.applyConfChange({ type: confChangeType.addNode, nodeId, context });

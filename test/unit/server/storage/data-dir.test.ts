@@ -211,14 +211,31 @@ describe("The data directory", () => {
 
   it("of a newer MetaStore is refused", async () => {
     const fs = await initialized();
-    fs.place(`${path}/member/metadata`, Buffer.from('{"format":4,"shape":"unknown"}'));
-    await assert.rejects(DataDir.open(fs, path, silentLog), /format 4, this MetaStore reads up to 3/);
+    fs.place(`${path}/member/metadata`, Buffer.from('{"format":99,"shape":"unknown"}'));
+    await assert.rejects(DataDir.open(fs, path, silentLog), /format 99, this MetaStore reads up to \d/);
+  });
+
+  it("of a development build is rejected with instructions, and no file changes", async () => {
+    for (const format of [1, 2, 3]) {
+      const fs = await initialized();
+      fs.place(
+        `${path}/member/metadata`,
+        Buffer.from(`{"format":${format},"clusterId":"c1","memberId":"51"}`),
+      );
+      fs.place(`${path}/member/metadata.tmp`, Buffer.from("left by a crash"));
+      fs.lock = () => assert.fail("taking the lock would modify the directory");
+      await assert.rejects(DataDir.open(fs, path, silentLog), {
+        message: new RegExp(`has format ${format}, which only development builds`),
+        hint: new RegExp(`snapshot save FILE --data-dir ${path} .*snapshot restore FILE`),
+      });
+      assert.notEqual(await fs.stat(`${path}/member/metadata.tmp`), undefined);
+    }
   });
 
   it("takes a newer format, in one step wherever a crash comes, and none that is older", async () => {
     const raised = async (fs: SimFs): Promise<SimFs> => {
       const directory = await DataDir.open(fs, path, silentLog);
-      await directory.raiseFormat(dataDirFormats.last);
+      await directory.raiseFormat(dataDirFormats.last + 1);
       await directory.raiseFormat(dataDirFormats.first);
       await directory.close();
       return fs;
@@ -231,8 +248,11 @@ describe("The data directory", () => {
       const fs = (await initialized()).reboot("clean", { seed: crashAt, crashAt });
       await Promise.race([raised(fs), fs.crashed]);
       const survivor = fs.reboot("dropped", { seed: crashAt });
-      assert.deepEqual((await DataDir.open(survivor, path, silentLog)).identity, identity, `at ${crashAt}`);
-      if (crashAt > operations) assert.equal(formatOf(survivor), dataDirFormats.last);
+      if (crashAt > operations) assert.equal(formatOf(survivor), dataDirFormats.last + 1);
+      const opening = DataDir.open(survivor, path, silentLog);
+      if (formatOf(survivor) > dataDirFormats.last)
+        await assert.rejects(opening, /this MetaStore reads up to/);
+      else assert.deepEqual((await opening).identity, identity, `at ${crashAt}`);
     }
   });
 
@@ -249,7 +269,7 @@ describe("The data directory", () => {
       fs.place(`${path}/member/metadata`, metadata.subarray(0, length));
       await assert.rejects(DataDir.open(fs, path, silentLog), StorageFailure, `${length} bytes`);
     }
-    for (const text of ["null", "7", '{"format":1}', '{"format":1,"clusterId":"c1","memberId":"xyz"}']) {
+    for (const text of ["null", "7", '{"format":4}', '{"format":4,"clusterId":"c1","memberId":"xyz"}']) {
       fs.place(`${path}/member/metadata`, Buffer.from(text));
       await assert.rejects(DataDir.open(fs, path, silentLog), /is damaged/);
     }

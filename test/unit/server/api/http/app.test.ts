@@ -19,7 +19,7 @@ describe("The HTTP app", () => {
     const answer = await world.call("GET", "/version");
     assert.equal(answer.status, 200);
     assert.equal(answer.headers["content-type"], "application/json");
-    assert.equal(answer.text, '{"etcdserver":"3.7.0","etcdcluster":"3.6.0","storage":"3.6.0"}');
+    assert.equal(answer.text, '{"etcdserver":"3.7.0","etcdcluster":"3.7.0","storage":"3.7.0"}');
     assert.equal((await world.call("PUT", "/version")).status, 405);
   });
 

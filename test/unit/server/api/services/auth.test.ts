@@ -35,7 +35,6 @@ describe("Auth service", () => {
 
   beforeEach(async () => {
     node = new FakeNode();
-    node.clusterVersion = 1;
     api = new FakeApi(node);
     await add("root", "of all");
     await call("UserGrantRole", userGrantRoleRequest.encode({ user: "root", role: "root" }));

@@ -16,7 +16,6 @@ import {
 import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { features } from "../../../../../src/server/state/index.ts";
 import { FakeApi } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../requests.ts";
@@ -48,15 +47,10 @@ describe("KV service", () => {
     );
   });
 
-  it("lets no transaction into the log that a member of an earlier build would pass over as too deep", async () => {
+  it("accepts a transaction that is nested limits.txnDepthMax levels deep", async () => {
     const nested = (levels: number): TxnRequest =>
       txnRequest({ success: levels === 1 ? [] : [{ case: "txn", request: nested(levels - 1) }] });
     const txn = (levels: number) => api.call(`${KV}/Txn`, encodeTxnRequest(nested(levels)));
-    node.clusterVersion = features.deepTxns - 1;
-    await assert.rejects(txn(limits.txnDepthEarlierMax + 1), { code: "tooManyOps" });
-    assert.deepEqual(node.commands, []);
-    await txn(limits.txnDepthEarlierMax);
-    node.clusterVersion = features.deepTxns;
     decodeTxnResponse(await txn(limits.txnDepthMax));
   });
 

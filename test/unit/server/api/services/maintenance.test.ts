@@ -50,7 +50,7 @@ describe("Maintenance service", () => {
       errors: [],
       dbSizeInUse: EMPTY_STORE_BYTES + stats.sizeInUseBytes,
       isLearner: false,
-      storageVersion: "3.6.0",
+      storageVersion: "3.7.0",
       dbSizeQuota: 12_345,
       downgradeInfo: { enabled: false, targetVersion: "" },
     });
@@ -65,7 +65,7 @@ describe("Maintenance service", () => {
       await api.rejects(path, ask(action, "three"), "downgradeVersionMalformed");
     }
     const answer = decodeDowngradeResponse(await api.call(path, ask(downgradeAction.cancel, "")));
-    assert.equal(answer.version, "3.6");
+    assert.equal(answer.version, "3.7");
     assert.equal(answer.header?.revision, node.kv.currentRevision);
     await assert.rejects(api.call(path, ask(7, "3.6")), { message: "etcdserver: unknown method" });
   });

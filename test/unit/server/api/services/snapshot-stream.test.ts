@@ -68,7 +68,7 @@ describe("Maintenance.Snapshot", () => {
     for (const { blob, header, version } of messages) {
       assert.ok(blob.length <= limits.backupMessageBytes);
       assert.equal(header, undefined);
-      assert.equal(version, "3.6.0");
+      assert.equal(version, "3.7.0");
     }
     assert.ok(messages.slice(0, -2).every(({ blob }) => blob.length === limits.backupMessageBytes));
     assert.equal(messages.at(-1)?.blob.length, 32);
@@ -99,7 +99,7 @@ describe("Maintenance.Snapshot", () => {
     assert.deepEqual([report.clusterId, report.memberId], [node.clusterId, node.memberId]);
     assert.deepEqual([report.index, report.term], [node.appliedIndex, node.term]);
     assert.deepEqual(report.note, {
-      storageVersion: "3.6.0",
+      storageVersion: "3.7.0",
       productVersion: report.note?.productVersion,
       takenAtMs: clock.wallMs(),
       memberName: "fake",

@@ -5,7 +5,7 @@ import { type BoltEntry, bytesEntry, encodeBolt } from "../../../../../src/serve
 import { EtcdReader, LooseKeys } from "../../../../../src/server/backup/etcd/index.ts";
 import { encodeRevision, encodeUint64 } from "../../../../../src/server/backup/etcd/schema.ts";
 import { encodeLease, encodeOrigin } from "../../../../../src/server/backup/etcd/values.ts";
-import { clusterVersionKnown } from "../../../../../src/server/state/index.ts";
+import { clusterVersionBaseline, clusterVersionKnown } from "../../../../../src/server/state/index.ts";
 import { joined } from "../backup-world.ts";
 import { sourceOf } from "../bolt/bolt-world.ts";
 
@@ -80,12 +80,12 @@ describe("A backup of etcd that is read", () => {
     const versionOf = async (text: string) =>
       (await open({ cluster: [["clusterVersion", text]] })).facts.meta.clusterVersion;
     assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [
-      0,
-      0,
+      clusterVersionBaseline,
+      clusterVersionBaseline,
       clusterVersionKnown,
       clusterVersionKnown + 1,
       clusterVersionKnown + 1,
-      0,
+      clusterVersionBaseline,
     ]);
   });
 

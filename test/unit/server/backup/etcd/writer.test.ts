@@ -31,7 +31,6 @@ describe("A backup in the form of etcd 3.7", () => {
       kind: "alarm",
       request: { action: alarmAction.activate, memberId: 0x51n, alarm: alarmType.noSpace },
     });
-    state.apply({ kind: "clusterVersion", version: 1 });
     state.store.compact(2);
     await state.store.compactionFinished();
     const bucket = await bucketsOf(state);

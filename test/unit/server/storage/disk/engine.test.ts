@@ -141,7 +141,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("has a root in the form of format 1, which builds of before wrote", async () => {
+  it("has a root in the form of format 1", async () => {
     const database = new PlainDiskDatabase();
     const engine = await openWith(database, put("k", 5, 1, "v"));
     const [bytes] = await database.getMany([rootKey]);

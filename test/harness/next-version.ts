@@ -1,0 +1,37 @@
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "./build.ts";
+import { repositoryRoot } from "./programs.ts";
+
+/** The name of the cluster version that `buildNextVersion` adds. */
+export const nextVersionText = "3.99.0";
+
+const BUILD_INPUTS = ["bin", "proto", "scripts", "src", "package.json", "tsconfig.json"];
+
+/**
+ * Builds a copy of the working tree that supports one more cluster version, and returns the path of its bin/run.js.
+ * The copy is changed as "Cluster versions" in src/server/state/DESIGN.md prescribes.
+ */
+export function buildNextVersion(folder: string): string {
+  const root = join(folder, "next-version");
+  for (const name of BUILD_INPUTS) cpSync(join(repositoryRoot, name), join(root, name), { recursive: true });
+  symlinkSync(join(repositoryRoot, "node_modules"), join(root, "node_modules"));
+  replaceInFile(
+    join(root, "src/server/state/cluster-version.ts"),
+    /(?<=const clusterVersions\b.* = \[)[^\]]+/,
+    (names) => `${names}, "${nextVersionText}"`,
+  );
+  replaceInFile(
+    join(root, "src/server/storage/data-dir.ts"),
+    /(?<=const dataDirFormats = .*last: )\d+/,
+    (last) => String(Number(last) + 1),
+  );
+  build(root);
+  return join(root, "bin", "run.js");
+}
+
+function replaceInFile(path: string, pattern: RegExp, replace: (match: string) => string): void {
+  const text = readFileSync(path, "utf8");
+  if (!pattern.test(text)) throw new Error(`${path} no longer contains ${pattern}; update buildNextVersion`);
+  writeFileSync(path, text.replace(pattern, replace));
+}
