@@ -1,43 +1,50 @@
 import type { Exception } from "./outcome.ts";
 
-const bolt = "looks into the database file of etcd, or has etcdutl do it: MetaStore has none";
+const bolt =
+  "reads or modifies etcd's bbolt database file, which a MetaStore data directory does not contain";
 
 const because = (reason: string, ...names: readonly (string | RegExp)[]): Exception[] =>
   names.map((name) => ({ name, reason }));
 
-/** The tests of etcd's suites that cannot pass, or do not pass yet. */
+/** The tests of etcd's suites that are not expected to pass, each with the reason. */
 export const exceptions: readonly Exception[] = [
   ...because(
     bolt,
     "TestBreakConsistentIndexNewerThanSnapshot",
     "TestCompactHashCheckDetectCorruption",
     "TestCompactHashCheckDetectCorruptionWithFeatureGate",
-    "TestCtlV3DefragOffline",
     "TestEtcdCorruptHash",
     "TestEtctlutlMigrate",
-    "TestForceNewCluster_BackendConsistentIndexAheadOfWAL",
     "TestForceNewCluster_MemberCount",
     "TestHTTPLivezReadyzHandler/corrupt",
     "TestPeriodicCheckDetectsCorruption",
   ),
   ...because(
-    "its certificates bear the name of their authority and no key id: OpenSSL, and so Node, takes them for self-signed",
+    "runs `etcdutl defrag` on a stopped member, which needs a bbolt database file; MetaStore defragments only online",
+    "TestCtlV3DefragOffline",
+  ),
+  ...because(
+    "edits the consistent index in the member's bbolt database file, which a MetaStore data directory does not contain",
+    "TestForceNewCluster_BackendConsistentIndexAheadOfWAL",
+  ),
+  ...because(
+    "its certificates have the same subject as their CA and no key identifier, so OpenSSL rejects them as self-signed",
     "TestEtcdPeerLocalAddr",
   ),
   ...because(
-    "wants a third of the requests to fail beside a defragmentation: they go on here",
+    "expects at least 25% of requests to fail during a defragmentation; MetaStore continues to serve them",
     /^TestFailoverOnDefrag\/defrag_blocks_one-third_of_requests/,
   ),
   ...because(
-    "waits for a file *.snap.db, bbolt's database: a snapshot that is received is a *.snap here, as any other",
+    "waits for a received bbolt database named *.snap.db; MetaStore stores a received snapshot as a *.snap file",
     "TestSnapDBReceiveCrashWindow",
   ),
   ...because(
-    "needs the release of etcd before this one, which cannot read a member's data",
+    "needs the previous etcd release, which cannot read a MetaStore data directory",
     /^TestDowngrade/,
   ),
   ...because(
-    "wants the insides of Go's allocator (mspan, mcache) and of bbolt (spill, rebalance) too: their numbers would be invented",
+    "expects metrics of Go's allocator (mspan, mcache) and of bbolt (spill, rebalance), which MetaStore does not use",
     "TestNoMetricsMissing",
   ),
 ];
