@@ -1,7 +1,6 @@
 import type { Member } from "../codec/index.ts";
 import type { Clock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
-import type { Fs } from "../lib/fs.ts";
 import type { Log } from "../lib/log.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
 import type { MemberStorage } from "./member-storage.ts";
@@ -18,36 +17,22 @@ export type RecoveredLog = Pick<OpenedWal, "hardState" | "entries">;
  * was not known to be committed is kept: it may have been acknowledged. The other members are removed, so that their data,
  * should they come back, is refused.
  *
- * All of that is one write to the log: a crash leaves the old cluster or the new one. It is done once for each time that the
- * flag is given: a service that keeps it would throw out, with any later start, the members that were added since.
+ * All of that is one write to the log: a crash leaves the old cluster or the new one. As in etcd, every start
+ * with the flag does this. The start is rejected if another member of the cluster is running.
  */
 export async function forceNewCluster(options: {
   /** Flag --force-new-cluster. */
   readonly isForced: boolean;
-  readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable" | "paths">;
+  readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
   readonly fetchMembers: FetchMembers;
   /** Resolves when the disk has failed: what is written then is never done. */
   readonly failure: Promise<Error>;
-  readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Log;
 }): Promise<RecoveredLog> {
-  const { isForced, storage, fs, log, clock } = options;
-  const { opened, state, durable, paths } = storage;
-  const wasForced = (await fs.stat(paths.forcedMark)) !== undefined;
-  if (!isForced) {
-    if (wasForced) {
-      await fs.removeTree(paths.forcedMark);
-      await fs.syncDirectory(paths.member);
-    }
-    return opened;
-  }
-  if (wasForced) {
-    log.warn(
-      "--force-new-cluster was done by an earlier start and is ignored: start without it from now on, which arms it again",
-    );
-    return opened;
-  }
+  const { isForced, storage, log, clock } = options;
+  const { opened, state, durable } = storage;
+  if (!isForced) return opened;
   const members = membershipInLog(state, opened.entries);
   await refuseBesideOthers(members.list(), storage.identity, options.fetchMembers);
   const changes = changesToAlone(members, storage.identity.memberId);
@@ -55,9 +40,7 @@ export async function forceNewCluster(options: {
   if (recovered instanceof Error) throw recovered;
   await replayLog({ state, entries: recovered.entries, clock, log });
   await durable?.sync();
-  await (await fs.open(paths.forcedMark, { access: "create" })).close();
-  await fs.syncDirectory(paths.member);
-  log.warn("this member goes on alone, as --force-new-cluster says: the other members are removed", {
+  log.warn("--force-new-cluster removed all other members; remove the flag before adding new members", {
     index: state.appliedIndex,
     revision: state.store.currentRevision,
   });

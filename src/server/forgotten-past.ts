@@ -1,4 +1,3 @@
-import { UsageError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs.ts";
 import { pastForgotten } from "./node/index.ts";
 import type { MemberPaths } from "./storage/index.ts";
@@ -15,25 +14,16 @@ export async function markForgottenPast(fs: Fs, { member, forgottenMark }: Membe
 
 /**
  * Throws UsageError where the directory is marked. `self`: as its flags name it. With `isForced` (--force-new-cluster) the mark is
- * taken off, once for each time that the flag is given: a service that keeps it would serve for a moment with each start.
+ * removed instead.
  */
 export async function refuseForgottenPast(
   fs: Fs,
-  { member, forgottenMark, forcedMark }: MemberPaths,
+  { member, forgottenMark }: MemberPaths,
   self: Parameters<typeof pastForgotten>[0],
   isForced: boolean,
 ): Promise<void> {
   if ((await fs.stat(forgottenMark)) === undefined) return;
-  const wasForced = (await fs.stat(forcedMark)) !== undefined;
-  const isAllowed = isForced && !wasForced;
-  if (isAllowed) await fs.removeTree(forgottenMark);
-  else if (!isForced && wasForced) await fs.removeTree(forcedMark);
+  if (!isForced) throw pastForgotten(self);
+  await fs.removeTree(forgottenMark);
   await fs.syncDirectory(member);
-  if (isForced && wasForced) {
-    throw new UsageError(
-      "--force-new-cluster was done by an earlier start, and since then members came that know this one",
-      "Stop them first. Then start it once without the flag, which is refused and arms it again, and once with it.",
-    );
-  }
-  if (!isAllowed) throw pastForgotten(self);
 }

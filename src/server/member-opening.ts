@@ -100,7 +100,7 @@ export async function recoverLog(
   await refuseOwnCluster(config.dataDir, identity, past.members, config.peers, ask);
   // Who is refused is as before: the others are not gone from its log.
   return await forceNewCluster({
-    ...{ isForced: config.isForcedAlone, storage, fs, clock, log: log.forModule("storage") },
+    ...{ isForced: config.isForcedAlone, storage, clock, log: log.forModule("storage") },
     ...{ fetchMembers, failure },
   });
 }

@@ -152,7 +152,7 @@ const memberFlags: readonly FlagSpec[] = [
     "force-new-cluster",
     "boolean",
     "false",
-    "After the majority of the members is lost for good: go on alone with the data of this one. For one start.",
+    "Remove all other members and continue with this member's data, after a majority is permanently lost. Applies to every start, so remove it afterwards.",
   ),
   served(
     "etcd",

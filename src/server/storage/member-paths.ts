@@ -11,8 +11,6 @@ export interface MemberPaths {
   readonly database: string;
   /** There while the storage quota counts as full (server/quota-mark.ts). */
   readonly quotaMark: string;
-  /** There when the member was started with --force-new-cluster the last time (server/forced-cluster.ts). */
-  readonly forcedMark: string;
   /** There when the member has begun anew after its disk was lost, and was told so (server/forgotten-past.ts). */
   readonly forgottenMark: string;
 }
@@ -24,7 +22,6 @@ export function pathsIn(member: string): MemberPaths {
     snapshots: join(member, "snap"),
     database: join(member, "db"),
     quotaMark: join(member, "quota-full"),
-    forcedMark: join(member, "forced-alone"),
     forgottenMark: join(member, "past-forgotten"),
   };
 }

@@ -4,7 +4,8 @@ import type { FetchMembers } from "../../../src/server/cluster-bootstrap.ts";
 import { forceNewCluster, type RecoveredLog } from "../../../src/server/forced-cluster.ts";
 import type { MemberStorage } from "../../../src/server/member-storage.ts";
 import { replayLog } from "../../../src/server/node/index.ts";
-import { confChangeType } from "../../../src/server/raft/index.ts";
+import { confChangeType, encodeConfChange, entryType } from "../../../src/server/raft/index.ts";
+import { encodePeerUrls } from "../../../src/server/state/index.ts";
 import { others, StoppedWorld, self } from "./backup/stopped-world.ts";
 import { saying } from "./config/config-world.ts";
 
@@ -16,9 +17,9 @@ function force(
   options: { readonly isForced?: boolean; readonly fetchMembers?: FetchMembers } = {},
 ): Promise<RecoveredLog> {
   const { isForced = true, fetchMembers = nobody } = options;
-  const { fs, clock } = world;
+  const { clock } = world;
   const failure = world.failure.promise;
-  return forceNewCluster({ isForced, storage, fetchMembers, failure, fs, clock, log: silentLog });
+  return forceNewCluster({ isForced, storage, fetchMembers, failure, clock, log: silentLog });
 }
 
 const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list().map(({ id }) => id);
@@ -68,36 +69,35 @@ describe("A member that is forced to go on alone", () => {
     assert.deepEqual([...found].sort(), ["5 4", "7 7"]);
   });
 
-  it("does it once: who leaves the flag in a service does not lose members that come later", async () => {
+  it("removes a member that was added after an earlier forced start, with no normal start in between", async () => {
     const world = await new StoppedWorld().ofThree().write(0);
     const first = await world.open();
-    await force(world, first);
+    const { hardState } = await force(world, first);
+    const index = hardState.commit + 1;
+    const context = encodePeerUrls(["http://h:4"]);
+    const data = encodeConfChange({ type: confChangeType.addNode, nodeId: 0x54n, context });
+    const entries = [{ term: hardState.term, index, type: entryType.confChange, data }];
+    await new Promise<void>((resolve) =>
+      first.opened.wal.append(
+        { hardState: { ...hardState, commit: index }, entries, isCommitAwaited: true },
+        resolve,
+      ),
+    );
     await first.close();
     const second = await world.open();
-    assert.equal((await force(world, second)).entries.length, 6, "nothing is added");
-    await force(world, second, { isForced: false });
+    await force(world, second);
+    assert.deepEqual(membersOf(second), [self]);
+    assert.ok(second.state.membership.isRemoved(0x54n));
     await second.close();
-    const third = await world.open();
-    assert.equal(
-      (await force(world, third)).hardState.term,
-      4,
-      "without the flag in between it is done again",
-    );
-    await third.close();
   });
 
-  it("does it again after a start without the flag, whatever has crashed since", async () => {
-    for (let seed = 1; seed <= 8; seed++) {
-      const world = await new StoppedWorld().ofThree().write(0);
-      const first = await world.open();
-      await force(world, first);
-      await first.close();
-      const second = await world.open();
-      await force(world, second, { isForced: false });
-      world.fs = world.fs.reboot("dropped", { seed });
-      const third = await world.open();
-      assert.equal((await force(world, third)).hardState.term, 4, `seed ${seed}`);
-      await third.close();
+  it("keeps its data if it is forced again while it is the only member", async () => {
+    const world = await new StoppedWorld().ofThree().write(0);
+    for (let start = 1; start <= 2; start++) {
+      const storage = await world.open();
+      await force(world, storage);
+      assert.deepEqual([membersOf(storage), storage.state.store.currentRevision], [[self], 2]);
+      await storage.close();
     }
   });
 

@@ -31,13 +31,4 @@ describe("A member that was told that it lost its disk", () => {
     await start(true);
     await start(false);
   });
-
-  it("is not served again and again by a service that keeps the flag", async () => {
-    await start(true);
-    await (await world.fs.open(storage.paths.forcedMark, { access: "create" })).close();
-    await markForgottenPast(world.fs, storage.paths);
-    for (let i = 0; i < 2; i++) await assert.rejects(start(true), /was done by an earlier start/);
-    await assert.rejects(start(false), refused);
-    await start(true);
-  });
 });

@@ -45,7 +45,6 @@ describe("The data directory", () => {
       snapshots: `${path}/member/snap`,
       database: `${path}/member/db`,
       quotaMark: `${path}/member/quota-full`,
-      forcedMark: `${path}/member/forced-alone`,
       forgottenMark: `${path}/member/past-forgotten`,
       member: `${path}/member`,
     });
