@@ -54,6 +54,7 @@ export const commands: CommandTable = {
   "user revoke": () => import("./commands/user/revoke.ts"),
   "user show": () => import("./commands/user/show.ts"),
   version: () => import("./commands/version.ts"),
+  "wal dump": () => import("./commands/wal/dump.ts"),
   watch: () => import("./commands/watch.ts"),
 };
 

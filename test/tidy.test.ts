@@ -381,6 +381,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/peer/outgoing-connection.ts": "test/unit/server/peer/outgoing-stream.test.ts",
   // The layouts of a log, as one: what is written is what is read, and nothing else is taken for it.
   "src/server/storage/wal/frame-builder.ts": "test/unit/server/storage/wal/frame.test.ts",
+  "src/server/storage/wal/read.ts": "test/unit/server/wal-dump.test.ts",
   "src/server/storage/wal/record.ts": "test/unit/server/storage/wal/frame.test.ts",
   "src/server/storage/wal/scan.ts": "test/unit/server/storage/wal/frame.test.ts",
   "src/server/storage/wal/segment.ts": "test/unit/server/storage/wal/frame.test.ts",

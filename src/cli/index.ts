@@ -28,6 +28,7 @@ export { programName, typeable } from "./program-name.ts";
 export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./record.ts";
 export { assertReplaceable, findReplacement } from "./replace-plan.ts";
 export { tooLargeHint } from "./request-errors.ts";
+export { requestText } from "./request-text.ts";
 export {
   alarmRecord,
   alarmText,

@@ -17,3 +17,4 @@ export {
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
 export { type Config, defaultQuotaBytes, loadConfig, readGoFlags, serveFlags } from "./config/index.ts";
 export { type RunningServer, startServer } from "./server.ts";
+export { type DumpedEntry, dumpWal, type WalDump } from "./wal-dump.ts";

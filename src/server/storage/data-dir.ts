@@ -110,6 +110,19 @@ export class DataDir {
     );
   }
 
+  /** Returns the identity and paths of the member at `path`, if there is one. Changes and locks nothing. Throws StorageFailure. */
+  static async describe(
+    fs: Fs,
+    path: string,
+  ): Promise<{ identity: MemberIdentity; paths: MemberPaths } | undefined> {
+    return await guard(path, async () => {
+      const paths = pathsIn(join(path, "member"));
+      const file = join(paths.member, "metadata");
+      if ((await fs.stat(file)) === undefined) return undefined;
+      return { identity: decodeMetadata((await readWhole(fs, file)).toString("utf8"), file).identity, paths };
+    });
+  }
+
   /** Whether what is at `path` is etcd's. Looks only. Throws StorageFailure. */
   static async holdsEtcd(fs: Fs, path: string): Promise<boolean> {
     return await guard(path, () => holdsEtcd(fs, path));

@@ -36,4 +36,4 @@ export {
   snapshotChunkBytesMax,
 } from "./snapshot/index.ts";
 export type { WalBatch, WalOptions, WalStats, WalSync } from "./wal/index.ts";
-export { createWal, type OpenedWal, openWal, Wal } from "./wal/index.ts";
+export { createWal, type OpenedWal, openWal, readWal, Wal } from "./wal/index.ts";

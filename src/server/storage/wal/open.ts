@@ -9,6 +9,7 @@ import { walFailure } from "./failure.ts";
 import { encodeMarker, frameType } from "./frame.ts";
 import { sectorBytes } from "./layout.ts";
 import { type RecoveredLog, recoverLog, zeroTorn } from "./recovery.ts";
+import { LogReplay } from "./replay.ts";
 import { parseSegmentName } from "./segment.ts";
 import { SegmentPreparer } from "./segment-preparer.ts";
 import { type ActiveSegment, createSegment, type SegmentIdentity, SegmentWriter } from "./segment-writer.ts";
@@ -56,7 +57,7 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
  * StorageFailure when the log is damaged, incomplete, another member's or of a newer format.
  */
 export async function openWal(options: WalOptions): Promise<OpenedWal> {
-  const recovered = await recoverLog(options);
+  const recovered = await recoverLog(options, LogReplay);
   const { replay, scan, header, segments } = recovered;
   const last = segments.at(-1)!;
   const identity = identityOf(options, header.salt);

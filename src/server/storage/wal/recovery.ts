@@ -4,7 +4,7 @@ import { lastNonZero, readWhole, writeZeros } from "../../../lib/file-operations
 import type { Fs, FsFile } from "../../../lib/fs.ts";
 import type { Log } from "../../../lib/log.ts";
 import { slotBytes } from "./frame.ts";
-import { LogReplay } from "./replay.ts";
+import type { LogReplay } from "./replay.ts";
 import { type SegmentScan, scanSegment } from "./scan.ts";
 import {
   damagedSegment,
@@ -24,14 +24,14 @@ export interface LiveSegment {
 }
 
 /** What was found on disk, oldest segment first; the last one has been scanned into `scan`. */
-export interface RecoveredLog {
+export interface RecoveredLog<Replay = LogReplay> {
   readonly segments: readonly LiveSegment[];
   readonly header: SegmentHeader;
   readonly seed: number;
   readonly scan: SegmentScan;
   /** The frames from scan.durableOffset on, as they were read. */
   readonly unproven: Buffer;
-  readonly replay: LogReplay;
+  readonly replay: Replay;
   /** The segment before the last when its end is not marked: where the mark belongs. */
   readonly unended: UnendedSegment | undefined;
 }
@@ -49,6 +49,8 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
+  /** Leaves unfinished segment files in place, so that nothing in the directory changes. */
+  readonly keepsDrafts?: boolean;
 }
 
 interface ReadSegment {
@@ -60,10 +62,13 @@ interface ReadSegment {
 }
 
 /** Reads and checks all segments; changes nothing but to remove drafts. Throws StorageFailure. */
-export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {
+export async function recoverLog<Replay extends LogReplay>(
+  options: RecoveryOptions,
+  ReplayClass: new (...args: ConstructorParameters<typeof LogReplay>) => Replay,
+): Promise<RecoveredLog<Replay>> {
   const names = await listSegments(options);
   const segments: LiveSegment[] = [];
-  let replay: LogReplay | undefined;
+  let replay: Replay | undefined;
   let previous: ReadSegment | undefined;
   let unended: UnendedSegment | undefined;
   for (const name of names) {
@@ -73,7 +78,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
     const header = decodeHeader(bytes, path);
     checkIdentity(header, name, bytes.length, path, options);
     if (previous !== undefined) checkContinues(header, previous.header, previous.scan, path);
-    replay ??= new LogReplay(header.firstIndex, header.hardState, header.sequence > 0);
+    replay ??= new ReplayClass(header.firstIndex, header.hardState, header.sequence > 0);
     replay.enter(path, header.sequence);
     const used = withoutUnusedEnd(bytes);
     const asRead = isLast ? Buffer.from(used) : used;
@@ -117,11 +122,12 @@ export async function zeroTorn(
   await writeZeros(file, endOffset, slotEnd);
 }
 
-async function listSegments({ fs, directory, log }: RecoveryOptions): Promise<SegmentName[]> {
+async function listSegments({ fs, directory, log, keepsDrafts }: RecoveryOptions): Promise<SegmentName[]> {
   const names: SegmentName[] = [];
   for (const name of await reading(directory, fs.readDirectory(directory))) {
     const segment = parseSegmentName(name);
     if (segment !== undefined) names.push(segment);
+    else if (keepsDrafts) continue;
     else if (name.endsWith(".tmp")) await reading(directory, fs.unlink(join(directory, name)));
     else log.warn("a file that does not belong in the log directory is left alone", { directory, name });
   }

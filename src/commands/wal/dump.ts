@@ -1,0 +1,61 @@
+import { Flags } from "@oclif/core";
+import { BaseCommand, type Output, requestText } from "../../cli/index.ts";
+import { NodeFs } from "../../lib/fs.ts";
+import type { DumpedEntry, WalDump } from "../../server/index.ts";
+
+export default class WalDumpCommand extends BaseCommand {
+  static override summary = "Print the write-ahead log of a data directory.";
+  static override description =
+    `Prints one line for each entry that the log files still contain: index, term, status, kind and arguments. It does not lock or change the directory, and contacts no server. Stop the member first, or use a copy: a log that is being written can appear corrupt. A corrupt log ends with exit code 74.
+
+The status is "committed", "uncommitted" (as far as this log records), "skipped:repeated" (a second copy of a command) or "skipped:outdated" (proposed by a member that has since restarted or been removed). The state machine does not execute skipped commands. A committed command may still have failed, for example because its lease did not exist. If earlier entries are missing from the log, skips that depend on them are not detected, and a notice says so.
+
+Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes and token signing keys are never printed. Stored values are.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | tail",
+    "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | grep key=/config/mode",
+    `<%= config.bin %> <%= command.id %> --data-dir n1.metastore -o jsonl | jq 'select(.kind == "memberChange")'`,
+  ];
+  static override flags = {
+    "data-dir": Flags.string({
+      required: true,
+      description: "Data directory of the member",
+      helpValue: "DIR",
+    }),
+  };
+
+  protected override endsWithReader = true;
+
+  protected override async execute(): Promise<void> {
+    const { flags } = await this.parse(WalDumpCommand);
+    const out = this.outputFor(flags);
+    const server = await import("../../server/index.ts");
+    const dump = await server.dumpWal(new NodeFs(), flags["data-dir"]);
+    if (!dump.complete) {
+      out.notice(
+        "Snapshots have replaced part of this log. Skips that depend on the missing entries are not detected.",
+      );
+    }
+    if (out.format === "json") await printDocument(out, dump);
+    else if (out.format === "jsonl") for (const entry of dump.entries) await out.record({ ...entry });
+    else for (const entry of dump.entries) await out.line(entryLine(entry));
+    out.remark(`member ${dump.memberId} · cluster ${dump.clusterId} · commit index ${dump.commitIndex}`);
+  }
+}
+
+/** Prints the document entry by entry, because a whole log can exceed the maximum length of a string. */
+async function printDocument(out: Output, { entries, ...header }: WalDump): Promise<void> {
+  await out.line(`${JSON.stringify(header).slice(0, -1)},"entries":[`);
+  let separator = "";
+  for (const entry of entries) {
+    await out.bytes(separator);
+    await out.record({ ...entry });
+    separator = ",";
+  }
+  await out.line("]}");
+}
+
+function entryLine({ index, term, committed, skipped, kind, user, request }: DumpedEntry): string {
+  const status = committed ? (skipped === undefined ? "committed" : `skipped:${skipped}`) : "uncommitted";
+  return [index, term, status, kind, requestText({ ...request, user })].join("\t").trimEnd();
+}

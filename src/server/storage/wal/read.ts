@@ -1,0 +1,39 @@
+import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
+import { type RecoveryOptions, recoverLog } from "./recovery.ts";
+import { LogReplay } from "./replay.ts";
+
+/** Everything that the segment files of a log still contain. */
+export interface WalContents {
+  readonly hardState: HardState;
+  /**
+   * The entries in ascending order, including those that a snapshot covers. Indexes are missing before the oldest segment and
+   * wherever the member received a snapshot instead of entries.
+   */
+  readonly entries: readonly Entry[];
+  readonly snapshots: readonly SnapshotMetadata[];
+}
+
+/** Reads and validates a log without changing any file. Throws StorageFailure if the log is corrupt. */
+export async function readWal(options: RecoveryOptions): Promise<WalContents> {
+  const { replay } = await recoverLog({ ...options, keepsDrafts: true }, RetainingReplay);
+  return {
+    hardState: replay.state,
+    entries: [...replay.covered.flat(), ...replay.entries],
+    snapshots: replay.marks.map(({ metadata }) => metadata),
+  };
+}
+
+/** A replay that also keeps the entries that snapshots cover. */
+class RetainingReplay extends LogReplay {
+  readonly covered: Entry[][] = [];
+
+  override snapshotMark(metadata: SnapshotMetadata): void {
+    // If the snapshot does not extend this log, another leader may have replaced the entries that were not committed.
+    const isPrefix = this.entries.some(
+      ({ index, term }) => index === metadata.index && term === metadata.term,
+    );
+    const lastValid = isPrefix ? metadata.index : Math.min(metadata.index, this.state.commit);
+    this.covered.push(this.entries.filter(({ index }) => index <= lastValid));
+    super.snapshotMark(metadata);
+  }
+}

@@ -1,0 +1,202 @@
+/** Decodes the write-ahead log of a data directory for `metastore wal dump`. */
+import {
+  encodeAlarmRequest,
+  encodeCompactionRequest,
+  encodeDeleteRangeRequest,
+  encodeLeaseGrantRequest,
+  encodeLeaseRevokeRequest,
+  encodePutRequest,
+  encodeTxnRequest,
+  toJson,
+} from "../codec/index.ts";
+import { toBytes } from "../lib/bytes.ts";
+import { SystemClock } from "../lib/clock.ts";
+import { UsageError } from "../lib/errors.ts";
+import type { Fs } from "../lib/fs.ts";
+import { silentLog } from "../lib/log.ts";
+import type { AuthChange } from "./auth/index.ts";
+import { Lessor } from "./lease/index.ts";
+import { Store } from "./mvcc/index.ts";
+import { replayLog } from "./node/index.ts";
+import { type ConfChange, confChangeType, type Entry, entryType } from "./raft/index.ts";
+import {
+  type Command,
+  type CommandId,
+  confChangeInLog,
+  decodeMemberChange,
+  type LogPlace,
+  type Novelty,
+  proposedInLog,
+  StateMachine,
+} from "./state/index.ts";
+import { DataDir, MemoryEngine, readWal } from "./storage/index.ts";
+
+type Fields = Record<string, unknown>;
+
+/** One log entry, ready for JSON.stringify. Member ids are hexadecimal. */
+export interface DumpedEntry {
+  readonly index: number;
+  readonly term: number;
+  /** Whether the log records the entry as committed. The recorded commit index can lag behind that of the cluster. */
+  readonly committed: boolean;
+  /** The kind of the command, or "memberChange", "empty" or "invalid". */
+  readonly kind: string;
+  /** Why the state machine does not execute the command; undefined if it does. */
+  readonly skipped?: Exclude<Novelty, "first"> | undefined;
+  readonly id?: { readonly member: string; readonly incarnation: number; readonly sequence: number };
+  readonly user?: string | undefined;
+  /** The arguments. A request of the etcd API has the format of etcd's JSON gateway. */
+  readonly request?: Fields | undefined;
+}
+
+export interface WalDump {
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly commitIndex: number;
+  /** Whether the log has every entry from index 1. If not, a command that a missing entry makes void is not marked as skipped. */
+  readonly complete: boolean;
+  readonly snapshots: readonly LogPlace[];
+  /** Decoded while they are iterated. */
+  readonly entries: Iterable<DumpedEntry>;
+}
+
+/**
+ * Reads the log of the data directory at `path` without locking or changing anything.
+ *
+ * @throws {@link UsageError} if the directory holds no member, StorageFailure if its log is corrupt.
+ */
+export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
+  const member = await DataDir.describe(fs, path);
+  if (member === undefined) {
+    throw new UsageError(
+      `${path} is not the data directory of a MetaStore member`,
+      "Pass the --data-dir of the server. Its default is NAME.metastore in the server's working directory.",
+    );
+  }
+  const { identity, paths } = member;
+  const { entries, hardState, snapshots } = await readWal({
+    fs,
+    log: silentLog,
+    directory: paths.wal,
+    ...identity,
+  });
+  const state = new SkipRecorder();
+  await replayLog({ state, entries, clock: new SystemClock(), log: silentLog });
+  const lastIndex = Math.max(entries.at(-1)?.index ?? 0, snapshots.at(-1)?.index ?? 0);
+  return {
+    clusterId: identity.clusterId.toString(16),
+    memberId: identity.memberId.toString(16),
+    commitIndex: hardState.commit,
+    complete: entries.length === lastIndex,
+    snapshots: snapshots.map(({ index, term }) => ({ index, term })),
+    entries: {
+      *[Symbol.iterator]() {
+        for (const entry of entries) {
+          const { index, term } = entry;
+          const committed = index <= Math.max(hardState.commit, snapshots.at(-1)?.index ?? 0);
+          yield { index, term, committed, ...describeEntry(entry, state.skipped.get(index)) };
+        }
+      },
+    },
+  };
+}
+
+/**
+ * A state machine that records which commands it does not admit, so that the verdicts are those of a running member. It does
+ * not execute commands: admission does not depend on keys, leases or users, and the log may start in the middle of their history.
+ */
+class SkipRecorder extends StateMachine {
+  /** The reasons by log index. */
+  readonly skipped = new Map<number, DumpedEntry["skipped"]>();
+
+  constructor() {
+    const lessor = new Lessor();
+    super(new Store({ engine: new MemoryEngine(), leases: lessor, yieldTurn: async () => {} }), lessor);
+  }
+
+  override admit(id: CommandId): Novelty {
+    const novelty = super.admit(id);
+    if (novelty !== "first") this.skipped.set(this.appliedIndex, novelty);
+    return novelty;
+  }
+
+  override apply(command: Command): unknown {
+    return command.kind === "clusterVersion" ? super.apply(command) : undefined;
+  }
+}
+
+function describeEntry(
+  { type, data }: Entry,
+  skipped: DumpedEntry["skipped"],
+): Omit<DumpedEntry, "index" | "term" | "committed"> {
+  if (type === entryType.normal && data.length === 0) return { kind: "empty" };
+  const change = type === entryType.confChange ? confChangeInLog(data) : undefined;
+  if (change !== undefined) return { kind: "memberChange", request: describeMemberChange(change) };
+  const proposed = type === entryType.normal ? proposedInLog(data) : undefined;
+  if (proposed === undefined) return { kind: "invalid" };
+  const { id, command, caller } = proposed;
+  return {
+    kind: command.kind,
+    skipped,
+    id: { member: id.proposer.toString(16), incarnation: id.runId, sequence: id.sequence },
+    user: caller?.user || undefined,
+    request: describeCommand(command),
+  };
+}
+
+function describeCommand(command: Command): Fields | undefined {
+  switch (command.kind) {
+    case "put":
+      return toJson("etcdserverpb.PutRequest", encodePutRequest(command.request));
+    case "deleteRange":
+      return toJson("etcdserverpb.DeleteRangeRequest", encodeDeleteRangeRequest(command.request));
+    case "txn":
+      return toJson("etcdserverpb.TxnRequest", encodeTxnRequest(command.request));
+    case "compaction":
+      return toJson("etcdserverpb.CompactionRequest", encodeCompactionRequest(command.request));
+    case "leaseGrant":
+      return toJson("etcdserverpb.LeaseGrantRequest", encodeLeaseGrantRequest(command));
+    case "leaseRevoke":
+      return toJson("etcdserverpb.LeaseRevokeRequest", encodeLeaseRevokeRequest(command.request));
+    case "alarm":
+      return toJson("etcdserverpb.AlarmRequest", encodeAlarmRequest(command.request));
+    case "leaseTick":
+      return {
+        leaseTimeMs: command.leaseTimeMs,
+        fixed: command.fixed.map(({ id, deadlineMs }) => ({ ID: String(id), deadlineMs })),
+      };
+    case "leaseFloat":
+      return { IDs: command.ids.map(String) };
+    case "memberAttributes":
+      return { member: command.memberId.toString(16), name: command.name, clientUrls: command.clientUrls };
+    case "auth":
+      return describeAuthChange(command.change);
+    case "clusterVersion":
+      return { version: command.version };
+  }
+}
+
+/** Lists the fields that are safe to print, so that password hashes, signing keys and any future secret stay out of the dump. */
+function describeAuthChange({ kind, name, role, permission }: AuthChange): Fields {
+  return {
+    change: kind,
+    name: name || undefined,
+    role: role || undefined,
+    permission: permission && {
+      permType: ["READ", "WRITE", "READWRITE"][permission.permType],
+      key: toBytes(permission.key).toString("base64"),
+      range_end: toBytes(permission.rangeEnd).toString("base64"),
+    },
+  };
+}
+
+function describeMemberChange({ type, nodeId, context }: ConfChange): Fields {
+  const { peerUrls, isPromotion } = decodeMemberChange(context);
+  const names = {
+    [confChangeType.addNode]: isPromotion ? "promote" : "add",
+    [confChangeType.addLearnerNode]: "addLearner",
+    [confChangeType.removeNode]: "remove",
+    [confChangeType.updateNode]: "update",
+  };
+  return { change: names[type], member: nodeId.toString(16), peerUrls };
+}
