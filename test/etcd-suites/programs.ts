@@ -69,7 +69,7 @@ function compile(): string {
 }
 
 /** The folder of what Go has built, which later runs find again. */
-function buildFolder(): string {
+export function buildFolder(): string {
   const pins = createHash("sha256")
     .update(readFileSync(join(module, "go.sum")))
     .digest("hex");
@@ -78,7 +78,8 @@ function buildFolder(): string {
   return folder;
 }
 
-function go(...args: string[]): string {
+/** Runs Go in the module of this folder and returns its output. Throws if Go fails. */
+export function go(...args: string[]): string {
   const { status, stdout, stderr } = spawnSync(findProgram("go") ?? "go", args, {
     cwd: module,
     encoding: "utf8",
