@@ -12,7 +12,7 @@ describe("metastore wal dump", function () {
   it("prints the same entries as text, JSON and JSON lines", async () => {
     const server = await startTestServer();
     const client = connect({ endpoints: server.endpoint });
-    await client.put("/greeting", "hello world");
+    await client.kv.put("/greeting", "hello world");
     await client.close();
     await server.stop();
     const dump = async (...flags: string[]): Promise<string> => {
