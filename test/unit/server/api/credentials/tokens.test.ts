@@ -20,6 +20,16 @@ class SetClock extends SystemClock {
   }
 }
 
+/** The part of the auth store that simple tokens depend on, with one user. */
+function usersWith(passwordHash = "hash") {
+  const user = { name: caller.user, passwordHash, roles: [], hasNoPassword: passwordHash === "", since: 2 };
+  return {
+    tokenKey: "key" as ByteString,
+    revision: caller.checkedAt,
+    user: (name: string) => (name === user.name ? user : undefined),
+  };
+}
+
 const pem = (key: { export(options: object): unknown }, type: string): Buffer =>
   Buffer.from(key.export({ type, format: "pem" }) as string);
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -35,7 +45,7 @@ const jwt = (signMethod: string, keys: Pick<JwtSettings, "publicKey" | "privateK
   new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, clock);
 
 const kinds: Readonly<Record<string, (clock: SystemClock) => Tokens>> = {
-  simple: (clock) => new SimpleTokens({ tokenKey: "key" as ByteString }, clock, TTL_MS),
+  simple: (clock) => new SimpleTokens(usersWith(), clock, TTL_MS),
   RS256: (clock) => jwt("RS256", pairOf(rsa), clock),
   PS384: (clock) => jwt("PS384", pairOf(rsa), clock),
   ES256: (clock) => jwt("ES256", pairOf(ec), clock),
@@ -78,7 +88,7 @@ for (const [kind, create] of Object.entries(kinds)) {
 describe("Simple tokens", () => {
   it("live as long as they are used, and end with their key", async () => {
     const clock = new SetClock();
-    const users = { tokenKey: "key" as ByteString };
+    const users = usersWith();
     const tokens = new SimpleTokens(users, clock, TTL_MS);
     const token = await tokens.issue(caller);
     await tokens.verify(token);
@@ -91,6 +101,28 @@ describe("Simple tokens", () => {
     users.tokenKey = EMPTY;
     assert.equal(await tokens.verify(token), undefined);
     await assert.rejects(tokens.issue(caller), { code: "authNotEnabled" });
+  });
+
+  describe("signed with a copy of the data directory", () => {
+    const tokensOf = (passwordHash: string) =>
+      new SimpleTokens(usersWith(passwordHash), new SystemClock(), TTL_MS);
+
+    it("are rejected after the user's password has changed", async () => {
+      const forged = await tokensOf("old hash").issue(caller);
+      assert.deepEqual(await tokensOf("old hash").verify(forged), caller);
+      assert.equal(await tokensOf("new hash").verify(forged), undefined);
+    });
+
+    it("are rejected if they name a future revision, which would outlast a password change", async () => {
+      const tokens = tokensOf("hash");
+      assert.equal(await tokens.verify(await tokens.issue({ ...caller, checkedAt: 8 })), undefined);
+    });
+
+    it("are rejected for a user who has no password or does not exist", async () => {
+      const tokens = tokensOf("");
+      assert.equal(await tokens.verify(await tokens.issue(caller)), undefined);
+      assert.equal(await tokens.verify(await tokens.issue({ ...caller, user: "unknown" })), undefined);
+    });
   });
 });
 
