@@ -40,11 +40,8 @@ export const limits = {
   leaseRevokesPerScanMax: 500,
   /** Users, roles, the roles of users and the permissions of roles, together: each change of them looks at many. */
   authRecordsMax: 100_000,
-  /** Tokens that a member remembers, and passwords that it knows to be right: any other is checked again. */
+  /** Maximum number of cached tokens, and of cached password comparisons. Any other is checked again. */
   tokensKnownMax: 100_000,
-  /** Passwords that wait to be hashed or compared, which takes 100 ms each; and those of one client's address. */
-  passwordsWaitingMax: 256,
-  passwordsWaitingPerPeerMax: 16,
   /** Default storage quota, if it fits in memory (flag --quota-backend-bytes). */
   quotaBytes: 2_147_483_648,
   /** What an engine on disk keeps in memory by default, and at least (flag --storage-cache-bytes). */

@@ -1,7 +1,7 @@
 import { type GrpcCode, grpcCode } from "../../lib/errors.ts";
 import { silentLog } from "../../lib/log.ts";
 import { toStatus } from "./status.ts";
-import type { CallContext, MethodHandler, ServerStream } from "./transport.ts";
+import type { CallContext, MethodHandler, ServerStream, UnaryHandler } from "./transport.ts";
 
 /** Told of a call as it begins; what it answers is told how the call has ended. */
 export type CallObserver = (request: Buffer, call: CallContext) => (code: GrpcCode) => void;
@@ -14,15 +14,12 @@ export function observedCall(handler: MethodHandler, begun: CallObserver): Metho
     case "unary":
       return {
         kind: "unary",
-        handle: async (bytes, call) => {
+        handle: (bytes, call) => {
           const end = begun(bytes, call);
           try {
-            const answer = await await handler.handle(bytes, call);
-            end(grpcCode.ok);
-            return answer;
+            return reported(handler.handle(bytes, call), end);
           } catch (error) {
-            end(toStatus(error, silentLog).code);
-            throw error;
+            return reported(Promise.reject(error), end);
           }
         },
       };
@@ -36,6 +33,18 @@ export function observedCall(handler: MethodHandler, begun: CallObserver): Metho
         kind: "duplex",
         handle: (stream) => handler.handle(ending(stream, begun(NOTHING, stream.context))),
       };
+  }
+}
+
+/** Reports how a unary call ends. The request is not in scope here, so it can be collected while the call waits. */
+async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode) => void): Promise<Buffer> {
+  try {
+    const response = await await pending;
+    end(grpcCode.ok);
+    return response;
+  } catch (error) {
+    end(toStatus(error, silentLog).code);
+    throw error;
   }
 }
 

@@ -7,11 +7,12 @@ import { type AuthChange, authChange, type Caller, memberItself } from "../../au
 import type { ServerNode } from "../../node/index.ts";
 import type { CallContext } from "../transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
-import { Passwords } from "./passwords.ts";
+import { type PasswordCall, Passwords } from "./passwords.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 import type { Tokens } from "./tokens.ts";
 
 const TOKEN_KEY_BYTES = 32;
+const QUEUED_NAME_LENGTH_MAX = 256;
 
 export interface AuthenticationSettings {
   /** JSON Web Tokens; undefined: simple ones. */
@@ -121,10 +122,10 @@ export class Credentials {
   }
 
   /**
-   * A token for who knows the password. Rejects with authNotEnabled, authFailed, tooManyRequests, StatusError for a user without
-   * a password, and as a read barrier.
+   * Returns a token if the password is right. Rejects with authNotEnabled, authFailed, StatusError for a user without a password
+   * or a cancelled call, and as a read barrier does.
    */
-  async authenticate(name: string, password: string, peer: string): Promise<string> {
+  async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
     const { node, tokens, passwords } = this.#options;
     await node.readBarrier();
     const { users } = node.access;
@@ -134,8 +135,10 @@ export class Credentials {
       if (users.tokenKey === EMPTY)
         await node.propose<"auth">({ kind: "auth", change: enabling() }, memberItself);
       const user = users.user(name);
+      // An unknown name can be megabytes long and must not wait in the queue.
+      if (user === undefined && name.length > QUEUED_NAME_LENGTH_MAX) throw new RequestError("authFailed");
       const checkedAt = users.revision;
-      const isRight = await passwords.isRight(password, user?.passwordHash ?? "", peer);
+      const isRight = await passwords.isRight(name, password, user?.passwordHash ?? "", call);
       if (user?.hasNoPassword === true) {
         const text = "auth: authentication failed, password was given for no password user";
         throw new StatusError(grpcCode.unknown, text);
@@ -147,14 +150,14 @@ export class Credentials {
   }
 
   /** For a user's new password. Rejects with StatusError for one that is too short, and as Passwords.hash. */
-  async hash(password: string, peer: string): Promise<string> {
+  async hash(password: string, call: PasswordCall): Promise<string> {
     const { passwords, passwordLengthMin } = this.#options;
     // A character is two units at most, and the whole may be a megabyte.
     if ([...password.slice(0, 2 * passwordLengthMin)].length < passwordLengthMin) {
       const text = `etcdserver: a password must have ${passwordLengthMin} characters or more (--password-min-length)`;
       throw new StatusError(grpcCode.invalidArgument, text);
     }
-    return await passwords.hash(password, peer);
+    return await passwords.hash(password, call);
   }
 
   close(): void {

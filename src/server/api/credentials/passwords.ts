@@ -1,4 +1,4 @@
-import { createHmac, timingSafeEqual } from "node:crypto";
+import { createHmac } from "node:crypto";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
@@ -6,6 +6,8 @@ import { createDeferred, type Deferred } from "../../../lib/deferred.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { secretBytes } from "../../../lib/secret.ts";
+import type { CallContext } from "../transport.ts";
+import { FairQueue } from "./fair-queue.ts";
 
 /** bcrypt looks at no more. */
 const PASSWORD_BYTES_MAX = 72;
@@ -31,55 +33,64 @@ interface PasswordAnswer {
   readonly hash: string;
 }
 
+/** The request that a password arrived in. */
+export type PasswordCall = Pick<CallContext, "peer" | "isCancelled">;
+
 interface Waiting {
   readonly task: PasswordTask;
-  readonly answer: Deferred<PasswordAnswer>;
+  /** Identifies a comparison in the cache of results. Undefined if the task makes a new hash. */
+  readonly digest: string | undefined;
+  /** The client's host, the user's hash and the client's connection. */
+  readonly path: readonly string[];
+  readonly call: PasswordCall;
+  readonly result: Deferred<PasswordAnswer>;
 }
 
 /**
- * Makes and compares bcrypt hashes, which take some 100 ms each, in a thread of its own: one after the other, so that guessing is
- * bounded too. Addresses take turns, so that who guesses keeps others waiting for one at a time. A password that was right is known
- * by its digest until its hash changes.
+ * Makes and compares bcrypt hashes, which take about 100 ms each, one at a time in a worker thread.
+ *
+ * No task is rejected because others are waiting. Hosts take turns, so do the users of one host, and so do the connections of
+ * one user. Each waiting task belongs to an open request, so the limit on streams also bounds the queue.
+ *
+ * Results are cached, so identical comparisons share one bcrypt run. A comparison reads the cache only when its turn has come,
+ * and a miss then occupies the thread even if the caller cancels. An earlier lookup would let an attacker send thousands of
+ * guesses and see which one returns first.
  */
 export class Passwords {
   readonly #cost: number;
   #worker: Worker | undefined;
-  /** By address, in the order of their turns: the thread has the first of the first. */
-  readonly #queues = new Map<string, Waiting[]>();
-  #waitingCount = 0;
+  readonly #queue = new FairQueue<Waiting>();
+  #running: Waiting | undefined;
   readonly #secret = secretBytes(32);
-  /** Digests of right passwords by their hashes. */
-  readonly #right = new Map<string, Buffer>();
+  /** Whether the password was right, by the digest of the comparison. */
+  readonly #results = new Map<string, boolean>();
 
   /** `cost`: of a new hash (flag --bcrypt-cost). */
   constructor(cost: number) {
     this.#cost = cost;
   }
 
-  /** `peer`: who asks, HOST:PORT. Rejects with StatusError for a password that is too long, and with tooManyRequests. */
-  async hash(password: string, peer: string): Promise<string> {
+  /** Returns a new hash of the password. Rejects with StatusError if the password is too long or the call is cancelled. */
+  async hash(password: string, call: PasswordCall): Promise<string> {
     if (Buffer.byteLength(password, "utf8") > PASSWORD_BYTES_MAX)
       throw new StatusError(grpcCode.unknown, `bcrypt: password length exceeds ${PASSWORD_BYTES_MAX} bytes`);
-    const { hash } = await this.#ask({ password, cost: this.#cost }, peer);
+    const { hash } = await this.#enqueue({ password, cost: this.#cost }, undefined, call);
     return hash;
   }
 
   /**
-   * Whether the hash is that of the password. One that is none ("": there is no such user) takes as long as another, and is nobody's.
-   * Rejects with tooManyRequests.
+   * Returns whether the password matches the hash of the user `name`. An unusable hash, such as "" for an unknown user, matches
+   * no password and takes as long as any other. Rejects with StatusError if the call is cancelled while it waits.
    */
-  async isRight(password: string, hash: string, peer: string): Promise<boolean> {
+  async isRight(name: string, password: string, hash: string, call: PasswordCall): Promise<boolean> {
     if (password.length > PASSWORD_LENGTH_MAX) return false;
-    const digest = createHmac("sha256", this.#secret).update(password, "utf8").digest();
-    const known = this.#right.get(hash);
-    if (known !== undefined && timingSafeEqual(known, digest)) return true;
     const isUsable = usableHash.test(hash);
     const compared = isUsable ? hash : `$2b$${String(this.#cost).padStart(2, "0")}${NOBODYS}`;
-    const { isRight } = await this.#ask({ password, hash: compared }, peer);
-    if (!isUsable || !isRight) return false;
-    if (this.#right.size >= limits.tokensKnownMax) this.#right.clear();
-    this.#right.set(hash, digest);
-    return true;
+    const digest = createHmac("sha256", this.#secret)
+      .update(JSON.stringify([name, compared, password]), "utf8")
+      .digest("base64");
+    const { isRight } = await this.#enqueue({ password, hash: compared }, digest, call);
+    return isUsable && isRight;
   }
 
   /** Nothing is asked for after it. */
@@ -88,46 +99,42 @@ export class Passwords {
     this.#end(new RequestError("stopped"));
   }
 
-  async #ask(task: PasswordTask, peer: string): Promise<PasswordAnswer> {
-    const host = peer.replace(/:\d+$/, "");
-    const queue = this.#queues.get(host) ?? [];
-    const hasRoom = this.#waitingCount < limits.passwordsWaitingMax || this.#makeRoom(queue.length);
-    if (queue.length >= limits.passwordsWaitingPerPeerMax || !hasRoom)
-      throw new RequestError("tooManyRequests");
-    const answer = createDeferred<PasswordAnswer>();
-    queue.push({ task, answer });
-    this.#waitingCount++;
-    this.#queues.set(host, queue);
-    if (this.#waitingCount === 1) this.#next();
-    return await answer.promise;
+  #enqueue(task: PasswordTask, digest: string | undefined, call: PasswordCall): Promise<PasswordAnswer> {
+    const path = [call.peer.replace(/:\d+$/, ""), task.hash ?? "", call.peer];
+    const result = createDeferred<PasswordAnswer>();
+    this.#queue.add(path, { task, digest, path, call, result });
+    this.#runNext();
+    return result.promise;
   }
 
-  /** For an address with so many waiting: the last one of that with the most gives way, where that has more even then. */
-  #makeRoom(count: number): boolean {
-    let longest: Waiting[] = [];
-    for (const queue of this.#queues.values()) if (queue.length > longest.length) longest = queue;
-    if (longest.length < count + 2) return false;
-    longest.pop()?.answer.reject(new RequestError("tooManyRequests"));
-    this.#waitingCount--;
-    return true;
-  }
-
-  #next(): void {
-    const [queue] = this.#queues.values();
-    if (queue?.[0] === undefined) return;
-    this.#worker ??= this.#start();
-    this.#worker.postMessage(queue[0].task);
+  /** Resolves tasks from the cache until one needs the thread. A cached result does not use up a turn. */
+  #runNext(): void {
+    while (this.#running === undefined) {
+      const next = this.#queue.take();
+      if (next === undefined) return;
+      const isRight = next.digest === undefined ? undefined : this.#results.get(next.digest);
+      if (isRight !== undefined) {
+        next.result.resolve({ isRight, hash: "" });
+        continue;
+      }
+      this.#worker ??= this.#start();
+      this.#worker.postMessage(next.task);
+      this.#running = next;
+    }
   }
 
   #answered(answer: PasswordAnswer): void {
-    const [turn] = this.#queues;
-    if (turn === undefined) return;
-    const [host, queue] = turn;
-    queue.shift()?.answer.resolve(answer);
-    this.#waitingCount--;
-    this.#queues.delete(host);
-    if (queue.length > 0) this.#queues.set(host, queue);
-    this.#next();
+    const finished = this.#running;
+    if (finished === undefined) return;
+    this.#running = undefined;
+    if (this.#results.size >= limits.tokensKnownMax) this.#results.clear();
+    if (finished.digest !== undefined) this.#results.set(finished.digest, answer.isRight);
+    finished.result.resolve(answer);
+    this.#queue.endTurn(finished.path);
+    // Polled instead of using onCancel, which would also end the login of an HTTP client that half-closes and still reads.
+    const cancelled = new StatusError(grpcCode.canceled, "context canceled");
+    for (const { result } of this.#queue.remove(({ call }) => call.isCancelled)) result.reject(cancelled);
+    this.#runNext();
   }
 
   #start(): Worker {
@@ -145,8 +152,8 @@ export class Passwords {
 
   #end(error: Error): void {
     this.#worker = undefined;
-    for (const queue of this.#queues.values()) for (const { answer } of queue) answer.reject(error);
-    this.#queues.clear();
-    this.#waitingCount = 0;
+    this.#running?.result.reject(error);
+    this.#running = undefined;
+    for (const { result } of this.#queue.remove(() => true)) result.reject(error);
   }
 }

@@ -49,8 +49,10 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
     responseType: string,
   ): Promise<void> => {
     try {
-      const json = parsed(await readBody(req, res, bodyBytesMax)) ?? {};
-      const response = await await handle(fromJson(requestType, json), call);
+      // The body is not held in a variable, so that it can be collected while the call waits.
+      const response = await readBody(req, res, bodyBytesMax).then(
+        (body) => handle(fromJson(requestType, parsed(body) ?? {}), call) as PromiseLike<Buffer> | Buffer,
+      );
       const answer = await jsonOf(responseType, response, res, clock);
       if (!res.headersSent) sendBody(res, "application/json", answer);
     } catch (error) {

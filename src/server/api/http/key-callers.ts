@@ -19,8 +19,8 @@ export function keyOperationsOf(operations: Operations): KeyOperationsOf {
     if (basic === undefined) return call(authorization);
     const text = Buffer.from(basic, "base64").toString("utf8");
     const end = text.indexOf(":");
-    const { peer } = callWith("", request);
-    return andThen(credentials.authenticate(text.slice(0, end), text.slice(end + 1), peer), call);
+    const login = callWith("", request);
+    return andThen(credentials.authenticate(text.slice(0, end), text.slice(end + 1), login), call);
   };
 }
 
@@ -30,6 +30,8 @@ function callWith(token: string, { socket }: IncomingMessage): CallContext {
     timeoutMs: undefined,
     peer: `${socket.remoteAddress}:${socket.remotePort}`,
     onCancel() {},
-    isCancelled: false,
+    get isCancelled() {
+      return socket.destroyed;
+    },
   };
 }

@@ -57,11 +57,13 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
       const { isEnabled: enabled, revision: authRevision } = users;
       return authStatusResponse.encode({ header: header(), enabled, authRevision });
     },
-    Authenticate: async (bytes, call) => {
+    // Not an async function, which would keep the request's bytes in memory while the login waits for its turn.
+    Authenticate: (bytes, call) => {
       const { name, password } = authenticateRequest.decode(bytes);
       guard.admit(call, false);
-      const token = await credentials.authenticate(name, password, call.peer);
-      return authenticateResponse.encode({ header: header(), token });
+      return credentials
+        .authenticate(name, password, call)
+        .then((token) => authenticateResponse.encode({ header: header(), token }));
     },
     UserGet: answered((bytes, caller) => {
       const { name } = nameRequest.decode(bytes);
@@ -99,16 +101,16 @@ function changes(context: ServiceContext): Record<string, UnaryHandler> {
   return {
     AuthEnable: changed(enabling),
     AuthDisable: changed(() => authChange("disable")),
-    UserAdd: changed(async (bytes, { peer }) => {
+    UserAdd: changed(async (bytes, call) => {
       const { name, password, options } = userAddRequest.decode(bytes);
       if (options?.noPassword === true) return authChange("userAdd", { name, hasNoPassword: true });
-      return authChange("userAdd", { name, passwordHash: await credentials.hash(password, peer) });
+      return authChange("userAdd", { name, passwordHash: await credentials.hash(password, call) });
     }),
     UserDelete: changed((bytes) => authChange("userDelete", nameRequest.decode(bytes))),
-    UserChangePassword: changed(async (bytes, { peer }) => {
+    UserChangePassword: changed(async (bytes, call) => {
       const { name, password, hashedPassword } = userChangePasswordRequest.decode(bytes);
       const given = Buffer.from(hashedPassword, "base64").toString("latin1");
-      const passwordHash = password === "" ? given : await credentials.hash(password, peer);
+      const passwordHash = password === "" ? given : await credentials.hash(password, call);
       return authChange("userChangePassword", { name, passwordHash });
     }),
     UserGrantRole: changed((bytes) => {

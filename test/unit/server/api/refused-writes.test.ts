@@ -38,7 +38,10 @@ describe("Who may not write", () => {
 
   async function call(rpc: keyof typeof requests, user?: string): Promise<unknown> {
     const tokens = new SimpleTokens(node.access.users, new SystemClock(), 300_000);
-    const metadata = user === undefined ? {} : { token: await tokens.issue({ user, checkedAt: 1_000 }) };
+    const metadata =
+      user === undefined
+        ? {}
+        : { token: await tokens.issue({ user, checkedAt: node.access.users.revision }) };
     return await api.call(`/etcdserverpb.${rpc}`, requests[rpc], metadata);
   }
 

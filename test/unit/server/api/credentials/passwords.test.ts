@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
-import { limits } from "../../../../../src/lib/limits.ts";
+import { mock } from "node:test";
+import { Worker } from "node:worker_threads";
 import { Passwords } from "../../../../../src/server/api/credentials/passwords.ts";
+
+const from = (peer: string) => ({ peer, isCancelled: false });
 
 describe("Passwords", () => {
   let passwords: Passwords;
@@ -10,18 +13,21 @@ describe("Passwords", () => {
   afterEach(() => passwords.close());
 
   it("are right or wrong by their hash, and a changed hash counts at once", async () => {
-    const hash = await passwords.hash("secret", "a:1");
+    const hash = await passwords.hash("secret", from("a:1"));
     assert.match(hash, /^\$2[aby]\$04\$.{53}$/);
-    assert.equal(await passwords.isRight("secret", hash, "a:1"), true);
-    assert.equal(await passwords.isRight("secret", hash, "a:1"), true);
-    assert.equal(await passwords.isRight("Secret", hash, "a:1"), false);
-    assert.equal(await passwords.isRight("secret", await passwords.hash("another", "a:1"), "a:1"), false);
-    await assert.rejects(passwords.hash("x".repeat(73), "a:1"), /exceeds 72 bytes/);
+    assert.equal(await passwords.isRight("alice", "secret", hash, from("a:1")), true);
+    assert.equal(await passwords.isRight("alice", "secret", hash, from("a:1")), true);
+    assert.equal(await passwords.isRight("alice", "Secret", hash, from("a:1")), false);
+    assert.equal(
+      await passwords.isRight("alice", "secret", await passwords.hash("another", from("a:1")), from("a:1")),
+      false,
+    );
+    await assert.rejects(passwords.hash("x".repeat(73), from("a:1")), /exceeds 72 bytes/);
   });
 
   it("never keep others waiting while they are hashed", async () => {
     const slow = new Passwords(12);
-    await slow.hash("warm", "a:1");
+    await slow.hash("warm", from("a:1"));
     let longestMs = 0;
     let lastMs = performance.now();
     const timer = setInterval(() => {
@@ -29,45 +35,73 @@ describe("Passwords", () => {
       lastMs = performance.now();
     }, 1);
     const startMs = performance.now();
-    await slow.hash("secret", "a:1");
+    await slow.hash("secret", from("a:1"));
     const tookMs = performance.now() - startMs;
     clearInterval(timer);
     slow.close();
     assert.ok(longestMs < tookMs / 2, `${longestMs} of ${tookMs} ms`);
   });
 
-  it("wait for each other: passwordsWaitingPerPeerMax of one address, passwordsWaitingMax of all (etcd issue 13768)", async () => {
-    const ask = (peer: string) => passwords.hash("secret", peer);
-    const ofOne = Array.from({ length: limits.passwordsWaitingPerPeerMax }, (_, port) =>
-      ask(`10.0.0.1:${port}`),
-    );
-    await assert.rejects(ask("10.0.0.1:9"), { code: "tooManyRequests" });
-    await Promise.all(ofOne);
-    const ofAll = Array.from({ length: limits.passwordsWaitingMax }, (_, at) => ask(`10.1.${at}.1:1`));
-    await assert.rejects(ask("10.2.0.1:1"), { code: "tooManyRequests" });
-    await Promise.all(ofAll);
-    await ask("10.2.0.1:1");
-  });
-
-  it("take turns by address, and who comes first from one finds room however many others send", async () => {
-    const hash = await passwords.hash("secret", "a:1");
-    let guessed = 0;
-    let refused = 0;
-    const guesses = Array.from({ length: limits.passwordsWaitingMax }, async (_, at) => {
-      const host = at % (limits.passwordsWaitingMax / limits.passwordsWaitingPerPeerMax);
-      await passwords.isRight("guess", hash, `10.0.0.${host}:1`).then(
-        () => guessed++,
-        () => refused++,
-      );
+  describe("under concurrent logins", () => {
+    let hash: string;
+    /** Returns the number of tasks that were sent to the bcrypt thread during the test. */
+    let bcryptRuns: () => number;
+    beforeEach(async () => {
+      hash = await passwords.hash("secret", from("a:1"));
+      const posted = mock.method(Worker.prototype, "postMessage");
+      bcryptRuns = () => posted.mock.callCount();
     });
-    assert.equal(await passwords.isRight("secret", hash, "10.2.0.1:1"), true);
-    assert.ok(guessed <= 20, `after ${guessed} others`);
-    await Promise.all(guesses);
-    assert.equal(refused, 1);
+    afterEach(() => mock.restoreAll());
+
+    const guess = (count: number, callOf: (i: number) => ReturnType<typeof from>) =>
+      Array.from({ length: count }, (_, i) => passwords.isRight("alice", `guess ${i}`, hash, callOf(i)));
+
+    for (const password of ["secret", "wrong"]) {
+      it(`share one bcrypt run among 500 identical checks from one host (${password})`, async () => {
+        const checks = Array.from({ length: 500 }, (_, port) =>
+          passwords.isRight("alice", password, hash, from(`a:${port}`)),
+        );
+        assert.deepEqual(new Set(await Promise.all(checks)), new Set([password === "secret"]));
+        assert.equal(bcryptRuns(), 1);
+      });
+    }
+
+    it("confirm a cached password only after bcrypt has run for each earlier guess (etcd issue 13768)", async () => {
+      await passwords.isRight("alice", "secret", hash, from("b:1"));
+      const guesses = guess(30, () => from("a:1"));
+      const last = passwords.isRight("alice", "secret", hash, from("a:1")).then(bcryptRuns);
+      // The user's own login must not complete the attacker's identical guess early.
+      assert.equal(await passwords.isRight("alice", "secret", hash, from("b:1")), true);
+      assert.equal(await last, 31);
+      await Promise.all(guesses);
+    });
+
+    for (const [source, peerOf, isSameUser] of [
+      ["many connections of another host", (i: number) => `b:${i}`, true],
+      ["another connection of the same host", () => "a:2", true],
+      ["many connections of the same host, for another user", (i: number) => `a:${i}`, false],
+    ] as const) {
+      it(`accept the right password after one turn while 300 guesses wait from ${source}`, async () => {
+        const own = isSameUser ? hash : await passwords.hash("secret", from("a:1"));
+        let finished = 0;
+        for (const each of guess(300, (i) => from(peerOf(i)))) each.then(() => finished++).catch(() => {});
+        assert.equal(await passwords.isRight(isSameUser ? "alice" : "bob", "secret", own, from("a:1")), true);
+        assert.equal(finished, 1);
+      });
+    }
+
+    it("drop cancelled checks that are still waiting, and finish the one that has begun", async () => {
+      const call = from("a:1");
+      const guesses = guess(100, () => call);
+      call.isCancelled = true;
+      const outcomes = await Promise.allSettled(guesses);
+      assert.equal(outcomes.filter(({ status }) => status === "fulfilled").length, 1);
+      assert.equal(bcryptRuns(), 1);
+    });
   });
 
   it("are never those of a hash that is none, or that would take hours, and others get their answer", async () => {
-    const hash = await passwords.hash("secret", "a:1");
+    const hash = await passwords.hash("secret", from("a:1"));
     const rest = hash.slice(7);
     const bad = [
       "",
@@ -77,8 +111,8 @@ describe("Passwords", () => {
       `$3b$04$${rest}`,
       `$2b$04$${"é".repeat(53)}`,
     ];
-    const answers = bad.map((each) => passwords.isRight("secret", each, "a:1"));
-    assert.equal(await passwords.isRight("secret", hash, "b:1"), true);
+    const answers = bad.map((each) => passwords.isRight("alice", "secret", each, from("a:1")));
+    assert.equal(await passwords.isRight("alice", "secret", hash, from("b:1")), true);
     assert.deepEqual(
       await Promise.all(answers),
       bad.map(() => false),
@@ -86,10 +120,12 @@ describe("Passwords", () => {
   });
 
   it("take as long to refuse for nobody as for a user, whatever the cost of hashes", async () => {
-    const hash = await passwords.hash("secret", "a:1");
+    const hash = await passwords.hash("secret", from("a:1"));
+    let guesses = 0;
     const timed = async (against: string): Promise<number> => {
       const startMs = performance.now();
-      for (let i = 0; i < 10; i++) await passwords.isRight("guess", against, "a:1");
+      for (let i = 0; i < 10; i++)
+        await passwords.isRight("alice", `guess ${guesses++}`, against, from("a:1"));
       return performance.now() - startMs;
     };
     await timed(hash);
@@ -98,12 +134,13 @@ describe("Passwords", () => {
     assert.ok(ofNobodyMs < 10 * ofUserMs, `${ofNobodyMs} and ${ofUserMs} ms`);
   });
 
-  it("of a megabyte are wrong, and wait for nothing", async () => {
-    const hash = await passwords.hash("secret", "a:1");
-    const waiting = Array.from({ length: limits.passwordsWaitingPerPeerMax }, () =>
-      passwords.hash("x", "a:1"),
+  it("are wrong if they are a megabyte long, without waiting for a turn", async () => {
+    const hash = await passwords.hash("secret", from("a:1"));
+    const waiting = passwords.hash("x", from("a:1"));
+    assert.equal(
+      await Promise.race([waiting, passwords.isRight("alice", "x".repeat(1_000_000), hash, from("a:1"))]),
+      false,
     );
-    assert.equal(await passwords.isRight("x".repeat(1_000_000), hash, "a:1"), false);
-    await Promise.all(waiting);
+    await waiting;
   });
 });

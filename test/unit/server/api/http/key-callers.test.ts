@@ -9,7 +9,7 @@ describe("The plain key API, once authentication is on", () => {
   before(async () => {
     world = await HttpWorld.start();
     const passwords = new Passwords(4);
-    const passwordHash = await passwords.hash("hers", "");
+    const passwordHash = await passwords.hash("hers", { peer: "", isCancelled: false });
     passwords.close();
     const permission = { permType: 2, key: fromUtf8("a"), rangeEnd: fromUtf8("b") };
     for (const change of [
