@@ -1,4 +1,8 @@
 import assert from "node:assert/strict";
+import fc from "fast-check";
+
+// Property tests use a fixed seed so that a run is repeatable. `npm run test:extended` sets a new one each time.
+fc.configureGlobal({ seed: Number(process.env["METASTORE_SEED"] ?? 1) });
 
 // Texts are read as by those who have `metastore` on their path, whether npm runs the tests or not.
 delete process.env["npm_command"];

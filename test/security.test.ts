@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { defaultSuites } from "./runner/suites.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const run = (program: string, args: string[]) => promisify(execFile)(program, args, { cwd: root });
@@ -40,16 +41,10 @@ describe("SECURITY.md", () => {
     assert.deepEqual(missing, []);
   });
 
-  it("names files that npm test or test:programs runs", () => {
-    const { scripts } = JSON.parse(readFileSync(`${root}package.json`, "utf8"));
-    const folders = [
-      ...`${scripts.test} ${scripts["test:programs"]}`.matchAll(/'([^'*{]+)(?:\{(.+?)\})?/g),
-    ].flatMap(([, start = "", each = ""]) => each.split(",").map((name) => `${start}${name}`));
-    const isRun = (file: string): boolean =>
-      file.endsWith(".test.ts") &&
-      folders.some((folder) => folder.startsWith("test/") && file.startsWith(folder));
+  it("names only files that npm test runs", () => {
+    const files = new Set(defaultSuites.flatMap(({ command }) => command));
     assert.deepEqual(
-      rows.filter(({ file }) => !isRun(file)),
+      rows.filter(({ file }) => !files.has(file)),
       [],
     );
   });

@@ -6,13 +6,13 @@ import { chaosRound } from "./scenarios/chaos-round.ts";
 import { scenarios } from "./scenarios/index.ts";
 import type { ScenarioOptions } from "./scenarios/scenario.ts";
 
-const seed = Number(process.env["CLUSTER_SEED"] ?? Date.now() % 1_000_000);
+const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 /** Another bin/run.js, or another etcd. */
 const program = process.env["CLUSTER_PROGRAM"];
 /** CLUSTER_SERVER=etcd proves the harness on etcd. */
 const kind = process.env["CLUSTER_SERVER"] === "etcd" ? "etcd" : "metastore";
 
-describe(`a cluster of real processes (${kind}, CLUSTER_SEED=${seed})`, () => {
+describe(`a cluster of real processes (${kind}, METASTORE_SEED=${seed})`, () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), "metastore-cluster-"));

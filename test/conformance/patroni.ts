@@ -209,7 +209,7 @@ async function run(version: string): Promise<void> {
 checkBuild();
 const version = existsSync(binaries) ? readdirSync(binaries).sort().at(-1) : undefined;
 if (findProgram("patroni") === undefined || version === undefined) {
-  console.log("patroni and postgresql are not installed\n0 passed, 0 failed, 1 skipped");
+  console.log("skipped: patroni and postgresql are not installed\n0 passed, 0 failed, 1 skipped");
 } else {
   try {
     await run(version);

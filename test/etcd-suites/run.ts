@@ -1,8 +1,8 @@
 /**
  * etcd's own black-box tests against MetaStore: npm run test:etcd-suites [-- --only REGEX] [--minutes N] [--server PROGRAM]
  * [--output FOLDER] [--timeout 5m]. Prints a line for each test, and ends with "N passed, N failed, N skipped". What exceptions.ts names
- * may fail, and is told when it passes. --minutes takes as many tests as that time has room for, others each
- * day, and runs again what fails.
+ * may fail, and is told when it passes. --minutes runs as many tests as fit in that time, in an
+ * order chosen by --seed, and retries a failed test once.
  * --server names another etcd, such as the real one, to see whether a test is sound here. --output keeps what each test printed.
  */
 import { spawn, spawnSync } from "node:child_process";
@@ -19,6 +19,7 @@ const { values: flags } = parseArgs({
   options: {
     only: { type: "string", default: "" },
     minutes: { type: "string" },
+    seed: { type: "string", default: "1" },
     server: { type: "string" },
     output: { type: "string" },
     // The slowest test that passes on etcd takes two minutes.
@@ -42,10 +43,10 @@ function testsOf(suite: Suite, programs: Programs): Test[] {
   return stdout.split("\n").flatMap((name) => (/^Test/.test(name) ? [{ suite, name }] : []));
 }
 
-/** The tests in an order that is another one each day, without those that are known to fail. */
+/** Returns the tests that have no exception, shuffled by the seed. */
 function sampleOf(tests: readonly Test[]): Test[] {
-  const day = new Date().toISOString().slice(0, 10);
-  const place = ({ name }: Test): string => createHash("sha256").update(`${day} ${name}`).digest("hex");
+  const place = ({ name }: Test): string =>
+    createHash("sha256").update(`${flags.seed} ${name}`).digest("hex");
   return tests
     .filter(({ name }) => exceptionFor(name, exceptions) === undefined)
     .sort((one, other) => (place(one) < place(other) ? -1 : 1));

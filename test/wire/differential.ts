@@ -41,7 +41,8 @@ async function main(): Promise<number> {
     `${flags.transport} held to ${flags.reference}, seed ${seed}: ${(report.calls / seconds).toFixed(0)} calls/s`,
   );
   if (report.inVain > 0) console.log(`${report.inVain} calls waited in vain, on both sides`);
-  console.log(`${report.calls - report.unequalCount} passed, ${report.unequalCount} failed`);
+  console.log(`${report.unequalCount} of ${report.calls} calls differed`);
+  console.log(report.unequalCount === 0 ? "1 passed, 0 failed" : "0 passed, 1 failed");
   return report.unequalCount === 0 ? 0 : 1;
 }
 

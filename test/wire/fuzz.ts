@@ -132,7 +132,7 @@ async function main(): Promise<number> {
   console.log(
     `${flags.transport}, seed ${seed}: ${frames} frames on ${connections} connections, ${target.records.openedCalls} calls came to handlers, ${(frames / seconds).toFixed(0)} frames/s`,
   );
-  console.log(`${connections - Math.min(failed, connections)} passed, ${failed} failed`);
+  console.log(failed === 0 ? "1 passed, 0 failed" : "0 passed, 1 failed");
   return failed === 0 ? 0 : 1;
 }
 

@@ -152,7 +152,7 @@ async function run(program: string, count: number): Promise<void> {
 const { values } = parseArgs({ options: { objects: { type: "string", default: "10000" } } });
 checkBuild();
 if (findProgram("go") === undefined) {
-  console.log("go is not installed\n0 passed, 0 failed, 1 skipped");
+  console.log("skipped: go is not installed\n0 passed, 0 failed, 1 skipped");
 } else {
   try {
     await run(buildApiServer(), Number(values.objects));

@@ -14,7 +14,7 @@ import { failureOf, newServerWorld, spanOf } from "./api/auth-world.ts";
 import { base64, type Door, GatewayDoor, GrpcDoor, type Json, methodOf, routes } from "./api/doors.ts";
 import type { ServerWorld } from "./server-world.ts";
 
-const seed = Number(process.env["METASTORE_SEED"] ?? Date.now() % 1_000_000);
+const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const oneOf = <T>(prng: Prng, all: readonly T[]): T => all[prng.below(all.length)] as T;
 
 /** The names of the fields of a request, by proto/. */

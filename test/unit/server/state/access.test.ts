@@ -187,7 +187,7 @@ function refusalOf(work: () => unknown): ErrorName | undefined {
 }
 
 describe("What callers may do", () => {
-  const seed = Number(process.env["SEED"] ?? Date.now() % 1_000_000);
+  const seed = Number(process.env["METASTORE_SEED"] ?? 1);
   it(`is what they were granted, for ${PAIRS} random requests and grants (seed ${seed}; CVE-2026-33343, CVE-2026-44283)`, function () {
     this.timeout(600_000);
     const prng = createPrng(seed);
