@@ -55,6 +55,8 @@ Several members: restore the same file once for each, by one version of MetaStor
 
 FILE is what metastore snapshot save or etcdctl snapshot save has made, also from a real etcd, with its users and roles. The whole backup is checked before anything is made; from stdin it waits in the folder for temporary files (TMPDIR) for that. The directory must be new or empty. A restore that is broken off leaves a directory from which no server starts; run it again.
 
+A key whose lease is missing from the backup is restored without a lease, with a warning. Another warning is printed if the data exceeds the storage quota that serve would use on this host.
+
 Clients may have seen revisions later than the backup, and would take new ones for those. So a restore leaves out ${revisionsLeftOut} of them, and those before count as compacted: watches of them end, and clients list anew. Where clients have used a restored cluster, and it is replaced by a backup from before that restore, leave out more than then. With --bump-revision 0 revisions go on from that of the backup, and its history can be read.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir restored.metastore",
@@ -78,6 +80,10 @@ Clients may have seen revisions later than the backup, and would take new ones f
       `How many revisions to leave out; ${revisionsLeftOut} unless set. 0 keeps the history`,
       "<count>",
     ),
+    "skip-hash-check": Flags.boolean({
+      description:
+        "Accept a file whose SHA-256 is missing or wrong, such as member/snap/db of a stopped etcd",
+    }),
     "mark-compacted": Flags.boolean({
       description:
         "Count what is before the new revision as compacted: so it is wherever revisions are left out",
@@ -104,6 +110,7 @@ Clients may have seen revisions later than the backup, and would take new ones f
       server
         .restoreSnapshot({
           ...{ fs, backup, bumpRevision },
+          skipsHashCheck: flags["skip-hash-check"] === true,
           dataDir: flags["data-dir"],
           input: {
             flags: Object.fromEntries(given) as Record<string, string>,

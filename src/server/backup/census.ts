@@ -1,12 +1,19 @@
 import type { ByteString } from "../../lib/bytes.ts";
+import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMeta } from "../state/index.ts";
-import type { VersionedRecord } from "../storage/index.ts";
+import { costOf, type VersionedRecord } from "../storage/index.ts";
+
+/** The newest record of a key whose lease is not in the backup. etcd serves such a key, and it never expires. */
+export type OrphanedKey = Pick<VersionedRecord, "key" | "lease" | "modRevision" | "sub">;
 
 /** Counts what the chunks hold, and sees whether they are in order. */
 export class Census {
   keys = 0;
   records = 0;
-  leases = 0;
+  /** Size of the records and leases as the storage quota counts it. */
+  storeBytes = 0;
+  readonly leases = new Set<bigint>();
+  readonly orphans = new Map<ByteString, OrphanedKey>();
   readonly #meta: StateMeta;
   /**
    * Keys alive in the part of the history that compaction is still at work on: of it records are missing. Undefined
@@ -23,9 +30,10 @@ export class Census {
 
   /** What is wrong with the chunk; undefined when nothing is. */
   add(chunk: StateChunk): string | undefined {
-    this.leases += chunk.leases.length;
+    for (const { id } of chunk.leases) this.leases.add(id);
+    this.storeBytes += chunk.leases.length * leaseCostBytes;
     for (const record of chunk.records) {
-      const { modRevision, sub } = record;
+      const { key, lease, modRevision, sub } = record;
       if (
         this.records > 0 &&
         (modRevision < this.#modRevision || (modRevision === this.#modRevision && sub <= this.#sub))
@@ -35,7 +43,10 @@ export class Census {
       this.#modRevision = modRevision;
       this.#sub = sub;
       this.records++;
+      this.storeBytes += costOf(record);
       this.#count(record);
+      if (lease !== 0n && !this.leases.has(lease)) this.orphans.set(key, { key, lease, modRevision, sub });
+      else if (this.orphans.size > 0) this.orphans.delete(key);
     }
     return undefined;
   }

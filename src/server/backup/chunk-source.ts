@@ -19,7 +19,7 @@ export interface SourceChunk {
 /** What is known at the end. */
 export interface BackupEnd {
   readonly sizeBytes: number;
-  /** The last 32 bytes: the SHA-256 of all preceding bytes. Empty for a bare database. */
+  /** The SHA-256 of the database, which a backup has as its last 32 bytes. Empty for the database of an etcdutl directory. */
   readonly sha256: Buffer;
   /** The level of the data's meaning, as etcd counts it; "": it does not say. */
   readonly storageVersion: string;

@@ -1,29 +1,37 @@
-import { digestBytes } from "../../lib/digest.ts";
+import { createDigest, digestBytes } from "../../lib/digest.ts";
+import { StorageFailure } from "../../lib/errors.ts";
 import { type BackupNote, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
-import { asDamage, type BackupEnd, type ChunkSource, damaged, type SourceChunk } from "./chunk-source.ts";
+import { asDamage, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
 import { checkDigest, type WholeBytes } from "./digest-check.ts";
-import { EtcdReader, LooseKeys, type Origin } from "./etcd/index.ts";
+import { EtcdReader, type Origin } from "./etcd/index.ts";
 
 const CHUNK_BYTES = 262_144;
 /** What bbolt's files are a multiple of, whatever their pages. */
 const ALIGNMENT_BYTES = 512;
 
 /**
- * What etcdctl saves, from etcd or from us: all of it is read for its SHA-256 before any of it is looked at. Throws
- * StorageFailure, and what `file` throws.
+ * Opens a backup that etcd or MetaStore has saved, after verifying the SHA-256 at its end. With `skipsHashCheck` that hash may
+ * be wrong or missing. Throws StorageFailure, and what `file` throws.
  */
-export async function openEtcdSource(file: BackupFile): Promise<ChunkSource> {
+export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean): Promise<ChunkSource> {
   const { name, sizeBytes } = file;
-  if (sizeBytes % ALIGNMENT_BYTES !== digestBytes) {
-    throw damaged(
-      name,
-      "there is no SHA-256 at its end: it is cut off, or was copied from the directory of an etcd and not saved by etcdctl",
+  const hasHash = sizeBytes % ALIGNMENT_BYTES === digestBytes;
+  const databaseBytes = hasHash ? sizeBytes - digestBytes : sizeBytes;
+  if (skipsHashCheck) {
+    const digest = createDigest();
+    for await (const block of blocksOf(file, databaseBytes)) digest.update(block);
+    return await sourceOf(file, databaseBytes, { sizeBytes, sha256: Buffer.from(digest.finish()) });
+  }
+  if (!hasHash) {
+    throw new StorageFailure(
+      `cannot verify the snapshot ${name}: there is no SHA-256 at its end`,
+      "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore with --skip-hash-check. " +
+        "Otherwise the file is truncated: copy it again or use another backup.",
     );
   }
-  const whole = await checkDigest(blocksOf(file, sizeBytes), name);
-  return await sourceOf(file, sizeBytes - digestBytes, whole);
+  return await sourceOf(file, databaseBytes, await checkDigest(blocksOf(file, sizeBytes), name));
 }
 
 /** A database without a SHA-256 behind it, of which the caller knows that nobody writes to it. Throws the same. */
@@ -48,17 +56,13 @@ async function* chunksOf(
   name: string,
   whole: WholeBytes,
 ): AsyncGenerator<SourceChunk, BackupEnd> {
-  const loose = new LooseKeys();
   try {
     for await (const leases of reader.leases()) {
-      loose.addLeases(leases);
       if (leases.length > 0) yield chunkOf({ meta: undefined, leases, records: [] });
     }
     for await (const records of gathered(reader.records())) {
-      loose.addRecords(records);
       yield chunkOf({ meta: undefined, leases: [], records });
     }
-    loose.check();
   } catch (error) {
     throw asDamage(name, error);
   }

@@ -7,6 +7,7 @@ import { BackupFile } from "./backup-file.ts";
 import { decodeRestoredLog, type RestoredLog } from "./etcd/index.ts";
 
 const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";
+const SPARE_SEGMENT = "0.tmp";
 /** A restore writes some hundred bytes for each member. */
 const LOG_BYTES_MAX = 1 << 20;
 
@@ -20,7 +21,8 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
   const names = (await fs.stat(wal)) === undefined ? [] : await fs.readDirectory(wal);
   if (names.length === 0) throw usedByEtcd(path, `its log is not in ${wal}`);
   // An etcd that runs keeps its next segment ready there, also while it waits for a quorum and has written nothing.
-  if (names.join() !== FIRST_SEGMENT) throw usedByEtcd(path, "an etcd runs on it, or has");
+  if ((await withoutFailedSpare(fs, wal, names)).join() !== FIRST_SEGMENT)
+    throw usedByEtcd(path, "an etcd runs on it, or has");
   const file = await BackupFile.open(fs, join(wal, FIRST_SEGMENT));
   try {
     const start = Buffer.alloc(Math.min(file.sizeBytes, LOG_BYTES_MAX));
@@ -33,6 +35,14 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
   } finally {
     await file.close();
   }
+}
+
+/** Omits the incomplete spare segment that etcdutl leaves behind if the disk is too small to preallocate it. */
+async function withoutFailedSpare(fs: Fs, wal: string, names: string[]): Promise<string[]> {
+  const spare = await fs.stat(join(wal, SPARE_SEGMENT));
+  const first = await fs.stat(join(wal, FIRST_SEGMENT));
+  const hasFailed = spare !== undefined && first !== undefined && spare.sizeBytes < first.sizeBytes;
+  return hasFailed ? names.filter((name) => name !== SPARE_SEGMENT) : names;
 }
 
 async function isZeroFrom(file: BackupFile, start: number): Promise<boolean> {

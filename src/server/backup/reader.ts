@@ -1,10 +1,11 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
+import { toUtf8 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import type { StateMeta } from "../state/index.ts";
+import { encodeStateChunk, type StateChunk, type StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { isBolt, metaPageBytes } from "./bolt/index.ts";
-import { Census } from "./census.ts";
+import { Census, type OrphanedKey } from "./census.ts";
 import { type BackupEnd, type ChunkSource, damaged } from "./chunk-source.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 
@@ -23,6 +24,9 @@ export interface BackupReport extends BackupEnd {
   /** Versions of keys that are kept, deletions among them. */
   readonly records: number;
   readonly leases: number;
+  /** Size of the data as the storage quota counts it. */
+  readonly storeBytes: number;
+  readonly orphans: readonly OrphanedKey[];
   /** 0n, as the member's: a real etcd does not say. */
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -51,13 +55,13 @@ export class BackupReader {
   }
 
   /** Reads what stands before leases and records. Throws StorageFailure when it is damaged, and what `file` throws. */
-  static async open(file: BackupFile): Promise<BackupReader> {
+  static async open(file: BackupFile, skipsHashCheck = false): Promise<BackupReader> {
     const start = Buffer.alloc(metaPageBytes);
     const read = await file.read(start, 0);
     if (!isBolt(start.subarray(0, read))) {
       throw damaged(file.name, "it does not start with the header of an etcd database");
     }
-    return new BackupReader(file.name, await openEtcdSource(file));
+    return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
   }
 
   /** The same of the database in a directory that etcdutl has restored. */
@@ -67,9 +71,14 @@ export class BackupReader {
 
   /**
    * The encoded chunks behind the meta data, each checked; then, as the value that it returns, what the backup holds. To be
-   * iterated once. `onRecord` is shown each record, the oldest first. Throws StorageFailure.
+   * iterated once. `onRecord` is shown each record, the oldest first. The `orphans`, found by an earlier pass, are
+   * detached from their leases in the chunks. Throws StorageFailure.
    */
-  async *chunks(onRecord?: (record: VersionedRecord) => void): AsyncGenerator<Uint8Array, BackupReport> {
+  async *chunks(
+    onRecord?: (record: VersionedRecord) => void,
+    orphans: readonly OrphanedKey[] = [],
+  ): AsyncGenerator<Uint8Array, BackupReport> {
+    const detached = new Set(orphans.map(revisionOf));
     const census = new Census(this.meta);
     const { chunks } = this.#source;
     let hash = 0;
@@ -86,7 +95,7 @@ export class BackupReader {
         if (objection !== undefined) throw damaged(this.#name, objection);
         if (state.records.length > 0) hash = crc32c(bytes, hash);
         if (onRecord !== undefined) for (const record of state.records) onRecord(record);
-        yield bytes;
+        yield detached.size === 0 ? bytes : encodeStateChunk(withoutLeases(state, detached));
       }
     } finally {
       await chunks.return(undefined as never);
@@ -99,7 +108,9 @@ export class BackupReader {
       compactRevision: meta.compactRevision,
       keys: census.keys,
       records: census.records,
-      leases: census.leases,
+      leases: census.leases.size,
+      storeBytes: census.storeBytes,
+      orphans: [...census.orphans.values()],
       clusterId: header.clusterId,
       memberId: header.memberId,
       index: header.metadata.index,
@@ -115,9 +126,36 @@ export async function inspectBackup(
   file: BackupFile,
   onRecord?: (record: VersionedRecord) => void,
 ): Promise<BackupReport> {
-  const chunks = (await BackupReader.open(file)).chunks(onRecord);
+  return await readToEnd((await BackupReader.open(file)).chunks(onRecord));
+}
+
+/** Consumes the chunks of a BackupReader and returns its report. */
+export async function readToEnd(
+  chunks: AsyncGenerator<Uint8Array, BackupReport>,
+  onChunk?: (chunk: Uint8Array) => void,
+): Promise<BackupReport> {
   for (;;) {
     const next = await chunks.next();
     if (next.done === true) return next.value;
+    onChunk?.(next.value);
   }
+}
+
+/** Returns the warning for a key that is restored without its lease. */
+export function orphanWarning({ key, lease }: OrphanedKey): string {
+  return (
+    `key ${JSON.stringify(toUtf8(key))} refers to lease ${BigInt.asUintN(64, lease).toString(16)}, which is not in the backup; ` +
+    "it is restored without a lease and will not expire"
+  );
+}
+
+function revisionOf({ modRevision, sub }: OrphanedKey): string {
+  return `${modRevision}/${sub}`;
+}
+
+function withoutLeases(chunk: StateChunk, revisions: ReadonlySet<string>): StateChunk {
+  const records = chunk.records.map((record) =>
+    revisions.has(revisionOf(record)) ? { ...record, lease: 0n } : record,
+  );
+  return { ...chunk, records };
 }

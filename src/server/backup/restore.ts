@@ -7,12 +7,16 @@ import { limits } from "../../lib/limits.ts";
 import { silentLog } from "../../lib/log.ts";
 import { type MemberAddress, newClusterOf } from "../cluster-bootstrap.ts";
 import {
+  availableMemory,
   type ConfigInput,
   dataDirOf,
   type InitialMember,
   initialMembersOf,
+  memoryAdvice,
+  memoryBudgetOf,
   resolveValues,
   Settings,
+  storageOf,
 } from "../config/index.ts";
 import { dataFormatOf } from "../member-storage.ts";
 import { emptyConfState, type SnapshotMetadata } from "../raft/index.ts";
@@ -27,7 +31,7 @@ import {
   openWal,
 } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
-import { BackupReader, type BackupReport, inspectBackup } from "./reader.ts";
+import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
 
 export interface RestoreOptions {
   readonly fs: Fs;
@@ -39,6 +43,8 @@ export interface RestoreOptions {
   readonly input: ConfigInput;
   /** What is added to the revision; 0 keeps it. More marks everything before as compacted. */
   readonly bumpRevision: number;
+  /** Accepts a backup whose trailing SHA-256 is missing or wrong. Its structure is still validated. */
+  readonly skipsHashCheck: boolean;
 }
 
 /** The member that a restore has made. */
@@ -68,15 +74,17 @@ const SEGMENT_BYTES = 65_536;
  * directory do not fit, StorageFailure when the backup is damaged or the disk fails; nothing is left then.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
-  const { fs, dataDir, bumpRevision } = options;
+  const { fs, dataDir, bumpRevision, skipsHashCheck } = options;
   await refuseUsed(fs, dataDir);
-  const { values, warnings } = resolveValues(options.input);
+  const { values, warnings: ignored } = resolveValues(options.input);
+  const warnings = [...ignored];
   const settings = new Settings(values);
   // Flags that contradict each other are told before a large file is read.
   const configFile = configFileOf(settings, initialMembersOf(settings).self.name);
-  const checked = await inspectBackup(options.backup);
-  const reader = await BackupReader.open(options.backup);
-  const plan = planOf(reader, settings, bumpRevision);
+  const storage = storageOf(settings, memoryBudgetOf(options.input.memory ?? availableMemory()), warnings);
+  const checked = await readToEnd((await BackupReader.open(options.backup, skipsHashCheck)).chunks());
+  const reader = await BackupReader.open(options.backup, skipsHashCheck);
+  const plan = planOf(reader, checked.sha256, settings, bumpRevision);
   const backup = await makeDirectory(fs, dataDir, plan, reader, checked, options.backup.name);
   return {
     ...plan.identity,
@@ -88,8 +96,24 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     clearedAlarms: backup.alarms,
     backup,
     configFile,
-    warnings,
+    warnings: [
+      ...warnings,
+      ...checked.orphans.map(orphanWarning),
+      ...quotaWarnings(checked.storeBytes, storage),
+    ],
   };
+}
+
+function quotaWarnings(
+  storeBytes: number,
+  { engine, memory, quotaBytes }: ReturnType<typeof storageOf>,
+): string[] {
+  if (storeBytes <= quotaBytes) return [];
+  const advice = engine === "memory" && storeBytes > memory.storeBytes ? ` ${memoryAdvice(storeBytes)}` : "";
+  return [
+    `the restored data (${storeBytes} bytes, history included) exceeds the storage quota of ${quotaBytes} bytes, so the ` +
+      `member may reject writes with NOSPACE. Start it with a larger --quota-backend-bytes.${advice}`,
+  ];
 }
 
 function configFileOf(settings: Settings, name: string): RestoredMember["configFile"] {
@@ -112,16 +136,20 @@ interface RestorePlan extends NewMember {
 }
 
 /**
- * The ids are those of a new cluster, made with what only this backup gives: members that are restored from it to the same
- * revision agree, and none of them can be taken for a member of the cluster that it is from, nor for one that the same flags begin empty.
+ * Derives the ids of the new cluster from the SHA-256 of the backup, the restored revision and the flags. Members that are
+ * restored from the same backup agree on them. They differ from the ids of the original cluster, of a cluster that is restored
+ * from another backup, and of an empty cluster with the same flags.
  */
-function planOf({ header, meta }: BackupReader, settings: Settings, bumpRevision: number): RestorePlan {
+function planOf(
+  { header, meta }: BackupReader,
+  sha256: Buffer,
+  settings: Settings,
+  bumpRevision: number,
+): RestorePlan {
   assertClusterVersionKnown(meta.clusterVersion);
   const named = initialMembersOf(settings);
-  const { clusterId, metadata } = header;
-  const { index, term } = metadata;
   const currentRevision = meta.currentRevision + bumpRevision;
-  const ownToken = ["restored", clusterId.toString(16), index, term, currentRevision, meta.leaseTimeMs];
+  const ownToken = ["restored", sha256.toString("hex"), currentRevision];
   const givenToken = settings.isSet("initial-cluster-token") ? [named.token] : [];
   const { identity, members } = newClusterOf({ ...named, token: [...ownToken, ...givenToken].join("-") });
   if (currentRevision > limits.restoredRevisionMax) {
@@ -173,7 +201,7 @@ async function makeDirectory(
   checked: BackupReport,
   name: string,
 ): Promise<BackupReport> {
-  const chunks = reader.chunks();
+  const chunks = reader.chunks(undefined, checked.orphans);
   const existed = (await fs.stat(path)) !== undefined;
   let directory: DataDir | undefined;
   try {

@@ -10,7 +10,7 @@ import { DataDir, type EngineKind, etcdPathsIn, type MemberPaths, usedByEtcd } f
 import { BackupFile } from "./backup-file.ts";
 import type { RestoredLog } from "./etcd/index.ts";
 import { readUnusedLog } from "./etcdutl-directory.ts";
-import { BackupReader } from "./reader.ts";
+import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
 import { beginningOf, type NewMember, writeLog, writeSnapshot } from "./restore.ts";
 
 export interface TakeOverOptions {
@@ -49,7 +49,7 @@ export async function takeOver(options: TakeOverOptions): Promise<void> {
 }
 
 async function convert(
-  { fs, path, engine }: TakeOverOptions,
+  { fs, log, path, engine }: TakeOverOptions,
   directory: DataDir,
   restored: RestoredLog,
   database: BackupFile,
@@ -65,11 +65,13 @@ async function convert(
       "Restore again with a smaller --bump-revision.",
     );
   }
-  const { identity, members } = clusterOf(restored, await digestOf(checked));
+  const { digest, orphans } = await digestOf(checked);
+  for (const orphan of orphans) log.warn(orphanWarning(orphan));
+  const { identity, members } = clusterOf(restored, digest);
   const reader = await BackupReader.ofDatabase(database);
   const plan: NewMember = { identity, ...beginningOf(reader, members, 0) };
   const populate = async (paths: MemberPaths): Promise<void> => {
-    await writeSnapshot(fs, paths, plan, reader.chunks());
+    await writeSnapshot(fs, paths, plan, reader.chunks(undefined, orphans));
     await writeLog(fs, paths, plan);
     // Our lock keeps no etcd out.
     await readUnusedLog(fs, path);
@@ -90,10 +92,10 @@ function clusterOf(
 }
 
 /** Of the state, which is checked on the way. The bytes of the file differ from host to host, and its log index is overwritten. */
-async function digestOf(reader: BackupReader): Promise<string> {
+async function digestOf(reader: BackupReader): Promise<{ digest: string; orphans: BackupReport["orphans"] }> {
   const digest = createDigest();
   const meta = { ...reader.meta, members: [], removed: [] };
   digest.update(encodeStateChunk({ meta, leases: [], records: [] }));
-  for await (const chunk of reader.chunks()) digest.update(chunk);
-  return Buffer.from(digest.finish()).toString("hex");
+  const { orphans } = await readToEnd(reader.chunks(), (chunk) => digest.update(chunk));
+  return { digest: Buffer.from(digest.finish()).toString("hex"), orphans };
 }

@@ -233,7 +233,8 @@ function startDefragOf(settings: Settings): number | undefined {
   return mebibytes === 0 ? undefined : mebibytes * 1_048_576;
 }
 
-function storageOf(
+/** Returns the storage engine and the limits that the settings select. */
+export function storageOf(
   settings: Settings,
   memory: MemoryBudget,
   warnings: string[],

@@ -24,7 +24,7 @@ export * from "./engine.ts";
 export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
 export type { MemberPaths } from "./member-paths.ts";
 export * from "./memory-engine.ts";
-export { contentBytesOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";
+export { contentBytesOf, costOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";
 export {
   blocksOf,
   encodeSnapshot,

@@ -1,5 +1,4 @@
 import { type AlarmMember, decodeAlarmMember, decodeKeyValue, type Member } from "../../../codec/index.ts";
-import type { ByteString } from "../../../lib/bytes.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import type { FsFile } from "../../../lib/fs.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
@@ -189,28 +188,4 @@ function numberOf(bytes: Buffer, at: number): number {
 
 function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("utf8");
-}
-
-/** Keys that are attached to leases which are not there: no etcd has such, and no member would start from it. */
-export class LooseKeys {
-  readonly #leases = new Set<bigint>();
-  /** By key, of its newest record. */
-  readonly #loose = new Map<ByteString, bigint>();
-
-  addLeases(leases: readonly LeaseRecord[]): void {
-    for (const { id } of leases) this.#leases.add(id);
-  }
-
-  addRecords(records: readonly VersionedRecord[]): void {
-    for (const { key, lease } of records) {
-      if (lease !== 0n && !this.#leases.has(lease)) this.#loose.set(key, lease);
-      else if (this.#loose.size > 0) this.#loose.delete(key);
-    }
-  }
-
-  /** Throws DecodeError when there are any. */
-  check(): void {
-    for (const lease of this.#loose.values())
-      throw new DecodeError(`a key is attached to lease ${lease.toString(16)}, which is not there`);
-  }
 }

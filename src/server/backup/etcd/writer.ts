@@ -3,7 +3,7 @@ import { createDigest, digestBytes } from "../../../lib/digest.ts";
 import type { EventualItems } from "../../../lib/eventual.ts";
 import { SortedMap } from "../../../lib/sorted-map.ts";
 import type { LeaseView } from "../../lease/index.ts";
-import { encodedBytesMax, encodeRecord } from "../../mvcc/index.ts";
+import { encodedBytesMax, encodeRecord, FIRST_REVISION } from "../../mvcc/index.ts";
 import { type BackupNote, clusterVersionText, type StateMeta, type StateView } from "../../state/index.ts";
 import { contentBytesOf, type SnapshotHeader, type VersionedRecord } from "../../storage/index.ts";
 import { type BoltBucket, type BoltEntry, type BoltFile, bytesEntry, encodeBolt } from "../bolt/index.ts";
@@ -184,13 +184,25 @@ function keyBucket(
   const bytes = records * (keyBytes + fieldsMax) + Math.ceil((contentBytes * 129) / 128);
   return {
     name: bucketName.key,
-    sizeMax: { entries: records, bytes, keyBytes },
-    pages: entriesOf(pages),
+    sizeMax: { entries: records + 1, bytes: bytes + keyBytes, keyBytes },
+    pages: entriesOf(pages, currentRevision),
   };
 }
 
-async function* entriesOf(pages: EventualItems<readonly VersionedRecord[]>): AsyncGenerator<RecordEntry[]> {
-  for await (const page of pages) yield page.map((record) => new RecordEntry(record));
+/**
+ * etcdutl takes the revision of a backup from its last key. If no record has the current revision, as after a restore with a
+ * revision bump, an entry without a value is appended. etcdutl's own --bump-revision writes the same entry.
+ */
+async function* entriesOf(
+  pages: EventualItems<readonly VersionedRecord[]>,
+  currentRevision: number,
+): AsyncGenerator<BoltEntry[]> {
+  let lastRevision = FIRST_REVISION;
+  for await (const page of pages) {
+    lastRevision = page.at(-1)?.modRevision ?? lastRevision;
+    yield page.map((record) => new RecordEntry(record));
+  }
+  if (lastRevision < currentRevision) yield [bytesEntry(encodeRevision(currentRevision), noBytes)];
 }
 
 class RecordEntry implements BoltEntry {

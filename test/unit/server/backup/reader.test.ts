@@ -165,7 +165,7 @@ describe("A backup that is read", function () {
   it("is refused when it is none, or was copied from the directory of an etcd that may be writing to it", async () => {
     await refused(Buffer.from("a text that is long enough to be looked at"), /header of an etcd database/);
     const database = (await backupOf(busyState(1, 20))).subarray(0, -32);
-    await refused(database, /no SHA-256 at its end: .* copied from the directory of an etcd/);
+    await refused(database, /no SHA-256 at its end/);
   });
 
   it("is rejected if two records have the same revision", async () => {

@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
-import type { ByteString } from "../../../../src/lib/bytes.ts";
+import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLog } from "../../../../src/lib/log.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { BackupFile } from "../../../../src/server/backup/backup-file.ts";
-import { metaPageBytes } from "../../../../src/server/backup/bolt/index.ts";
+import { BoltReader, metaPageBytes } from "../../../../src/server/backup/bolt/index.ts";
 import { type RestoredMember, restoreSnapshot } from "../../../../src/server/backup/restore.ts";
 import { newClusterOf } from "../../../../src/server/cluster-bootstrap.ts";
+import type { ConfigInput } from "../../../../src/server/config/index.ts";
 import { openMemberStorage } from "../../../../src/server/member-storage.ts";
 import {
   clusterVersionKnown,
@@ -21,7 +22,7 @@ import { DataDir } from "../../../../src/server/storage/index.ts";
 import { SimClock } from "../../../sim/clock.ts";
 import { SimFs } from "../../../sim/disk.ts";
 import { createState, inMemory } from "../../../sim/member.ts";
-import { rangeRequest } from "../api/requests.ts";
+import { putRequest, rangeRequest } from "../api/requests.ts";
 import { backupOf, busyState, fileOf, header } from "./backup-world.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
@@ -34,6 +35,8 @@ interface Changes {
   readonly env?: Record<string, string>;
   readonly bumpRevision?: number;
   readonly file?: BackupFile;
+  readonly memory?: ConfigInput["memory"];
+  readonly skipsHashCheck?: boolean;
 }
 
 function restore(fs: SimFs, backup: Uint8Array, changes: Changes = {}): Promise<RestoredMember> {
@@ -42,8 +45,9 @@ function restore(fs: SimFs, backup: Uint8Array, changes: Changes = {}): Promise<
     fs,
     backup: file,
     dataDir: path,
-    input: { flags, env, readFile: () => "" },
+    input: { flags, env, readFile: () => "", ...(changes.memory && { memory: changes.memory }) },
     bumpRevision,
+    skipsHashCheck: changes.skipsHashCheck ?? false,
   });
 }
 
@@ -154,6 +158,92 @@ describe("A restored member", function () {
       flags: { id: "2", cluster: urls.join(",") },
     });
     assert.notEqual(other.clusterId, byNumber.clusterId);
+  });
+
+  it("has a different cluster id if only the content of the backup differs", async () => {
+    const clusterIdWith = async (value: string): Promise<bigint> => {
+      const state = createState();
+      state.store.put(putRequest("a", value));
+      return (await restore(new SimFs({ seed: 1 }), await backupOf(state))).clusterId;
+    };
+    assert.notEqual(await clusterIdWith("1"), await clusterIdWith("2"));
+  });
+
+  it("is restored from a file with a missing or wrong hash only with --skip-hash-check", async () => {
+    const { clusterId } = await restore(new SimFs({ seed: 1 }), backup);
+    const database = backup.subarray(0, -32);
+    await assert.rejects(restore(new SimFs({ seed: 1 }), database), { hint: /--skip-hash-check/ });
+    for (const bytes of [database, Buffer.concat([database, Buffer.alloc(32)]), backup]) {
+      if (bytes !== backup) await assert.rejects(restore(new SimFs({ seed: 1 }), bytes), /SHA-256/);
+      const fs = new SimFs({ seed: 1 });
+      assert.equal((await restore(fs, bytes, { skipsHashCheck: true })).clusterId, clusterId);
+      const { state, storage } = await opened(fs);
+      assert.deepEqual(await hashAt(state, 0), await hashAt(source, 0));
+      await storage.close();
+    }
+    const truncated = restore(new SimFs({ seed: 1 }), database.subarray(0, 8_192), { skipsHashCheck: true });
+    await assert.rejects(truncated, StorageFailure);
+  });
+
+  it("keeps a key whose lease is missing, without a lease, and names it in a warning", async () => {
+    const state = createState();
+    for (const id of [7n, 8n]) state.lessor.grant(id, 60, 0);
+    const puts = [
+      ["orphan", 7n],
+      ["rewritten", 7n],
+      ["orphan", 7n],
+      ["rewritten", 0n],
+      ["leased", 8n],
+    ] as const;
+    for (const [key, lease] of puts) state.store.put({ ...putRequest(key, "v"), lease });
+    // The lease disappears without its keys, which no command can cause.
+    state.lessor.revoke(7n);
+    const bytes = await backupOf(state);
+    const fs = new SimFs({ seed: 1 });
+    const { warnings } = await restore(fs, bytes);
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0]!, /^key "orphan" refers to lease 7, which is not in the backup/);
+    const { state: restored, storage } = await opened(fs);
+    const leaseOf = async (key: string) => (await restored.store.range(rangeRequest(key))).kvs[0]?.lease;
+    assert.deepEqual(await Promise.all(["orphan", "rewritten", "leased"].map(leaseOf)), [0n, 0n, 8n]);
+    assert.deepEqual(restored.lessor.keysOf(8n), new Set([fromUtf8("leased")]));
+    await storage.close();
+  });
+
+  it("warns if the data exceeds the configured storage quota", async () => {
+    const warningsAt = async (quotaBytes: number) => {
+      const env = { METASTORE_QUOTA_BACKEND_BYTES: String(quotaBytes) };
+      return (await restore(new SimFs({ seed: 1 }), backup, { env })).warnings.join();
+    };
+    const fs = new SimFs({ seed: 1 });
+    await restore(fs, backup);
+    const { state, storage } = await opened(fs);
+    await storage.close();
+    assert.equal(await warningsAt(state.sizeBytes), "");
+    assert.match(await warningsAt(state.sizeBytes - 1), /exceeds the storage quota.*--quota-backend-bytes/);
+  });
+
+  it("warns if the data exceeds the default quota for the available memory, unless it uses RocksDB", async () => {
+    const state = createState();
+    for (let i = 0; i < 5; i++) state.store.put(putRequest(`k${i}`, "v".repeat(1_000_000)));
+    const large = await backupOf(state);
+    const memory = { totalBytes: 1 << 27, heapBytes: 1 << 26 };
+    const warningsWith = async (storage: string) =>
+      (await restore(new SimFs({ seed: 1 }), large, { flags: { storage }, memory })).warnings.join();
+    assert.match(await warningsWith("memory"), /exceeds the storage quota.*--max-old-space-size/);
+    assert.equal(await warningsWith("rocksdb"), "");
+  });
+
+  it("writes its bumped revision as the last key of a backup, where etcdutl reads it", async () => {
+    const fs = new SimFs({ seed: 1 });
+    const { revision } = await restore(fs, backup, { bumpRevision: 1_000 });
+    const { state, storage } = await opened(fs);
+    const bytes = await backupOf(state);
+    await storage.close();
+    const bolt = await BoltReader.open(fileOf(bytes), bytes.length - 32, 1 << 20);
+    assert.equal((await bolt.last("key"))?.key.readBigUInt64BE(), BigInt(revision));
+    const again = await restore(new SimFs({ seed: 1 }), bytes);
+    assert.deepEqual([again.revision, again.backup.keys], [revision, source.store.stats().liveKeys]);
   });
 
   it("is of another cluster than one that has left out other revisions: together they would diverge", async () => {

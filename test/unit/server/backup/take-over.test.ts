@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
@@ -161,6 +161,15 @@ describe("A data directory that etcdutl has restored", function () {
     }
   });
 
+  it("is taken over if a small disk kept etcdutl from preallocating the next segment", async () => {
+    const files = filesOf(restore());
+    for (const sizeBytes of [0, 8]) {
+      const fs = await diskWith({ ...files, "member/wal/0.tmp": Buffer.alloc(sizeBytes) });
+      await takeOver({ fs, log: silentLog, path, engine: "memory" });
+      assert.equal(await DataDir.holdsEtcd(fs, path), false);
+    }
+  });
+
   it("is refused, and stays as it is, when its log or its database is not as the restore left it", async () => {
     const files = filesOf(restore());
     const flipped = Buffer.from(files[segment]!);
@@ -172,7 +181,7 @@ describe("A data directory that etcdutl has restored", function () {
         { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
         saying(/an etcd has run on it/),
       ],
-      [{ ...files, "member/wal/0.tmp": Buffer.alloc(8) }, saying(/an etcd runs on it/)],
+      [{ ...files, "member/wal/0.tmp": Buffer.alloc(files[segment]!.length) }, saying(/an etcd runs on it/)],
       [{ ...files, [database]: await backupOf(source) }, saying(/its database is not where its log ends/)],
       [
         { ...files, [database]: files[database]!.subarray(0, 8_192) },
@@ -217,12 +226,13 @@ describe("A data directory that etcdutl has restored", function () {
       ...[findProgram("etcd")!, `--data-dir=${dataDir}`, `--listen-peer-urls=${own}`],
       ...[`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`],
     ]);
+    const sizeOf = (name: string) => statSync(join(dataDir, name), { throwIfNoEntry: false })?.size;
     etcd.spawn();
     try {
       await until(
         "etcd has opened its log",
         20_000,
-        () => existsSync(join(dataDir, "member/wal/0.tmp")) || undefined,
+        () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
       );
       const options = { fs: new NodeFs(), log: silentLog, path: dataDir, engine: "memory" } as const;
       await assert.rejects(takeOver(options), saying(/an etcd runs on it/));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { encodeKeyValue } from "../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { type BoltEntry, bytesEntry, encodeBolt } from "../../../../../src/server/backup/bolt/index.ts";
-import { EtcdReader, LooseKeys } from "../../../../../src/server/backup/etcd/index.ts";
+import { EtcdReader } from "../../../../../src/server/backup/etcd/index.ts";
 import { encodeRevision, encodeUint64 } from "../../../../../src/server/backup/etcd/schema.ts";
 import { encodeLease, encodeOrigin } from "../../../../../src/server/backup/etcd/values.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../../../../src/server/state/index.ts";
@@ -107,19 +107,5 @@ describe("A backup of etcd that is read", () => {
     const lease = encodeLease({ id: 1n, ttlSeconds: 5, leftMs: undefined });
     const leases = (await open({ lease: [1n, 2n].map((id) => [encodeUint64(id), lease]) })).leases();
     await assert.rejects(leases.next(), /a lease stands under another one's id/);
-  });
-
-  it("is refused a key that is attached to a lease which is not there, unless that is history", () => {
-    const lease = { id: 1n, ttlSeconds: 5, deadlineMs: undefined };
-    const put = (modRevision: number, lease: bigint) => ({
-      ...{ key: fromUtf8("k"), modRevision, sub: 0, createRevision: 1, version: 1 },
-      ...{ value: EMPTY, lease, tombstone: false },
-    });
-    const keys = new LooseKeys();
-    keys.addLeases([lease]);
-    keys.addRecords([put(2, 2n)]);
-    assert.throws(() => keys.check(), /lease 2, which is not there/);
-    keys.addRecords([put(3, 1n)]);
-    keys.check();
   });
 });
