@@ -80,6 +80,13 @@ module.exports = {
       to: { path: "^src/tui/screen/", dynamic: false, dependencyTypesNot: ["type-only"] },
     },
     {
+      name: "x509-on-demand",
+      comment: "the X.509 library is imported when it is needed, not at start",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/tls/x509\\.ts$" },
+      to: { path: "^src/tls/x509\\.ts$|@peculiar/", dynamic: false },
+    },
+    {
       name: "pure-core",
       comment: "raft, mvcc, lease, auth and state know neither Node nor npm",
       severity: "error",

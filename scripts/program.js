@@ -15,6 +15,13 @@ const inkApart = {
     bundle.onResolve({ filter: /render-app\.tsx$/ }, () => ({ path: "./render-app.js", external: true })),
 };
 
+/** Keeps the X.509 library out of the program's file, which every start reads. */
+const x509Apart = {
+  name: "x509-apart",
+  setup: (bundle) =>
+    bundle.onResolve({ filter: /^\.\/x509\.ts$/ }, () => ({ path: "./x509.js", external: true })),
+};
+
 /** Writes the program to `root`/dist, and to `root` the list of its commands that help is made of. */
 export async function buildProgram(root) {
   const dist = join(root, "dist");
@@ -34,7 +41,7 @@ export async function buildProgram(root) {
 const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
-    plugins: [inkApart, leftOut],
+    plugins: [inkApart, x509Apart, leftOut],
     metafile: true,
   });
   finish(program);
@@ -42,6 +49,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     ...common,
     entryPoints: {
       "render-app": join(source, "tui/screen/render-app.tsx"),
+      x509: join(source, "tls/x509.ts"),
       "playground/lifeline": join(source, "playground/lifeline.ts"),
       "password-worker": join(source, "server/api/credentials/password-worker.js"),
     },

@@ -118,6 +118,15 @@ describe("The package, packed and installed", function () {
     assert.match(stderr, /serving the etcd API on/);
   });
 
+  it("creates certificates with an X.509 library that is not part of the main program file", async () => {
+    await run(join(folder, "node_modules/.bin/metastore"), ["cert", "init", "n1=127.0.0.1"], { cwd: folder });
+    assert.ok(readdirSync(folder).includes("n1.pem"));
+    const dist = join(folder, "node_modules/metastore-kv/dist");
+    const hasLibrary = (file: string): boolean =>
+      readFileSync(join(dist, file), "latin1").includes("tbsCertificate");
+    assert.deepEqual(["x509.js", "program.cjs"].map(hasLibrary), [true, false]);
+  });
+
   it("runs the program, whose engine on disk is installed beside it", async () => {
     const metastore = join(folder, "node_modules/.bin/metastore");
     const { stdout } = await run(metastore, ["get", "a", "--endpoints", server.endpoint], { cwd: folder });

@@ -80,13 +80,15 @@ export async function makeCertificates(
   const found = await readAuthority(own.certPath, own.keyPath);
   const authority =
     found ??
-    makeCertificate({
+    (await makeCertificate({
       ...{ name: "MetaStore", hosts: [], isAuthority: true, startWallMs },
       endWallMs: Date.now() + AUTHORITY_DAYS * DAY_MS,
-    });
+    }));
   const authorityEndsMs = endOf(authority.cert);
   const endWallMs = Math.min(Date.now() + days * DAY_MS, authorityEndsMs);
-  const pairs = owners.map((owner) => makeCertificate({ ...owner, startWallMs, endWallMs, authority }));
+  const pairs = await Promise.all(
+    owners.map((owner) => makeCertificate({ ...owner, startWallMs, endWallMs, authority })),
+  );
   await makeFolder(folder);
   if (found === undefined) await writePair(own, authority, false);
   for (const [i, pair] of pairs.entries()) await writePair(places[i]!, pair, isOverwriting);

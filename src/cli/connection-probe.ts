@@ -3,6 +3,7 @@ import { get as getSecurely } from "node:https";
 import { connect as connectTcp, isIP } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import type { TlsOptions } from "../client/index.ts";
+import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 
 export type Address = { readonly host: string; readonly port: number } | { readonly path: string };
 
@@ -59,7 +60,8 @@ export function shakeHands(address: Address, tls: TlsOptions | undefined): Promi
     let handshake: Handshake | undefined;
     const socket = connectTls({
       ...address,
-      ...{ ca, cert, key, ALPNProtocols: ["h2"], rejectUnauthorized: false },
+      ...trustAnchorOptions(ca),
+      ...{ cert, key, ALPNProtocols: ["h2"], rejectUnauthorized: false },
       ...(servername === undefined ? {} : { servername }),
     });
     const end = (): void => {
@@ -104,7 +106,8 @@ export function clientUrlsBehind(address: Address, tls?: TlsOptions): Promise<re
     const { ca, cert, key, insecureSkipVerify } = tls ?? {};
     const options = {
       ...("path" in address ? { socketPath: address.path } : address),
-      ...{ ca, cert, key, rejectUnauthorized: insecureSkipVerify !== true },
+      ...trustAnchorOptions(ca),
+      ...{ cert, key, rejectUnauthorized: insecureSkipVerify !== true },
       ...{ path: "/members", timeout: patienceMs, agent: false },
     };
     const ask: typeof getSecurely = tls === undefined ? get : getSecurely;

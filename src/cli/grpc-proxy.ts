@@ -52,9 +52,9 @@ export class GrpcProxy {
     return this.#listener.listen(host, port);
   }
 
-  /** For clients that connect from now on. */
-  setTls(tls: ProxyTls): void {
-    this.#listener.setTls(tls);
+  /** Uses `tls` for new clients, and disconnects the clients that its CA rejects. */
+  setTls(tls: ProxyTls): Promise<void> {
+    return this.#listener.setTls(tls);
   }
 
   /** Ends the connections of clients, and with them those to the members. */

@@ -1,4 +1,3 @@
-import { constants } from "node:crypto";
 import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from "node:http";
 import {
   createServer as createHttp2Server,
@@ -7,7 +6,17 @@ import {
   type ServerHttp2Stream,
 } from "node:http2";
 import { createServer, type Server, type Socket } from "node:net";
-import { createServer as createTlsServer, type SecureVersion, Server as TlsServer } from "node:tls";
+import { createServer as createTlsServer, type SecureVersion } from "node:tls";
+import { SystemClock } from "../lib/clock.ts";
+import { limits } from "../lib/limits.ts";
+import { silentLog } from "../lib/log.ts";
+import {
+  closeRejectedConnections,
+  listeningOptions,
+  secure,
+  type TlsMaterial,
+  type TlsRules,
+} from "../tls/index.ts";
 import { listenOn } from "./listen-address.ts";
 import { SESSION_MEGABYTES_MAX } from "./proxy-upstream.ts";
 
@@ -46,14 +55,14 @@ const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967
  */
 const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
 
-const secureOptions = constants.SSL_OP_NO_RENEGOTIATION;
-
 /** HTTP/2 and HTTP/1.1 on one port. */
 export class ProxyListener {
   readonly #http: HttpServer;
   readonly #http2: Http2Server;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
+  readonly #clock = new SystemClock();
+  #source: { readonly rules: TlsRules; material: TlsMaterial } | undefined;
 
   constructor({ tls, onCall, onRequest }: ProxyListenerOptions) {
     this.#http = createHttpServer(onRequest);
@@ -64,18 +73,28 @@ export class ProxyListener {
     this.#server =
       tls === undefined
         ? createServer({ noDelay: true }, (socket) => this.#serveByFirstBytes(socket))
-        : createTlsServer(
-            {
-              ...{ ...tls, secureOptions, ALPNProtocols: ["h2", "http/1.1"] },
-              ...(tls.ca === undefined ? {} : { requestCert: true, rejectUnauthorized: true }),
-            },
-            (socket) => (socket.alpnProtocol === "h2" ? this.#http2 : this.#http).emit("connection", socket),
-          );
+        : this.#createTlsServer(tls);
     this.#server.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
       socket.on("error", () => {}); // 'close' follows
       socket.once("close", () => this.#sockets.delete(socket));
     });
+  }
+
+  #createTlsServer(tls: ProxyTls): Server {
+    const rules = {
+      isClientCertRequired: tls.ca !== undefined,
+      versionMin: tls.minVersion,
+      versionMax: tls.maxVersion,
+    };
+    const source = { rules, material: tls };
+    this.#source = source;
+    const handshakeMsMax = limits.protocolSniffMsMax;
+    const server = createTlsServer(
+      { ...listeningOptions(source, handshakeMsMax), ALPNProtocols: ["h2", "http/1.1"] },
+      (socket) => (socket.alpnProtocol === "h2" ? this.#http2 : this.#http).emit("connection", socket),
+    );
+    return secure(server, { source, endpoint: "client", handshakeMsMax, clock: this.#clock, log: silentLog });
   }
 
   #serveByFirstBytes(socket: Socket): void {
@@ -93,9 +112,12 @@ export class ProxyListener {
     return listenOn(this.#server, host, port);
   }
 
-  /** For connections from now on; only where it speaks TLS. */
-  setTls(tls: ProxyTls): void {
-    if (this.#server instanceof TlsServer) this.#server.setSecureContext({ ...tls, secureOptions });
+  /** Uses `tls` for new connections, and closes the open ones that its CA rejects. Does nothing on a plain-text listener. */
+  async setTls(tls: ProxyTls): Promise<void> {
+    if (this.#source === undefined) return;
+    const previous = this.#source.material;
+    this.#source.material = tls;
+    await closeRejectedConnections(this.#source, previous, this.#clock);
   }
 
   close(): void {

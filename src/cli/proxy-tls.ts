@@ -64,10 +64,9 @@ export function renewCertificates(
     if (isDeepStrictEqual([listening, dialling], last)) return;
     if (dialling !== undefined) refuseNamed({ tls: dialling });
     last = [listening, dialling];
-    if (listening !== undefined) proxy.setTls(listening);
-    upstream.setTls(dialling);
     members.setTls(dialling);
     told = "";
+    await Promise.all([listening && proxy.setTls(listening), upstream.setTls(dialling)]);
   };
   return setInterval(() => {
     renew().catch(({ message }: Error) => {

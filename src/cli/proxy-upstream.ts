@@ -5,8 +5,12 @@ import {
   constants,
   type OutgoingHttpHeaders,
 } from "node:http2";
+import { TLSSocket } from "node:tls";
 import type { Endpoint, TlsOptions } from "../client/index.ts";
+import { SystemClock } from "../lib/clock.ts";
 import { createDeferred } from "../lib/deferred.ts";
+import { trustAnchorOptions } from "../lib/trust-anchors.ts";
+import { admitConnection, closeRejectedConnections, type Trust } from "../tls/index.ts";
 
 const DIAL_TIMEOUT_MS = 2_000;
 /**
@@ -44,6 +48,7 @@ export interface MemberConnection {
 /** The members behind a proxy, in turn. */
 export class ProxyUpstream {
   #tls: TlsOptions | undefined;
+  readonly #trust: { readonly rules: object; material: Trust };
   #endpoints: readonly Endpoint[];
   #turn = 0;
   /** Until when, by performance.now(). */
@@ -53,6 +58,7 @@ export class ProxyUpstream {
   constructor(endpoints: readonly Endpoint[], tls: TlsOptions | undefined) {
     this.#endpoints = endpoints;
     this.#tls = tls;
+    this.#trust = { rules: {}, material: { ca: tls?.ca } };
   }
 
   /** Calls that run go on where they are. */
@@ -61,9 +67,12 @@ export class ProxyUpstream {
     this.#avoidedMs.clear();
   }
 
-  /** For connections from now on. */
-  setTls(tls: TlsOptions | undefined): void {
+  /** Uses `tls` for new connections, and closes the open ones that its CA rejects. */
+  async setTls(tls: TlsOptions | undefined): Promise<void> {
+    const previous = this.#trust.material;
     this.#tls = tls;
+    this.#trust.material = { ca: tls?.ca };
+    await closeRejectedConnections(this.#trust, previous, new SystemClock());
   }
 
   /** There is another member for who leaves one. */
@@ -102,9 +111,16 @@ export class ProxyUpstream {
       maxSessionMemory: SESSION_MEGABYTES_MAX,
       ...(path === undefined ? {} : { path }),
       ...(tls && {
-        ...{ ca: tls.ca, cert: tls.cert, key: tls.key },
+        ...trustAnchorOptions(tls.ca),
+        ...{ cert: tls.cert, key: tls.key },
         rejectUnauthorized: tls.insecureSkipVerify !== true,
       }),
+    });
+    const handshakeTrust = this.#trust.material;
+    session.once("connect", (_session, socket) => {
+      if (!(socket instanceof TLSSocket) || socket.destroyed || tls?.insecureSkipVerify === true) return;
+      const reason = admitConnection(socket, this.#trust, handshakeTrust);
+      if (reason !== undefined) session.destroy(new Error(reason));
     });
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => session.destroy(new Error(`${name} does not answer`)), DIAL_TIMEOUT_MS);

@@ -1,5 +1,7 @@
 import { isIP } from "node:net";
+import { createSecureContext } from "node:tls";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
+import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 import type { TlsOptions } from "./options.ts";
 
 /** The part of grpc-js's own connector that we reach into. */
@@ -12,9 +14,7 @@ interface NamingConnector {
  * print a warning in every process. An address is left out; the certificate is checked against it all the same.
  */
 export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials {
-  const made = credentials.createSsl(tls?.ca ?? null, tls?.key ?? null, tls?.cert ?? null, {
-    rejectUnauthorized: tls?.insecureSkipVerify !== true,
-  });
+  const made = createCredentials(tls ?? {});
   const create = made._createSecureConnector.bind(made);
   made._createSecureConnector = (target, ...given) => {
     const connector = create(target, ...given);
@@ -23,4 +23,15 @@ export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials 
     return connector;
   };
   return made;
+}
+
+function createCredentials({ ca, cert, key, insecureSkipVerify }: TlsOptions): ChannelCredentials {
+  const verification = { rejectUnauthorized: insecureSkipVerify !== true };
+  // createSsl() supplies gRPC's default roots and rejects half of a key pair, but it cannot trust an intermediate CA.
+  if (ca === undefined || (cert === undefined) !== (key === undefined)) {
+    return credentials.createSsl(ca, key, cert, verification);
+  }
+  const ciphers = process.env["GRPC_SSL_CIPHER_SUITES"];
+  const context = createSecureContext({ cert, key, ciphers, ...trustAnchorOptions(ca) });
+  return credentials.createFromSecureContext(context, verification);
 }

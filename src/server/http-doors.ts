@@ -53,8 +53,7 @@ export class HttpDoors {
   /** `at`: undefined for the port of gRPC, which hands its HTTP/1.1 connections over. */
   open(surface: HttpSurface, at: ListenAddress | undefined): HttpEndpoint {
     const { config, tls, room, clock, log } = this.#options;
-    const isTls = at?.isTls ?? tls !== undefined;
-    const late = lateListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface, isTls)));
+    const late = lateListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface)));
     this.#loads.push(late.load);
     return new HttpEndpoint({
       room: surface === "metrics" ? this.#metricsRoom : room,
@@ -94,7 +93,7 @@ export class HttpDoors {
     return this.#options.config.requestSizeBytesMax + limits.grpcOverheadBytes;
   }
 
-  #app(surface: HttpSurface, isTls: boolean) {
+  #app(surface: HttpSurface) {
     const { operations, methods, config, metrics, auditLog, clock, log } = this.#options;
     const audit = auditLog && { credentials: operations.credentials, log: auditLog, clock };
     const isCertificateUser = (): boolean =>
@@ -110,7 +109,7 @@ export class HttpDoors {
       ...{ node: operations.node, surface, metrics, health: metrics.health, log },
       serverVersion: ETCD_API_VERSION,
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
-      hostWhitelist: isTls ? ["*"] : hosts,
+      hostWhitelist: hosts,
       ...(isKeys ? { keys } : {}),
       ...(surface === "client" && config.hasGateway
         ? { gateway: { methods, messageBytesMax: this.#messageBytesMax, isCertificateUser, clock, log } }

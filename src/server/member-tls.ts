@@ -34,8 +34,12 @@ export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: L
     const pair = tls.files.pair ?? (await selfSignedPair({ ...selfSigned, fs, clock, log }));
     return await WatchedTls.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log });
   };
-  const { clientListeners, clientHttpListeners, advertiseClientUrls, peers } = config;
-  const clientSide = [...clientListeners, ...clientHttpListeners];
+  const { clientListeners, clientHttpListeners, keyApiListener, advertiseClientUrls, peers } = config;
+  const clientSide = [
+    ...clientListeners,
+    ...clientHttpListeners,
+    ...(keyApiListener ? [keyApiListener] : []),
+  ];
   const client = await open("client", config.tls, clientSide, advertiseClientUrls);
   const peer = await open("peer", peers.tls, peers.listeners, peers.self.peerUrls);
   return {

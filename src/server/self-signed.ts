@@ -34,7 +34,7 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFi
   const startWallMs = clock.wallMs();
   if (await isGoodAt(startWallMs + LEFT_MS_MIN, fs, pair)) return pair;
   const endWallMs = startWallMs + years * YEAR_MS;
-  const made = makeCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
+  const made = await makeCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
   await fs.createDirectory(folder);
   await replace(fs, pair.key.path, made.key);
   await replace(fs, pair.cert.path, made.cert);

@@ -33,13 +33,13 @@ export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsCon
  * What the files say, checked. Throws UsageError, naming the flag, when one could not be read, holds something else, or a key is not
  * its certificate's.
  */
-export function tlsMaterialOf(files: GivenTlsFiles, contents: TlsContents): TlsMaterial {
+export async function tlsMaterialOf(files: GivenTlsFiles, contents: TlsContents): Promise<TlsMaterial> {
   const { pair, diallingPair, ca, crl } = files;
   return {
     ...pairOf(pair, contents),
     dialling: diallingPair === undefined ? undefined : pairOf(diallingPair, contents),
     ca: ca === undefined ? undefined : certificatesOf(ca, contents),
-    revoked: crl === undefined ? undefined : revokedOf(crl, contents),
+    revoked: crl === undefined ? undefined : await revokedOf(crl, contents),
   };
 }
 
@@ -61,10 +61,10 @@ function certificatesOf(file: NamedFile, contents: TlsContents): Buffer {
   return cert;
 }
 
-function revokedOf(file: NamedFile, contents: TlsContents): ReadonlySet<string> {
+async function revokedOf(file: NamedFile, contents: TlsContents): Promise<ReadonlySet<string>> {
   const list = bytesOf(file, contents);
   try {
-    return readRevocationList(list);
+    return await readRevocationList(list);
   } catch {
     throw new UsageError(
       `${file.flag}: ${file.path} holds no list of revoked certificates`,

@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { Fs } from "../lib/fs.ts";
 import type { Log } from "../lib/log.ts";
-import type { TlsMaterial, TlsRules, TlsSource } from "../tls/index.ts";
+import { closeRejectedConnections, type TlsMaterial, type TlsRules, type TlsSource } from "../tls/index.ts";
 import { type GivenTlsFiles, loadTlsFiles, type TlsContents, tlsMaterialOf } from "./tls-files.ts";
 
 const LOOK_MS = 1_000;
@@ -33,9 +33,9 @@ export class WatchedTls implements TlsSource {
   /** When the log is to speak of the end next. */
   #noticeWallMs: number;
 
-  private constructor(options: WatchedTlsOptions, contents: TlsContents) {
+  private constructor(options: WatchedTlsOptions, contents: TlsContents, material: TlsMaterial) {
     this.#options = options;
-    this.#material = tlsMaterialOf(options.files, contents);
+    this.#material = material;
     this.#judged = contents;
     this.#seen = contents;
     this.#noticeWallMs = this.#endWallMs - NOTICE_MS;
@@ -43,7 +43,8 @@ export class WatchedTls implements TlsSource {
 
   /** Throws UsageError, naming the flag, for files that cannot be used. */
   static async open(options: WatchedTlsOptions): Promise<WatchedTls> {
-    return new WatchedTls(options, await loadTlsFiles(options.fs, options.files));
+    const contents = await loadTlsFiles(options.fs, options.files);
+    return new WatchedTls(options, contents, await tlsMaterialOf(options.files, contents));
   }
 
   get rules(): TlsRules {
@@ -86,7 +87,7 @@ export class WatchedTls implements TlsSource {
   }
 
   async #look(): Promise<void> {
-    const { fs, files, log } = this.#options;
+    const { fs, files, clock, log } = this.#options;
     this.#warnOfEnd();
     const contents = await loadTlsFiles(fs, files);
     // Somebody may be writing them: they count once two looks have found the same.
@@ -95,8 +96,9 @@ export class WatchedTls implements TlsSource {
     if (!isSettled || isSame(contents, this.#judged)) return;
     this.#judged = contents;
     const paths = [...contents.keys()].join(",");
+    const previous = this.#material;
     try {
-      this.#material = tlsMaterialOf(files, contents);
+      this.#material = await tlsMaterialOf(files, contents);
       this.#noticeWallMs = this.#endWallMs - NOTICE_MS;
       log.info("took new certificates for new connections", { files: paths });
     } catch (error) {
@@ -104,6 +106,9 @@ export class WatchedTls implements TlsSource {
         ...{ files: paths, error },
       });
     }
+    const connections = await closeRejectedConnections(this, previous, clock);
+    if (connections > 0)
+      log.warn("closed connections that the new CA or CRL rejects", { files: paths, connections });
   }
 }
 

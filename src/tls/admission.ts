@@ -6,8 +6,9 @@ import {
   type PeerCertificate,
   type TLSSocket,
 } from "node:tls";
-import { certificatesIn } from "./pem.ts";
-import type { TlsSource } from "./source.ts";
+import { validateChain } from "./chain.ts";
+import { isSameTrust, trackConnection } from "./open-connections.ts";
+import type { Trust, TrustSource } from "./source.ts";
 
 const untrusted = "x509: certificate signed by unknown authority";
 
@@ -22,9 +23,21 @@ const verdicts = new Map([
   ["CERT_NOT_YET_VALID", "x509: certificate has expired or is not yet valid"],
 ]);
 
-/** Why the client at the other end may not stay; undefined: it may. */
-export function objectionToClient(socket: TLSSocket, source: TlsSource): string | undefined {
-  if (!source.rules.isClientCertRequired) return undefined;
+/** The property of a socket that holds its identity. It is a registered symbol because a test runner may load this module twice. */
+const IDENTITY = Symbol.for("metastore.verifiedCertificate");
+
+/**
+ * Decides whether the certificate of a connection is acceptable. If it is, records it as the connection's identity and keeps
+ * checking it when the CA or CRL changes. Call this once, when the handshake completes.
+ *
+ * @param handshakeTrust the source's material when the handshake began, which OpenSSL has verified the chain against
+ * @returns the reason for rejecting the connection, or undefined if it is admitted
+ */
+export function admitConnection(
+  socket: TLSSocket,
+  source: TrustSource,
+  handshakeTrust: Trust,
+): string | undefined {
   const certificate = socket.getPeerCertificate(true);
   if (certificate.raw === undefined) return "tls: client didn't provide a certificate";
   if (!socket.authorized) {
@@ -32,43 +45,23 @@ export function objectionToClient(socket: TLSSocket, source: TlsSource): string 
     const code = String(socket.authorizationError);
     return `tls: failed to verify certificate: ${verdicts.get(code) ?? code}`;
   }
-  return objectionTo(certificate, source);
-}
-
-/** What speaks against a certificate that its authority has signed; undefined: nothing. */
-export function objectionTo(
-  certificate: DetailedPeerCertificate,
-  { rules: { allowedNames = [], allowedHosts = [] }, material: { revoked, ca } }: TlsSource,
-): string | undefined {
-  const isNamed = allowedNames.length === 0 || allowedNames.includes(commonNameIn(certificate) ?? "");
-  const isAtHome = allowedHosts.length === 0 || isMadeOutTo(certificate, allowedHosts);
-  if (!isNamed || !isAtHome) return "client certificate authentication failed";
-  return revoked === undefined ? undefined : objectionToChain(certificate, revoked, ca);
-}
-
-/** None of the certificates up to the authority's own may be revoked. */
-function objectionToChain(
-  certificate: DetailedPeerCertificate,
-  revoked: ReadonlySet<string>,
-  ca: Buffer | undefined,
-): string | undefined {
-  for (let each = certificate; ; each = each.issuerCertificate) {
-    const serial = each.serialNumber;
-    if (revoked.has(serial)) return `transport: certificate serial ${serial.toLowerCase()} revoked`;
-    if (each.issuerCertificate === each) return undefined;
-    if (each.issuerCertificate !== undefined) continue;
-    // Some builds of Node, 24.21 among them, leave out the others (nodejs/node#65579).
-    if (isSignedBy(ca, each)) return undefined;
-    return "whether the certificate that has signed this one is revoked cannot be seen in this version of Node";
+  const { rules, material } = source;
+  if (!isAllowed(certificate, rules)) return "client certificate authentication failed";
+  if (material.revoked !== undefined || !isSameTrust(material, handshakeTrust)) {
+    const reason = validateChain(certificate, material);
+    if (reason !== undefined) return reason;
   }
+  Object.defineProperty(socket, IDENTITY, { value: certificate });
+  trackConnection(source, { socket, certificate });
+  return undefined;
 }
 
-function isSignedBy(ca: Buffer | undefined, { raw }: DetailedPeerCertificate): boolean {
-  const certificate = new X509Certificate(raw);
-  return certificatesIn(ca ?? "").some((pem) => {
-    const authority = new X509Certificate(pem);
-    return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
-  });
+function isAllowed(
+  certificate: DetailedPeerCertificate,
+  { allowedNames = [], allowedHosts = [] }: TrustSource["rules"],
+): boolean {
+  if (allowedNames.length > 0 && !allowedNames.includes(commonNameIn(certificate) ?? "")) return false;
+  return allowedHosts.length === 0 || isMadeOutTo(certificate, allowedHosts);
 }
 
 /** Why the certificate is not that of `host`, an address or a name; undefined: it is. */
@@ -79,28 +72,15 @@ export function objectionToHost(host: string, certificate: PeerCertificate): Err
   return new X509Certificate(certificate.raw).checkIP(host) === undefined ? error : undefined;
 }
 
-interface Identity {
-  readonly certificate: PeerCertificate;
-  readonly commonName: string | undefined;
-}
-
-const identities = new WeakMap<object, Identity>();
-
-/** Records the verified certificate of a connection. Call this once, when the handshake completes. */
-export function recordIdentity(socket: TLSSocket): void {
-  if (!socket.authorized) return;
-  const certificate = socket.getPeerCertificate();
-  identities.set(socket, { certificate, commonName: commonNameIn(certificate) });
-}
-
 /** Returns the certificate that was verified in the connection's handshake, if any. */
 export function certificateOf(socket: object): PeerCertificate | undefined {
-  return identities.get(socket)?.certificate;
+  return (socket as { readonly [IDENTITY]?: PeerCertificate })[IDENTITY];
 }
 
 /** Returns the common name of the certificate that was verified in the connection's handshake, if any. */
 export function verifiedCommonName(socket: object): string | undefined {
-  return identities.get(socket)?.commonName;
+  const certificate = certificateOf(socket);
+  return certificate === undefined ? undefined : commonNameIn(certificate);
 }
 
 /** The last one, as Go reads a subject that has several: Node gives a list of them. */

@@ -1,13 +1,5 @@
-import {
-  createHash,
-  createPrivateKey,
-  generateKeyPairSync,
-  type KeyObject,
-  sign,
-  X509Certificate,
-} from "node:crypto";
+import { createPrivateKey, KeyObject, subtle, type webcrypto } from "node:crypto";
 import { isIP } from "node:net";
-import { bitString, der, integer, objectId, readDer, sequence, tag, time } from "./der.ts";
 
 /** A certificate and its key, both in PEM. */
 export interface CertifiedKey {
@@ -28,126 +20,64 @@ export interface CertificateRequest {
   readonly authority?: CertifiedKey;
 }
 
-const oid = {
-  commonName: "2.5.4.3",
-  subjectKeyId: "2.5.29.14",
-  keyUsage: "2.5.29.15",
-  subjectAltName: "2.5.29.17",
-  basicConstraints: "2.5.29.19",
-  authorityKeyId: "2.5.29.35",
-  extendedKeyUsage: "2.5.29.37",
-  serverAuth: "1.3.6.1.5.5.7.3.1",
-  clientAuth: "1.3.6.1.5.5.7.3.2",
-} as const;
-
-/** SHA-256 with the key of an authority, by its kind. */
-const signatures: Readonly<Record<string, Buffer>> = {
-  ec: sequence(objectId("1.2.840.10045.4.3.2")),
-  rsa: sequence(objectId("1.2.840.113549.1.1.11"), der(tag.null)),
-};
-
-/** Digital signature; certificates and lists of revoked ones. */
-const usages = { member: Buffer.from([7, 0x80]), authority: Buffer.from([1, 0x86]) } as const;
-
 /**
- * Makes a key (ECDSA, P-256) and its certificate (RFC 5280), for servers and clients alike, since a member is both. Throws Error
- * for an authority whose key is neither RSA nor of an elliptic curve.
+ * Creates an ECDSA P-256 key and its certificate. The certificate is valid for both servers and clients, because a member is both.
+ *
+ * @throws Error if the CA's key is neither RSA nor ECDSA.
  */
-export function makeCertificate(request: CertificateRequest): CertifiedKey {
-  const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
-  const spki = publicKey.export({ type: "spki", format: "der" });
-  const subject = nameOf(request.name);
-  const signer =
-    request.authority === undefined
-      ? { subject, key: privateKey, keyId: keyIdOf(spki) }
-      : signerOf(request.authority);
-  const algorithm = signatures[signer.key.asymmetricKeyType ?? ""];
-  if (algorithm === undefined) throw new Error("the authority's key is neither RSA nor ECDSA");
-  const body = sequence(
-    der(0xa0, integer(Buffer.from([2]))),
-    // Unlike any other, as the key is.
-    integer(createHash("sha256").update(spki).digest().subarray(0, 16)),
-    algorithm,
-    signer.subject,
-    sequence(time(request.startWallMs), time(request.endWallMs)),
+export async function makeCertificate(request: CertificateRequest): Promise<CertifiedKey> {
+  const x509 = await import("./x509.ts");
+  const { authority } = request;
+  const keys = await subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, true, ["sign", "verify"]);
+  const subject = new x509.Name([{ CN: [{ utf8String: request.name }] }]);
+  const issuer = authority === undefined ? undefined : new x509.X509Certificate(authority.cert);
+  const keyId = await x509.SubjectKeyIdentifierExtension.create(keys.publicKey);
+  const issuerKeyId = issuer === undefined ? keyId : issuer.getExtension(x509.SubjectKeyIdentifierExtension);
+  const certificate = await x509.X509CertificateGenerator.create({
     subject,
-    spki,
-    der(0xa3, sequence(...extensionsOf(request, keyIdOf(spki), signer.keyId))),
-  );
-  const cert = sequence(body, algorithm, bitString(sign("sha256", body, signer.key)));
-  return { cert: pemOf(cert), key: privateKey.export({ type: "pkcs8", format: "pem" }).toString() };
+    issuer: issuer?.subjectName ?? subject,
+    notBefore: new Date(request.startWallMs),
+    notAfter: new Date(request.endWallMs),
+    publicKey: keys.publicKey,
+    signingKey: authority === undefined ? keys.privateKey : await importSigningKey(authority.key),
+    extensions: [
+      ...(await usageExtensions(request)),
+      keyId,
+      ...(issuerKeyId === null ? [] : [new x509.AuthorityKeyIdentifierExtension(issuerKeyId.keyId)]),
+    ],
+  });
+  const key = KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" }).toString();
+  return { cert: `${certificate.toString("pem")}\n`, key };
 }
 
-function extensionsOf(
-  { hosts, isAuthority = false }: CertificateRequest,
-  keyId: Buffer,
-  signerKeyId: Buffer | undefined,
-): Buffer[] {
-  const critical = der(tag.boolean, Buffer.from([0xff]));
-  const extension = (id: string, value: Buffer, ...flags: Buffer[]): Buffer =>
-    sequence(objectId(id), ...flags, der(tag.octetString, value));
-  const extensions = [
-    extension(oid.basicConstraints, isAuthority ? sequence(critical) : sequence(), critical),
-    extension(oid.keyUsage, der(tag.bitString, isAuthority ? usages.authority : usages.member), critical),
-    extension(oid.subjectKeyId, der(tag.octetString, keyId)),
+/** Returns the extensions that say what the certificate may be used for, and for which hosts. */
+async function usageExtensions({ hosts, isAuthority = false }: CertificateRequest) {
+  const x509 = await import("./x509.ts");
+  const { digitalSignature, keyCertSign, cRLSign } = x509.KeyUsageFlags;
+  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
+  const names = hosts.map(alternativeName);
+  return [
+    new x509.BasicConstraintsExtension(isAuthority, undefined, true),
+    new x509.KeyUsagesExtension(digitalSignature | (isAuthority ? keyCertSign | cRLSign : 0), true),
+    ...(isAuthority ? [] : [new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth])]),
+    ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
   ];
-  if (signerKeyId !== undefined)
-    extensions.push(extension(oid.authorityKeyId, sequence(der(0x80, signerKeyId))));
-  if (!isAuthority) {
-    extensions.push(
-      extension(oid.extendedKeyUsage, sequence(objectId(oid.serverAuth), objectId(oid.clientAuth))),
-    );
-  }
-  if (hosts.length > 0) extensions.push(extension(oid.subjectAltName, sequence(...hosts.map(hostOf))));
-  return extensions;
 }
 
-function nameOf(commonName: string): Buffer {
-  return sequence(
-    der(tag.set, sequence(objectId(oid.commonName), der(tag.utf8String, Buffer.from(commonName)))),
-  );
+function alternativeName(host: string): { type: "dns" | "ip"; value: string } {
+  if (isIP(host) === 0) return { type: "dns", value: host };
+  // The library encodes an address such as ::ffff:1.2.3.4 wrongly. The URL parser rewrites it in hexadecimal groups.
+  return { type: "ip", value: isIP(host) === 4 ? host : new URL(`http://[${host}]`).hostname.slice(1, -1) };
 }
 
-function hostOf(host: string): Buffer {
-  return isIP(host) === 0 ? der(0x82, Buffer.from(host, "latin1")) : der(0x87, addressBytes(host));
-}
-
-function addressBytes(address: string): Buffer {
-  if (isIP(address) === 4) return Buffer.from(address.split(".").map(Number));
-  // The URL parser writes an IPv4 tail as two groups, and shortens the longest run of zeros.
-  const [head = "", tail] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
-  const groups = (text: string): string[] => (text === "" ? [] : text.split(":"));
-  const [before, after] = [groups(head), groups(tail ?? "")];
-  const zeros = Array.from({ length: 8 - before.length - after.length }, () => "0");
-  return Buffer.from([...before, ...zeros, ...after].map((group) => group.padStart(4, "0")).join(""), "hex");
-}
-
-/** What names the key in certificates (RFC 7093, method 1). */
-function keyIdOf(spki: Buffer): Buffer {
-  const [, key] = readDer(readDer(spki)[0]!.content);
-  return createHash("sha256").update(key!.content.subarray(1)).digest().subarray(0, 20);
-}
-
-/** Name and key id are taken from the authority's certificate byte by byte, whoever has made it: OpenSSL compares them. */
-function signerOf({ cert, key }: CertifiedKey): {
-  subject: Buffer;
-  key: KeyObject;
-  keyId: Buffer | undefined;
-} {
-  const [certificate] = readDer(new X509Certificate(cert).raw);
-  const [body] = readDer(certificate!.content);
-  const fields = readDer(body!.content);
-  // Version 1 leaves the version out, and has no extensions.
-  const subject = fields[fields[0]!.tag === 0xa0 ? 5 : 4]!.bytes;
-  const extensions = fields.find((field) => field.tag === 0xa3);
-  const id = objectId(oid.subjectKeyId);
-  const all = extensions === undefined ? [] : readDer(readDer(extensions.content)[0]!.content);
-  const found = all.map(({ content }) => readDer(content)).find(([name]) => name!.bytes.equals(id));
-  const keyId = found === undefined ? undefined : readDer(found.at(-1)!.content)[0]!.content;
-  return { subject, key: createPrivateKey(key), keyId };
-}
-
-function pemOf(certificate: Buffer): string {
-  const lines = certificate.toString("base64").match(/.{1,64}/g) ?? [];
-  return ["-----BEGIN CERTIFICATE-----", ...lines, "-----END CERTIFICATE-----", ""].join("\n");
+function importSigningKey(pem: string): Promise<webcrypto.CryptoKey> {
+  const key = createPrivateKey(pem);
+  const type = key.asymmetricKeyType;
+  if (type !== "rsa" && type !== "ec") throw new Error(`the CA's key is neither RSA nor ECDSA (${type})`);
+  const jwk = key.export({ format: "jwk" });
+  const algorithm =
+    type === "rsa"
+      ? { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" }
+      : { name: "ECDSA", namedCurve: String(jwk.crv) };
+  return subtle.importKey("jwk", jwk, algorithm, false, ["sign"]);
 }

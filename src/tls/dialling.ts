@@ -1,29 +1,37 @@
 import { isIP } from "node:net";
-import type { ConnectionOptions, DetailedPeerCertificate } from "node:tls";
-import { objectionTo, objectionToHost } from "./admission.ts";
+import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
+import { trustAnchorOptions } from "../lib/trust-anchors.ts";
+import { admitConnection, objectionToHost } from "./admission.ts";
 import { protocolOf, type TlsSource } from "./source.ts";
 
 /**
- * What a connection to `host` is opened with. Without a source: no certificate is shown, and authorities are those that Node
- * knows. Connections must not resume sessions of earlier ones: Node would not look at the certificate again.
+ * Opens a TLS connection with the source's current material. If the server's certificate is rejected, the socket is destroyed with
+ * an error before any data is sent. Without a source, no certificate is presented and Node's default roots are trusted.
+ *
+ * `options` must not contain a session to resume, because Node would not verify the certificate again.
  */
-export function diallingOptions(source: TlsSource | undefined, host: string): ConnectionOptions {
-  const servername = isIP(host) === 0 ? host : "";
-  if (source === undefined) {
-    return { servername, minVersion: "TLSv1.2", checkServerIdentity: objectionToHost };
-  }
+export function connectTls(source: TlsSource | undefined, options: ConnectionOptions): TLSSocket {
+  const { host = "localhost" } = options;
+  const common = {
+    ...options,
+    servername: isIP(host) === 0 ? host : "",
+    checkServerIdentity: objectionToHost,
+  };
+  if (source === undefined) return connect({ ...common, minVersion: "TLSv1.2" });
   const { material, rules } = source;
   const { cert, key } = material.dialling ?? material;
-  return {
-    ...{ servername, cert, key, ca: material.ca },
+  const rejectUnauthorized = rules.isSelfSigned !== true;
+  const socket = connect({
+    ...common,
+    cert,
+    key,
+    rejectUnauthorized,
+    ...trustAnchorOptions(material.ca),
     ...protocolOf(rules),
-    rejectUnauthorized: rules.isSelfSigned !== true,
-    checkServerIdentity: (name, certificate) => {
-      const error = objectionToHost(name, certificate);
-      if (error !== undefined) return error;
-      // Node asks with the whole chain, whatever its types say.
-      const objection = objectionTo(certificate as DetailedPeerCertificate, source);
-      return objection === undefined ? undefined : new Error(objection);
-    },
-  };
+  });
+  if (!rejectUnauthorized) return socket;
+  return socket.once("secureConnect", () => {
+    const reason = admitConnection(socket, source, material);
+    if (reason !== undefined) socket.destroy(new Error(reason));
+  });
 }

@@ -1,11 +1,11 @@
 import { constants } from "node:crypto";
-import type { Socket } from "node:net";
-import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
+import type { Server as NetServer, Socket } from "node:net";
+import type { SecureContext, SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
 import { queueHandshakes } from "../lib/handshake-queue.ts";
 import type { Log, LogFields } from "../lib/log.ts";
-import { objectionToClient, recordIdentity } from "./admission.ts";
-import { protocolOf, type TlsSource } from "./source.ts";
+import { admitConnection } from "./admission.ts";
+import { protocolOf, type TlsSource, type Trust } from "./source.ts";
 
 /** What a TLS or HTTPS server is made with, before `secure` takes it over. */
 export function listeningOptions(source: TlsSource, handshakeMsMax: number): TlsOptions {
@@ -30,6 +30,9 @@ function contextOptions({ material, rules }: TlsSource): SecureContextOptions {
 const LEFT =
   "remote error: tls: bad certificate, or the other side left during the handshake for another reason";
 
+/** For each server, the connections whose handshake has not completed, with the material at the time they were accepted. */
+const handshakesByServer = new WeakMap<NetServer, Map<Socket, Trust>>();
+
 export interface SecureOptions {
   readonly source: TlsSource;
   /** For the log. */
@@ -48,21 +51,28 @@ export interface SecureOptions {
 export function secure<S extends Server>(server: S, options: SecureOptions): S {
   const { source, endpoint, sayGoodbye = (socket) => socket.destroy(), clock, log } = options;
   let { material } = source;
+  allowPartialChains(server, material);
+  const handshakes = new Map<Socket, Trust>();
+  handshakesByServer.set(server, handshakes);
   server.prependListener("connection", (socket: Socket) => {
     // Node remembers it from now on, also when the other side has left.
     void socket.remoteAddress;
     if (source.material === material) return;
     material = source.material;
     server.setSecureContext(contextOptions(source));
+    allowPartialChains(server, material);
   });
   const note = (socket: TLSSocket, reason: string): void =>
     log.warn(`rejected connection on ${endpoint} endpoint`, { ...fieldsOf(socket), error: reason });
   const accept = server.listeners("secureConnection");
   server.removeAllListeners("secureConnection");
-  server.on("secureConnection", (socket) => {
-    const objection = objectionToClient(socket, source);
+  server.on("secureConnection", (socket: AcceptedSocket) => {
+    const tcpSocket = socket._parent ?? socket;
+    const handshakeTrust = handshakes.get(tcpSocket) ?? {};
+    handshakes.delete(tcpSocket);
+    const { isClientCertRequired } = source.rules;
+    const objection = isClientCertRequired ? admitConnection(socket, source, handshakeTrust) : undefined;
     if (objection === undefined) {
-      recordIdentity(socket);
       for (const listener of accept) listener.call(server, socket);
       return;
     }
@@ -76,7 +86,24 @@ export function secure<S extends Server>(server: S, options: SecureOptions): S {
     note(socket, reasonOf(error));
     socket.destroy();
   });
-  return queueHandshakes(server, clock, options.handshakeMsMax);
+  // A listener that is added after the queue runs when the connection is accepted, not when its handshake begins.
+  return queueHandshakes(server, clock, options.handshakeMsMax).on("connection", (socket: Socket) => {
+    handshakes.set(socket, source.material);
+    socket.once("close", () => handshakes.delete(socket));
+  });
+}
+
+/** Closes the connections of `server` whose TLS handshake has not completed, so that a shutdown does not wait for them. */
+export function abortHandshakes(server: NetServer): void {
+  for (const socket of handshakesByServer.get(server)?.keys() ?? []) socket.destroy();
+}
+
+/** Makes every certificate in the CA file a trust anchor. `tls.Server` does not pass `allowPartialTrustChain` to its context. */
+function allowPartialChains(server: Server, { ca }: Trust): void {
+  if (ca === undefined) return;
+  (
+    server as Server & { readonly _sharedCreds: SecureContext }
+  )._sharedCreds.context.setAllowPartialTrustChain();
 }
 
 /** OpenSSL's reason, without the place in its sources, and worded as in etcd's log where that is often looked for. */

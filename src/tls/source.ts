@@ -8,13 +8,23 @@ export interface KeyPair {
 }
 
 /** What may change while the process runs. */
-export interface TlsMaterial extends KeyPair {
+export interface TlsMaterial extends KeyPair, Trust {
   /** Shown to servers that are dialled; undefined: the same as to those that come. */
   readonly dialling?: KeyPair | undefined;
-  /** Who signs the certificates of the others, in PEM; undefined: the authorities that Node knows. */
+}
+
+/** What the certificates of clients and peers are verified against. */
+export interface Trust {
+  /** The trust anchors, in PEM. If undefined, Node's default roots are trusted. */
   readonly ca?: Buffer | undefined;
-  /** Serial numbers of certificates that count no more, as readRevocationList gives them. */
+  /** Serial numbers of revoked certificates, as returned by `readRevocationList`. */
   readonly revoked?: ReadonlySet<string> | undefined;
+}
+
+/** The part of a {@link TlsSource} that is needed to verify certificates. */
+export interface TrustSource {
+  readonly rules: Partial<TlsRules>;
+  readonly material: Trust;
 }
 
 /** What does not change before the next start. */

@@ -1,6 +1,7 @@
 import { Agent as HttpAgent, get as httpGet, type IncomingMessage } from "node:http";
 import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { TlsOptions } from "../client/index.ts";
+import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 
 /** More than any member's exposition; what goes beyond is something else. */
 const answerSizeBytesMax = 16 * 1024 * 1024;
@@ -15,7 +16,7 @@ export class MetricsRequester {
       keepAlive: true,
       maxSockets: 1,
       rejectUnauthorized: tls?.insecureSkipVerify !== true,
-      ...(tls?.ca === undefined ? {} : { ca: tls.ca }),
+      ...trustAnchorOptions(tls?.ca),
       ...(tls?.cert === undefined ? {} : { cert: tls.cert }),
       ...(tls?.key === undefined ? {} : { key: tls.key }),
     });

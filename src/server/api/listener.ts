@@ -5,7 +5,7 @@ import { afterSilence } from "../../lib/clock.ts";
 import { IntMap } from "../../lib/int-map.ts";
 import { limits } from "../../lib/limits.ts";
 import { freeSocketPath } from "../../lib/socket-path.ts";
-import { listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
+import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
 import { addressOf, bind } from "./binding.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
@@ -73,6 +73,7 @@ class Listener {
   /** Takes no more connections; those that have not shown their protocol are closed. */
   stopAccepting(): void {
     if (this.#server.listening) this.#server.close();
+    abortHandshakes(this.#secure ?? this.#server);
     for (const socket of this.#undecided.values()) socket.destroy();
   }
 

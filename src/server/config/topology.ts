@@ -38,7 +38,9 @@ export function topologyOf(settings: Settings, warnings: string[]): Topology {
     name: peers.self.name,
     clientListeners,
     clientHttpListeners: parseListenUrls(settings.raw("listen-client-http-urls")),
-    keyApiListener: settings.isSet("port") ? parseHostPort(settings.raw("port"), localhost) : undefined,
+    keyApiListener: settings.isSet("port")
+      ? withClientTls(parseHostPort(settings.raw("port"), localhost), settings)
+      : undefined,
     metricsListeners: parseListenUrls(settings.raw("listen-metrics-urls")),
     advertiseClientUrls: advertisedClientUrls(settings, clientListeners, warnings),
     isAdvertiseGiven: settings.isSet("advertise-client-urls"),
@@ -73,9 +75,13 @@ function clientListenersOf(settings: Settings): ListenAddress[] {
       "use one of them",
     );
   }
-  const address = parseHostPort(settings.raw("grpc-addr"), undefined);
+  return [withClientTls(parseHostPort(settings.raw("grpc-addr"), undefined), settings)];
+}
+
+/** An address without a scheme (--grpc-addr, --port) uses TLS if the member has a certificate for clients. */
+function withClientTls(address: ListenAddress, settings: Settings): ListenAddress {
   const secured = { ...address, isTls: settings.text("cert-file") !== "" || settings.boolean("auto-tls") };
-  return [{ ...secured, url: urlOf(secured) }];
+  return { ...secured, url: urlOf(secured) };
 }
 
 /**

@@ -5,10 +5,10 @@ import {
   type IncomingMessage,
   type OutgoingHttpHeaders,
 } from "node:http";
-import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
+import { type AgentOptions, Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
-import { diallingOptions, recordIdentity, type TlsSource } from "../../tls/index.ts";
+import type { ConnectionOptions } from "node:tls";
+import { connectTls, type TlsSource } from "../../tls/index.ts";
 import { HostLookup } from "./host-lookup.ts";
 import type { PeerLimits } from "./limits.ts";
 
@@ -43,7 +43,7 @@ export class Dialer {
       maxFreeSockets: limits.callConnectionsMax,
     };
     this.#http = new HttpAgent(options);
-    this.#https = new HttpsAgent({ ...options, maxCachedSessions: 0 });
+    this.#https = tlsAgent(tls, options);
   }
 
   /** Throws Error when the URL cannot be dialled. The caller handles "error", ends the request and limits its time. */
@@ -57,20 +57,18 @@ export class Dialer {
     if (!target.isTls) {
       return httpRequest({ ...common, agent: options.isShared === true ? this.#http : false });
     }
-    return httpsRequest({
-      ...common,
-      ...diallingOptions(this.#tls, target.address.host),
-      agent: options.isShared === true ? this.#https : false,
-    }).once("socket", (socket) => {
-      if (!(socket as TLSSocket).authorized)
-        socket.once("secureConnect", () => recordIdentity(socket as TLSSocket));
-    });
+    return httpsRequest({ ...common, agent: options.isShared === true ? this.#https : tlsAgent(this.#tls) });
   }
 
   close(): void {
     this.#http.destroy();
     this.#https.destroy();
   }
+}
+
+function tlsAgent(tls: TlsSource | undefined, options: AgentOptions = {}): HttpsAgent {
+  const createConnection = (target: ConnectionOptions): Socket => connectTls(tls, target);
+  return Object.assign(new HttpsAgent(options), { createConnection });
 }
 
 /** Throws Error: MemberUpdate takes any text for a URL. */

@@ -12,7 +12,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/descriptors.ts";
 import type { Log } from "../../lib/log.ts";
 import { freeSocketPath } from "../../lib/socket-path.ts";
-import { listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
+import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import {
   answerHeaders,
@@ -129,6 +129,7 @@ export class PeerServer {
           new Promise<void>((resolve) => {
             server.close(() => resolve());
             server.closeIdleConnections();
+            abortHandshakes(server);
           }),
       ),
     );

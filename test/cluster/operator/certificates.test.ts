@@ -40,7 +40,7 @@ describe("the certificates of members, as operators replace them", function () {
   async function three(ca: CertifiedKey): Promise<string[]> {
     place("ca.pem", ca.cert);
     for (const name of ["m1", "m2", "m3"]) {
-      placePair(name, certificate(name, { authority: ca }));
+      placePair(name, await certificate(name, { authority: ca }));
       members.push(await OperatedMember.prepare(folder, name));
     }
     const ports = await freePorts(3);
@@ -68,16 +68,17 @@ describe("the certificates of members, as operators replace them", function () {
     });
 
   it("a new authority and new certificates come under load, without a restart and without a failed request", async () => {
-    const [old, now] = [authority("Old"), authority("New")];
+    const [old, now] = [await authority("Old"), await authority("New")];
     const endpoints = await three(old);
-    const identityOf = (ca: CertifiedKey): Identity => {
-      const { cert, key } = certificate("client", { authority: ca });
+    const identityOf = async (ca: CertifiedKey): Promise<Identity> => {
+      const { cert, key } = await certificate("client", { authority: ca });
       return { ca: readFileSync(file("ca.pem")), cert: Buffer.from(cert), key: Buffer.from(key) };
     };
-    let identity = identityOf(old);
+    let identity = await identityOf(old);
     const load = { isOver: false, written: 0, failures: [] as unknown[] };
     const write = async (isEachAnew: boolean, name: string): Promise<void> => {
-      let client = connect({ endpoints, tls: identity });
+      let used = identity;
+      let client = connect({ endpoints, tls: used });
       while (!load.isOver) {
         try {
           await client.kv.put(name, String(load.written), { timeoutMs: 4_000 });
@@ -85,9 +86,11 @@ describe("the certificates of members, as operators replace them", function () {
         } catch (error) {
           load.failures.push(error);
         }
-        if (!isEachAnew) continue;
+        // A client that stayed connected with its old certificate would be disconnected in the last step.
+        if (!isEachAnew && used === identity) continue;
         client.close();
-        client = connect({ endpoints, tls: identity });
+        used = identity;
+        client = connect({ endpoints, tls: used });
       }
       client.close();
     };
@@ -95,20 +98,24 @@ describe("the certificates of members, as operators replace them", function () {
 
     place("ca.pem", old.cert + now.cert);
     await taken(1);
-    identity = identityOf(now);
-    for (const { name } of members) placePair(name, certificate(name, { authority: now }));
+    identity = await identityOf(now);
+    for (const { name } of members) placePair(name, await certificate(name, { authority: now }));
     await taken(2);
     await sleep(500);
     place("ca.pem", now.cert);
     await taken(3);
-    identity = identityOf(now);
+    identity = await identityOf(now);
     await sleep(1_000);
     load.isOver = true;
     await Promise.all(writers);
 
     assert.deepEqual(load.failures, []);
     assert.ok(load.written > 100, `${load.written} writes`);
-    const late = connect({ endpoints, tls: { ...identityOf(old), ca: identity.ca }, retryRoundsMax: 1 });
+    const late = connect({
+      endpoints,
+      tls: { ...(await identityOf(old)), ca: identity.ca },
+      retryRoundsMax: 1,
+    });
     await assert.rejects(late.kv.put("late", "x", { timeoutMs: 3_000 }));
     late.close();
     // Members connect anew, with the new certificates alone.

@@ -15,17 +15,17 @@ describe("What is told of certificates", () => {
   };
 
   it("is told of each in a file, of all in a directory, and of those that a member has made for itself", async () => {
-    const bundle = place("ca.pem", authority("old").cert + authority("new").cert);
+    const bundle = place("ca.pem", (await authority("old")).cert + (await authority("new")).cert);
     assert.deepEqual(
       (await certificatesAt(bundle)).map(({ name }) => name),
       ["old", "new"],
     );
-    const own = certificate("own");
+    const own = await certificate("own");
     place("own.crt", own.cert);
     place("own.key", own.key);
     for (const side of ["client", "peer"]) {
       mkdirSync(join(folder, "fixtures", side), { recursive: true });
-      place(`fixtures/${side}/cert.pem`, certificate(side).cert);
+      place(`fixtures/${side}/cert.pem`, (await certificate(side)).cert);
     }
     const found = await certificatesAt(folder);
     assert.deepEqual(
@@ -35,7 +35,7 @@ describe("What is told of certificates", () => {
   });
 
   it("has the time that is left in whole days", async () => {
-    const path = place("n.pem", certificate("n", { startWallMs: 0, endWallMs: 5 * 86_400_000 }).cert);
+    const path = place("n.pem", (await certificate("n", { startWallMs: 0, endWallMs: 5 * 86_400_000 })).cert);
     const [facts] = await certificatesAt(path);
     const left = (days: number): string | undefined => certificateRow(facts!, days * 86_400_000).at(-1);
     assert.deepEqual([left(0), left(3.9), left(4.5), left(5)], ["5 days", "1 day", "0 days", "ended"]);
@@ -43,7 +43,7 @@ describe("What is told of certificates", () => {
   });
 
   it("is an error where there is none", async () => {
-    for (const path of [place("k.pem", certificate("k").key), join(folder, "none")]) {
+    for (const path of [place("k.pem", (await certificate("k")).key), join(folder, "none")]) {
       await assert.rejects(certificatesAt(path), UsageError);
     }
   });

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
 import { connect } from "../../../src/client/index.ts";
+import { caFile, listenOnLoopback, threeLevels } from "../tls/tls-world.ts";
 import { unusedPort } from "./fake-server.ts";
 
 const pem = (name: string): Buffer => readFileSync(new URL(`../../suites/tls/${name}.pem`, import.meta.url));
@@ -31,6 +32,22 @@ describe("A client over TLS", () => {
       client.close();
     }
     assert.deepEqual([...new Set(told)], ["localhost", false]);
+  });
+
+  it("trusts an intermediate CA without its root", async () => {
+    const { intermediate, leaf } = await threeLevels();
+    const other = createServer({ ...leaf, ALPNProtocols: ["h2"] }, (socket) => socket.on("error", () => {}));
+    const client = connect({
+      endpoints: `127.0.0.1:${await listenOnLoopback(other)}`,
+      tls: { ca: caFile(intermediate) },
+    });
+    try {
+      const sent = once(other, "secureConnection").then(([socket]) => once(socket, "data"));
+      assert.match(String(await Promise.race([sent, client.kv.get("a")])), /^PRI/);
+    } finally {
+      client.close();
+      other.close();
+    }
   });
 
   it("ends a watch whose servers it does not trust, with what is wrong with their certificate (CVE-2020-15136, GHSA-j86v)", async () => {

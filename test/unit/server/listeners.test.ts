@@ -140,7 +140,7 @@ describe("The listeners of a server", () => {
   });
 
   it("tell who shows a certificate to the JSON gateway that it is nobody's user there (CVE-2018-16886)", async () => {
-    const ca = authority("CA");
+    const ca = await authority("CA");
     const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
     const caFile = join(folder, "ca.crt");
     writeFileSync(caFile, ca.cert);
@@ -151,7 +151,7 @@ describe("The listeners of a server", () => {
       "trusted-ca-file": caFile,
       "client-cert-auth": true,
     });
-    const alice = { ...certificate("alice", { authority: ca }), ca: readFileSync(tlsFile("cert")) };
+    const alice = { ...(await certificate("alice", { authority: ca })), ca: readFileSync(tlsFile("cert")) };
     const post = async (): Promise<number[]> => {
       const options = { port: clientPorts[0], method: "POST", path: "/v3/kv/range", ...alice };
       const one = httpsRequest(options).end('{"key":"YQ=="}');

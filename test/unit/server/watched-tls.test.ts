@@ -35,14 +35,14 @@ describe("Certificates that are replaced while a member runs", () => {
 
   beforeEach(async () => {
     [fs, clock, log] = [new SimFs({ seed: 1 }), new SimClock(), new RecordingLog()];
-    place(certificate("old"));
+    place(await certificate("old"));
     tls = await WatchedTls.open({ files, rules, fs, clock, log });
     tls.watch();
   });
   afterEach(() => tls.close());
 
   it("are taken within two seconds, and the log says so once", async () => {
-    const now = certificate("new");
+    const now = await certificate("new");
     place(now);
     await seconds(2);
     assert.equal(shown(), now.cert);
@@ -55,7 +55,7 @@ describe("Certificates that are replaced while a member runs", () => {
 
   it("stay as they are while only one of the two files is there, which the log says once", async () => {
     const before = shown();
-    const now = certificate("new");
+    const now = await certificate("new");
     place({ cert: now.cert });
     await seconds(9);
     assert.equal(shown(), before);
@@ -67,7 +67,7 @@ describe("Certificates that are replaced while a member runs", () => {
   });
 
   it("make no noise where the second file comes a moment after the first", async () => {
-    const now = certificate("new");
+    const now = await certificate("new");
     place({ cert: now.cert });
     await seconds(1);
     place({ key: now.key });
@@ -87,7 +87,7 @@ describe("Certificates that are replaced while a member runs", () => {
   it("are asked for in the log once a day, in the last month of those that are there", async () => {
     const days = (count: number): number => clock.wallMs() + count * 86_400_000;
     const soon = { startWallMs: 0, endWallMs: days(31) };
-    place(certificate("ending", soon));
+    place(await certificate("ending", soon));
     await seconds(3);
     assert.equal(log.lines.length, 1);
     clock.moveBy(1.5 * 86_400_000);
@@ -103,7 +103,7 @@ describe("Certificates that are replaced while a member runs", () => {
   it("are looked at no more after the end", async () => {
     const before = shown();
     tls.close();
-    place(certificate("new"));
+    place(await certificate("new"));
     await seconds(5);
     assert.equal(shown(), before);
   });

@@ -2,14 +2,15 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
-import { connect, createServer, type Server } from "node:tls";
-import { diallingOptions, type TlsMaterial, type TlsRules } from "../../../src/tls/index.ts";
-import { authority, certificate } from "./tls-world.ts";
+import { createServer, type Server } from "node:tls";
+import { connectTls, type TlsMaterial, type TlsRules } from "../../../src/tls/index.ts";
+import { authority, caFile, certificate, listenOnLoopback, serialsOf, threeLevels } from "./tls-world.ts";
+
+const ca = await authority("CA");
+const served = await certificate("server", { authority: ca });
+const own = { ...(await certificate("own", { authority: ca })), ca: Buffer.from(ca.cert) };
 
 describe("A dialler with TLS", () => {
-  const ca = authority("CA");
-  const served = certificate("server", { authority: ca });
-  const own = { ...certificate("own", { authority: ca }), ca: Buffer.from(ca.cert) };
   let server: Server;
   let port: number;
 
@@ -28,7 +29,7 @@ describe("A dialler with TLS", () => {
 
   async function dial(rules: Partial<TlsRules> = {}, material: Partial<TlsMaterial> = {}): Promise<string> {
     const source = { rules: { isClientCertRequired: true, ...rules }, material: { ...own, ...material } };
-    const socket = connect({ port, host: "127.0.0.1", ...diallingOptions(source, "127.0.0.1") });
+    const socket = connectTls(source, { port, host: "127.0.0.1" });
     const [said] = (await once(socket, "data")) as [Buffer];
     socket.destroy();
     return said.toString();
@@ -36,16 +37,47 @@ describe("A dialler with TLS", () => {
 
   it("shows its certificate, or the one that it has for those that it dials", async () => {
     assert.equal(await dial(), "own");
-    assert.equal(await dial({}, { dialling: certificate("other", { authority: ca }) }), "other");
+    assert.equal(await dial({}, { dialling: await certificate("other", { authority: ca }) }), "other");
   });
 
   it("speaks only with servers whose certificate is the authority's, allowed and not revoked", async () => {
     assert.equal(await dial({ allowedNames: ["server"] }), "own");
     await assert.rejects(dial({ allowedNames: ["another"] }), /authentication failed/);
     await assert.rejects(dial({ allowedHosts: ["another"] }), /authentication failed/);
-    await assert.rejects(dial({}, { ca: Buffer.from(authority("Other").cert) }), /certificate/);
+    await assert.rejects(dial({}, { ca: Buffer.from((await authority("Other")).cert) }), /certificate/);
     const revoked = new Set([new X509Certificate(served.cert).serialNumber]);
     await assert.rejects(dial({}, { revoked }), /revoked/);
+  });
+
+  it("trusts an intermediate CA without its root", async () => {
+    const { intermediate, leaf } = await threeLevels();
+    const other = createServer(leaf, (socket) => socket.end());
+    const source = { rules: { isClientCertRequired: true }, material: { ...own, ca: caFile(intermediate) } };
+    try {
+      await once(
+        connectTls(source, { host: "127.0.0.1", port: await listenOnLoopback(other) }).resume(),
+        "end",
+      );
+    } finally {
+      other.close();
+    }
+  });
+
+  it("sends no data to a server whose certificate is revoked", async () => {
+    let received = "";
+    const other = createServer(served, (socket) =>
+      socket.on("error", () => {}).on("data", (data) => (received += data)),
+    );
+    const source = {
+      rules: { isClientCertRequired: true },
+      material: { ...own, revoked: serialsOf(served) },
+    };
+    const socket = connectTls(source, { host: "127.0.0.1", port: await listenOnLoopback(other) });
+    socket.write("secret");
+    const [error] = await once(socket, "error");
+    await once(other.close(), "close");
+    assert.match(String(error), /revoked/);
+    assert.equal(received, "");
   });
 
   it("speaks with everybody where certificates are self-signed", async () => {

@@ -15,12 +15,13 @@ import {
   type TlsSource,
   verifiedCommonName,
 } from "../../../src/tls/index.ts";
-import { authority, canRenegotiate, certificate } from "./tls-world.ts";
+import { authority, caFile, canRenegotiate, certificate, serialsOf, threeLevels } from "./tls-world.ts";
+
+const ca = await authority("CA");
+const pair = await certificate("server", { authority: ca });
+const member = await certificate("n1", { authority: ca, hosts: ["a.example", "10.0.0.1"] });
 
 describe("A listener with TLS", () => {
-  const ca = authority("CA");
-  const pair = certificate("server", { authority: ca });
-  const member = certificate("n1", { authority: ca, hosts: ["a.example", "10.0.0.1"] });
   const open: Server[] = [];
   const refusals: LogFields[] = [];
 
@@ -62,8 +63,8 @@ describe("A listener with TLS", () => {
 
   it("closes all others, and says in the log whom and why, as etcd does", async () => {
     const { port } = await listen();
-    const stranger = certificate("stranger", { authority: authority("CA") });
-    const late = certificate("late", { authority: ca, startWallMs: 0, endWallMs: 1_000 });
+    const stranger = await certificate("stranger", { authority: await authority("CA") });
+    const late = await certificate("late", { authority: ca, startWallMs: 0, endWallMs: 1_000 });
     for (const [shown, reason] of [
       [undefined, "tls: client didn't provide a certificate"],
       [stranger, "tls: failed to verify certificate: x509: certificate signed by unknown authority"],
@@ -114,8 +115,8 @@ describe("A listener with TLS", () => {
   });
 
   it("refuses revoked certificates, also where it is one between the client's and the authority", async () => {
-    const between = certificate("between", { authority: ca, isAuthority: true });
-    const leaf = certificate("leaf", { authority: between });
+    const between = await certificate("between", { authority: ca, isAuthority: true });
+    const leaf = await certificate("leaf", { authority: between });
     const chained = { cert: leaf.cert + between.cert, key: leaf.key };
     const { port, source } = await listen();
     assert.equal(await said(port, chained), "hello leaf");
@@ -126,6 +127,37 @@ describe("A listener with TLS", () => {
       assert.match(String(refusals.at(-1)?.["error"]), /revoked/);
       assert.equal(await said(port, member), "hello n1");
     }
+  });
+
+  it("trusts an intermediate CA without its root, also after the CA file was replaced", async () => {
+    const { root, intermediate, leaf } = await threeLevels();
+    const { port, source } = await listen({}, { ca: caFile(intermediate) });
+    assert.equal(await said(port, leaf), "hello leaf");
+    assert.equal(await said(port, await certificate("sibling", { authority: root })), "");
+    source.material = { ...source.material, ca: caFile(ca, intermediate), revoked: serialsOf(member) };
+    assert.equal(await said(port, leaf), "hello leaf");
+  });
+
+  it("rejects a revoked intermediate CA that is preceded by an expired, forged intermediate", async () => {
+    const { root, intermediate, leaf } = await threeLevels();
+    const chain = {
+      cert: leaf.cert.replace(intermediate.cert, expiredCopyOf(intermediate) + intermediate.cert),
+      key: leaf.key,
+    };
+    for (const trusted of [caFile(root), caFile(root, intermediate)]) {
+      const { port, source } = await listen({}, { ca: trusted });
+      assert.equal(await said(port, chain), "hello leaf", "OpenSSL ignores the copy");
+      source.material = { ...source.material, revoked: serialsOf(intermediate) };
+      assert.equal(await said(port, chain), "");
+    }
+  });
+
+  it("rejects a handshake that began before its CA was replaced", async () => {
+    const { port, source } = await listen();
+    const next = { ...source.material, ca: caFile(await authority("next")) };
+    open[0]!.once("keylog", () => (source.material = next));
+    assert.equal(await said(port, member), "");
+    assert.match(String(refusals[0]?.["error"]), /no valid chain/);
   });
 
   for (const isClientCertRequired of [true, false]) {
@@ -173,9 +205,9 @@ describe("A listener with TLS", () => {
       return socket;
     };
     const old = await dial(ca, member);
-    const newCa = authority("New CA");
-    source.material = { ...certificate("server", { authority: newCa }), ca: Buffer.from(newCa.cert) };
-    const now = await dial(newCa, certificate("n1", { authority: newCa }));
+    const newCa = await authority("New CA");
+    source.material = { ...(await certificate("server", { authority: newCa })), ca: Buffer.from(newCa.cert) };
+    const now = await dial(newCa, await certificate("n1", { authority: newCa }));
     await assert.rejects(dial(ca, member));
     await delay(20);
     held[0]!.write("still here");
@@ -226,6 +258,15 @@ describe("A listener with TLS", () => {
     return text;
   }
 });
+
+/** Returns a forgery with the same subject and key, another serial number, and an expiry date in the year 2000. */
+function expiredCopyOf({ cert }: CertifiedKey): string {
+  const { raw, serialNumber, validTo } = new X509Certificate(cert);
+  const copy = Buffer.from(raw);
+  copy[copy.indexOf(Buffer.from(serialNumber, "hex")) + 8]! ^= 1;
+  copy.write("00", copy.indexOf(new Date(validTo).toISOString().replaceAll(/\D/g, "").slice(2, 14)));
+  return new X509Certificate(copy).toString();
+}
 
 interface Listening {
   readonly port: number;

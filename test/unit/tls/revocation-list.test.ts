@@ -4,40 +4,43 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readRevocationList } from "../../../src/tls/index.ts";
-import { authority, certificate, revocationList } from "./tls-world.ts";
+import { authority, certificate, revocationList, serialsOf } from "./tls-world.ts";
 
-describe("A list of revoked certificates", () => {
+const ca = await authority("CA");
+const derOf = (pem: Buffer): Buffer =>
+  Buffer.from(pem.toString().replaceAll(/-----.*-----|\n/g, ""), "base64");
+
+describe("readRevocationList", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-crl-"));
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  const listOf = (...revoked: string[]): Buffer => revocationList(folder, authority("CA"), revoked);
-
-  it("names certificates by the serial numbers that Node knows them by, in PEM and in DER", () => {
-    const certs = Array.from({ length: 4 }, (_, i) => certificate(`n${i}`).cert);
-    const serials = new Set(certs.map((cert) => new X509Certificate(cert).serialNumber));
-    const pem = listOf(...certs);
-    assert.deepEqual(readRevocationList(pem), serials);
-    const der = Buffer.from(pem.toString().replaceAll(/-----.*-----|\n/g, ""), "base64");
-    assert.deepEqual(readRevocationList(der), serials);
-    const one = certificate("late").cert;
-    const both = Buffer.concat([pem, listOf(one)]);
-    assert.deepEqual(readRevocationList(both), new Set([...serials, new X509Certificate(one).serialNumber]));
+  it("returns serial numbers in Node's format from DER, PEM and concatenated PEM", async () => {
+    const [a, b, c] = [await certificate("a"), await certificate("b"), await certificate("c")];
+    const pem = revocationList(folder, ca, [a.cert, b.cert]);
+    assert.deepEqual(await readRevocationList(pem), serialsOf(a, b));
+    assert.deepEqual(await readRevocationList(derOf(pem)), serialsOf(a, b));
+    const both = Buffer.concat([pem, revocationList(folder, ca, [c.cert])]);
+    assert.deepEqual(await readRevocationList(both), serialsOf(a, b, c));
   });
 
-  it("may be empty", () => {
-    assert.deepEqual(readRevocationList(listOf()), new Set());
+  it("reads an empty CRL", async () => {
+    assert.deepEqual(await readRevocationList(revocationList(folder, ca, [])), new Set());
   });
 
-  it("is nothing else: a certificate, text, or part of a list", () => {
-    const list = listOf(certificate("n").cert);
-    const half = Buffer.from(list.toString().replaceAll(/-----.*-----|\n/g, ""), "base64").subarray(0, -9);
-    for (const other of [
-      Buffer.from("text"),
-      Buffer.alloc(0),
-      new X509Certificate(certificate("n").cert).raw,
-      half,
-    ]) {
-      assert.throws(() => readRevocationList(other));
+  it("reads a CRL with 4,096 entries, including serial numbers with a leading zero or a high bit", async () => {
+    const serials = Array.from({ length: 4_096 }, (_, i) =>
+      (0x100 + 15 * i).toString(16).toUpperCase().padStart(4, "0"),
+    );
+    const index = serials
+      .map((serial) => `R\t400101000000Z\t200101000000Z\t${serial}\tunknown\t/CN=n\n`)
+      .join("");
+    assert.deepEqual(await readRevocationList(revocationList(folder, ca, [], index)), new Set(serials));
+  });
+
+  it("rejects text, an empty file, a certificate and a truncated CRL", async () => {
+    const truncated = derOf(revocationList(folder, ca, [ca.cert])).subarray(0, -9);
+    for (const file of [Buffer.from("text"), Buffer.alloc(0), new X509Certificate(ca.cert).raw, truncated]) {
+      await assert.rejects(readRevocationList(file));
     }
   });
 });

@@ -1,4 +1,5 @@
 import { isIP } from "node:net";
+import type { TLSSocket } from "node:tls";
 import type { RequestHandler } from "express";
 import { sendPlainError } from "./errors.ts";
 
@@ -39,8 +40,9 @@ export function hostCheck(hosts: readonly string[], isAddressAllowed: boolean): 
   const allowed = new Set(hosts.map((host) => host.toLowerCase()));
   return (req, res, next) => {
     const host = hostName(req.headers.host ?? "");
+    const isTls = (req.socket as Partial<TLSSocket>).encrypted === true;
     const isAddress = isAddressAllowed && (host === "" || isIP(host) !== 0);
-    if (isAddress || allowed.has("*") || allowed.has(host)) {
+    if (isTls || isAddress || allowed.has("*") || allowed.has(host)) {
       next();
       return;
     }

@@ -33,7 +33,7 @@ export interface HttpAppOptions {
   readonly serverVersion: string;
   /** Flag --cors: "*" or origins; empty sends no CORS headers. */
   readonly corsOrigins: readonly string[];
-  /** Flag --host-whitelist: "*" or host names; pass ["*"] for TLS listeners. The surface "keys" serves addresses too. */
+  /** Flag --host-whitelist: "*" or host names. Requests over TLS are exempt. The surface "keys" serves addresses too. */
   readonly hostWhitelist: readonly string[];
   /** Of the surface "client", unless it is switched off. */
   readonly gateway?: GatewayOptions;

@@ -6,7 +6,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/log.ts";
 import { freeSocketPath } from "../../../lib/socket-path.ts";
-import { listeningOptions, secure, type TlsSource } from "../../../tls/index.ts";
+import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../../tls/index.ts";
 import type { ConnectionRoom } from "../connection-room.ts";
 import type { WritesAnswered } from "../transport.ts";
 import { declaredLength } from "./body.ts";
@@ -120,6 +120,7 @@ export class HttpEndpoint {
   async close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void> {
     // Takes no more of them; the close() of http.Server would cut off answers that are on their way.
     NetServer.prototype.close.call(this.#server);
+    abortHandshakes(this.#server);
     await this.#answers.close(graceMs, writesAnswered);
     this.#server.close();
   }

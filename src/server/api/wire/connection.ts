@@ -1,4 +1,5 @@
 import type { Duplex } from "node:stream";
+import { TLSSocket } from "node:tls";
 import { AssertionError } from "../../../lib/assert.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/int-map.ts";
@@ -170,6 +171,10 @@ export class Connection implements StreamHost, FrameSink {
       hooks.onClosed(this);
     });
     socket.on("error", (error) => options.log.debug("connection error", { error }));
+  }
+
+  get isTls(): boolean {
+    return this.#socket instanceof TLSSocket;
   }
 
   get commonName(): string | undefined {

@@ -76,8 +76,8 @@ export class HttpStream extends WireStream {
     this.#halves = [client, server];
     // One half does not hear of the other's end when that is no regular one.
     server.once("close", () => client.destroy());
-    const { peer, commonName } = this.host;
-    this.#serve(Object.assign(server, { remoteAddress: peer.replace(/:\d+$/, ""), commonName }));
+    const { peer, commonName, isTls: encrypted } = this.host;
+    this.#serve(Object.assign(server, { remoteAddress: peer.replace(/:\d+$/, ""), commonName, encrypted }));
     let request: ClientRequest;
     try {
       request = httpRequest({

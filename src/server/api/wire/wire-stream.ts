@@ -9,6 +9,7 @@ export interface StreamHost {
   readonly peer: string;
   /** As CallContext.commonName. */
   readonly commonName: string | undefined;
+  readonly isTls: boolean;
   /** So many bytes of DATA frames are out of the way: the peer gets credit for them. */
   consumed(stream: WireStream, bytes: number): void;
   /** Ends the stream with RST_STREAM. */

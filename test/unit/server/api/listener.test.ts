@@ -8,6 +8,7 @@ import { setTimeout as sleep, setImmediate as turnEnd } from "node:timers/promis
 import { connect as connectTls } from "node:tls";
 import { Listeners } from "../../../../src/server/api/listener.ts";
 import { transportOptions } from "../../../suites/transport-suite.ts";
+import { abandonHandshake } from "../../tls/tls-world.ts";
 
 const tlsFile = (name: string): Buffer =>
   readFileSync(new URL(`../../../suites/tls/${name}`, import.meta.url));
@@ -18,6 +19,18 @@ describe("The listener of a TLS port", () => {
     rules: { isClientCertRequired: false },
     material: { cert, key: tlsFile("localhost.key.pem") },
   };
+
+  for (const isPlainToo of [false, true]) {
+    it(`closes an abandoned handshake when it stops accepting${isPlainToo ? ", on a port that also serves plain text" : ""}`, async () => {
+      const listeners = new Listeners({ ...transportOptions, tls, isPlainToo }, () => {});
+      const client = await abandonHandshake(await listeners.listen());
+      listeners.stopAccepting();
+      // A destroyed socket closes in the next iteration of the event loop, long before the handshake would time out.
+      for (let i = 0; i < 3; i++) await turnEnd();
+      client.destroy();
+      assert.equal(listeners.openConnections, 0);
+    });
+  }
 
   it("leaves nothing on a closed socket that listens to it: V8 may keep the socket for long", async () => {
     let told: (socket: Socket) => void = () => {};

@@ -16,10 +16,10 @@ const key = pem("localhost.key.pem");
 const mutual: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } };
 
 describe("The certificate of a member", () => {
-  const madeOutTo = (name: string, ...hosts: readonly string[]): PeerCertificate =>
-    new X509Certificate(certificate(name, { hosts }).cert).toLegacyObject();
+  const madeOutTo = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
+    new X509Certificate((await certificate(name, { hosts })).cert).toLegacyObject();
 
-  it("is made out to its name, or to the host of one of its peer URLs", () => {
+  it("is made out to its name, or to the host of one of its peer URLs", async () => {
     const owner = {
       name: "m1",
       peerUrls: [
@@ -38,16 +38,19 @@ describe("The certificate of a member", () => {
       ["", "10.0.0.1"],
       ["10.0.0.1", "b.example"],
     ] as const) {
-      assert.ok(isCertificateOf(madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
+      assert.ok(isCertificateOf(await madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
     }
     for (const [name, ...hosts] of [
       ["m2", "b.example"],
       ["", "10.0.0.2"],
       ["", "a.example.org"],
     ] as const) {
-      assert.ok(!isCertificateOf(madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
+      assert.ok(!isCertificateOf(await madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
     }
-    assert.ok(!isCertificateOf(madeOutTo("", "b.example"), { name: "", peerUrls: [] }), "no name is no name");
+    assert.ok(
+      !isCertificateOf(await madeOutTo("", "b.example"), { name: "", peerUrls: [] }),
+      "no name is no name",
+    );
   });
 
   describe("where members must show one", () => {

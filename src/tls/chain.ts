@@ -1,0 +1,79 @@
+import { X509Certificate } from "node:crypto";
+import { type DetailedPeerCertificate, rootCertificates } from "node:tls";
+import { certificatesIn } from "./pem.ts";
+import type { Trust } from "./source.ts";
+
+/** Maximum number of certificates that are read from a reported chain. It bounds the signature checks for one connection. */
+const CHAIN_LENGTH_MAX = 10;
+
+/**
+ * Returns why a certificate that OpenSSL has accepted must be rejected under `trust`, or undefined if it is acceptable. This
+ * function only ever rejects more than OpenSSL does. It checks revocation, and rechecks open connections when `trust` changes.
+ */
+export function validateChain(
+  certificate: DetailedPeerCertificate,
+  { ca, revoked }: Trust,
+): string | undefined {
+  const anchors = anchorsIn(ca);
+  const chain = verifiedChain(certificate, anchors);
+  // A root cannot be revoked, and its serial number may equal that of a certificate that it has issued.
+  const listed = chain.find(
+    (each, depth) => revoked?.has(each.serialNumber) && (depth === 0 || each.subject !== each.issuer),
+  );
+  if (listed !== undefined)
+    return `transport: certificate serial ${listed.serialNumber.toLowerCase()} revoked`;
+  if (chain.some((each) => anchors.some(({ raw }) => raw.equals(each.raw)))) return undefined;
+  return "tls: failed to verify certificate: no valid chain to a trusted CA among the presented certificates";
+}
+
+/**
+ * Returns the certificate followed by all of its direct and indirect issuers whose signatures verify.
+ *
+ * Node does not expose the chain that OpenSSL has verified. It links the certificates that the other side sent by name only,
+ * so the reported issuers are merely candidates: any of them may be forged.
+ */
+function verifiedChain(
+  certificate: DetailedPeerCertificate,
+  anchors: readonly X509Certificate[],
+): X509Certificate[] {
+  const chain = [new X509Certificate(certificate.raw)];
+  const candidates = new Set([...anchors, ...reportedIssuers(certificate)]);
+  for (const subject of chain) {
+    for (const candidate of candidates) {
+      if (!isIssuer(candidate, subject)) continue;
+      candidates.delete(candidate);
+      chain.push(candidate);
+    }
+  }
+  return chain;
+}
+
+function reportedIssuers(certificate: DetailedPeerCertificate): X509Certificate[] {
+  const issuers: X509Certificate[] = [];
+  for (let each = certificate, length = 1; length < CHAIN_LENGTH_MAX; length++) {
+    const issuer: DetailedPeerCertificate | undefined = each.issuerCertificate;
+    if (issuer === undefined || issuer === each) break;
+    issuers.push(new X509Certificate(issuer.raw));
+    each = issuer;
+  }
+  return issuers.filter(({ ca }) => ca);
+}
+
+function isIssuer(issuer: X509Certificate, subject: X509Certificate): boolean {
+  if (!subject.checkIssued(issuer)) return false;
+  // OpenSSL reads the system clock too.
+  const nowMs = Date.now();
+  const isCurrent = Date.parse(issuer.validFrom) <= nowMs && nowMs <= Date.parse(issuer.validTo);
+  return isCurrent && subject.verify(issuer.publicKey);
+}
+
+const parsedAnchors = new WeakMap<object, readonly X509Certificate[]>();
+
+function anchorsIn(ca: Buffer | undefined): readonly X509Certificate[] {
+  const key = ca ?? rootCertificates;
+  const anchors =
+    parsedAnchors.get(key) ??
+    (ca === undefined ? rootCertificates : certificatesIn(ca)).map((pem) => new X509Certificate(pem));
+  parsedAnchors.set(key, anchors);
+  return anchors;
+}

@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import type { DetailedPeerCertificate } from "node:tls";
+import { validateChain } from "../../../src/tls/chain.ts";
+import type { CertifiedKey } from "../../../src/tls/index.ts";
+import { authority, caFile, certificate, serialsOf, threeLevels } from "./tls-world.ts";
+
+const { root, intermediate, leaf } = await threeLevels();
+
+/** Links certificates as `getPeerCertificate(true)` does. */
+function reported(first: CertifiedKey, ...[next, ...rest]: readonly CertifiedKey[]): DetailedPeerCertificate {
+  const issuerCertificate = next && reported(next, ...rest);
+  return {
+    ...new X509Certificate(first.cert).toLegacyObject(),
+    issuerCertificate,
+  } as DetailedPeerCertificate;
+}
+
+describe("validateChain", () => {
+  it("accepts a chain that ends at a root, an intermediate or a leaf in the CA file", () => {
+    for (const anchor of [root, intermediate, leaf]) {
+      const ca = Buffer.from(new X509Certificate(anchor.cert).toString());
+      assert.equal(validateChain(reported(leaf, intermediate), { ca, revoked: new Set() }), undefined);
+    }
+  });
+
+  it("rejects a chain whose intermediate is not reported, because the intermediate may be revoked", () => {
+    assert.match(validateChain(reported(leaf), { ca: caFile(root) }) ?? "", /no valid chain/);
+  });
+
+  it("rejects a reported issuer that has the right name but did not sign the certificate", async () => {
+    const namesake = await certificate("intermediate", { authority: root, isAuthority: true });
+    assert.match(validateChain(reported(leaf, namesake, root), { ca: caFile(root) }) ?? "", /no valid chain/);
+  });
+
+  it("rejects a reported root that is not in the CA file", async () => {
+    for (const ca of [caFile(await authority("root")), undefined]) {
+      assert.match(validateChain(reported(leaf, intermediate, root), { ca }) ?? "", /no valid chain/);
+    }
+  });
+
+  it("rejects a revoked intermediate in the CA file even if the client omits it", () => {
+    const trust = { ca: caFile(root, intermediate), revoked: serialsOf(intermediate) };
+    assert.match(validateChain(reported(leaf), trust) ?? "", /revoked/);
+  });
+
+  it("ignores a CRL entry that has the root's serial number", () => {
+    assert.equal(
+      validateChain(reported(leaf, intermediate), { ca: caFile(root), revoked: serialsOf(root) }),
+      undefined,
+    );
+  });
+
+  it("follows a chain of at most 10 certificates", async () => {
+    const chain: [CertifiedKey, ...CertifiedKey[]] = [intermediate];
+    while (chain.length < 11) {
+      chain.unshift(await certificate(`level ${chain.length}`, { authority: chain[0], isAuthority: true }));
+    }
+    const [first, second = first, ...rest] = chain;
+    assert.equal(validateChain(reported(second, ...rest), { ca: caFile(root) }), undefined);
+    assert.match(
+      validateChain(reported(first, second, ...rest), { ca: caFile(root) }) ?? "",
+      /no valid chain/,
+    );
+  });
+});
