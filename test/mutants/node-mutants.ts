@@ -271,7 +271,7 @@ export const nodeMutants: readonly Mutant[] = [
     number: 142,
     rule: "answered commands make room for others",
     file: "proposals.ts",
-    from: "    this.#sizeBytes -= waiter.sizeBytes;\n",
+    from: "    this.#sizeBytes -= waiter.data.length;\n",
     to: "",
   },
   {
@@ -587,5 +587,13 @@ export const nodeMutants: readonly Mutant[] = [
     file: "lease-keeper.ts",
     from: "          if (!(await this.#renewAgain(id))) break;\n",
     to: "",
+  },
+  {
+    number: 193,
+    rule: "a log entry is taken for a pending proposal only if the bytes match",
+    file: "proposals.ts",
+    from: "return left === right || Buffer.compare(left, right) === 0;",
+    to: "return true;",
+    tests: ["test/sim/reverted-member.test.ts"],
   },
 ];

@@ -50,6 +50,7 @@ export class LogMember {
       slowMs: 1_000,
       observer: undefined,
       sink: {
+        matches: () => true,
         proposed: () => undefined,
         forwarded: () => undefined,
         resolve: (sequence, answer) => this.#answers.push([sequence, answer]),

@@ -234,4 +234,11 @@ export const mendedFaults: readonly MendedFault[] = [
     faults: ["leader move"],
     storage: "memory",
   },
+  {
+    name: "a member that is reverted with its memory applies a cached command instead of the log entry",
+    mutants: [193],
+    broken: /equal answers|equal revisions|revisions go up by one/,
+    faults: ["memory revert"],
+    storage: "memory",
+  },
 ];

@@ -1,5 +1,6 @@
 import { flagsOf, peerUrlOf } from "./flags.ts";
 import { LATE_MS_MAX } from "./lateness.ts";
+import { discardedProposals } from "./memory-revert.ts";
 import { mistakes } from "./operator.ts";
 import { drawPartition } from "./partitions.ts";
 import type { Random } from "./random.ts";
@@ -133,6 +134,9 @@ export class Nemesis {
       case "crowd":
         this.#crowd(member);
         return;
+      case "memory revert":
+        this.#revertWithMemory(running, leaders[0]);
+        return;
       case "leader move": {
         const others = running.filter((other) => other !== member);
         if (others.length === 0) return;
@@ -141,6 +145,18 @@ export class Nemesis {
         return;
       }
     }
+  }
+
+  /** Reverts a follower to a snapshot of its memory and disk. See memory-revert.ts for the model. */
+  #revertWithMemory(running: readonly WorldMember[], leader: WorldMember | undefined): void {
+    const followers = running.filter((member) => member !== leader && member.client !== undefined);
+    if (leader === undefined || followers.length === 0) return;
+    const member = this.#random.pick(followers);
+    this.#count("memory reverts");
+    member.process.pause();
+    for (const entry of discardedProposals(member.id, member.state!, this.#random.between(1, 5)))
+      this.#world.network.intrude(leader.id, entry);
+    this.#later(this.#random.around(500), "memory restored", () => member.process.resume());
   }
 
   /** So many clients connect, and say nothing, that there is no room for all. */

@@ -19,6 +19,7 @@ export const faultKinds = [
   "stranger",
   "greedy client",
   "crowd",
+  "memory revert",
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
@@ -63,6 +64,7 @@ const HARSH_SHARE = 0.3;
 const STRANGER_SHARE = 0.2;
 const GREEDY_SHARE = 0.2;
 const CROWD_SHARE = 0.2;
+const MEMORY_REVERT_SHARE = 0.2;
 const COMPARED_SHARE = 0.4;
 
 export function drawWorldSettings(
@@ -74,7 +76,7 @@ export function drawWorldSettings(
 ): WorldSettings {
   const heartbeatMs = random.pick([50, 100]);
   // These and comparisons are drawn behind all else: seeds that documents name keep their course.
-  const late: readonly FaultKind[] = ["stranger", "greedy client", "crowd"];
+  const late: readonly FaultKind[] = ["stranger", "greedy client", "crowd", "memory revert"];
   const others = faultKinds.filter((kind) => !late.includes(kind));
   const enabled = random.shuffled(others).slice(0, random.between(2, others.length));
   const settings = {
@@ -130,5 +132,6 @@ export function drawWorldSettings(
   if (hasStranger) more.push("stranger");
   if (hasGreedyClient) more.push("greedy client");
   if (hasCrowd) more.push("crowd");
+  if (faults === undefined && random.chance(MEMORY_REVERT_SHARE)) more.push("memory revert");
   return { ...{ ...settings, network, lateness, isCompared }, faults: [...settings.faults, ...more] };
 }

@@ -32,6 +32,8 @@ interface Batch {
 
 /** What the applier needs of the member, and tells it. */
 export interface ApplierSink {
+  /** Returns whether the proposal that is pending under `sequence` has exactly the bytes `data`. */
+  matches(sequence: number, data: Uint8Array): boolean;
   /** What was proposed in this run under that sequence number, where it is still at hand. */
   proposed(sequence: number): ProposedCommand | undefined;
   /** What another member has proposed here, where it is still at hand: by the bytes of its entry. */
@@ -207,7 +209,7 @@ export class Applier {
     if (entry.type !== entryType.normal) {
       const change = entry.type === entryType.confChange ? confChangeInLog(entry.data) : undefined;
       if (change === undefined) this.#sayMeaningless(entry);
-      else this.#applyConfChange(change);
+      else this.#applyConfChange(change, entry.data);
       return this.#clock.nowMs();
     }
     const proposed = decoded ?? this.#proposedIn(entry);
@@ -222,7 +224,7 @@ export class Applier {
       this.#passOver(id, novelty);
       return this.#clock.nowMs();
     }
-    const succeeded = this.#applyCommand(command, caller, this.#isOurs(id) ? id.sequence : 0, isLoaded);
+    const succeeded = this.#applyCommand(command, caller, this.#pendingSequence(id, entry.data), isLoaded);
     return succeeded instanceof Promise
       ? succeeded.then((hasSucceeded) => this.#ended(entry, command, hasSucceeded, startMs))
       : this.#ended(entry, command, succeeded, startMs);
@@ -255,8 +257,9 @@ export class Applier {
     return endMs;
   }
 
-  #applyConfChange(change: ConfChange): void {
+  #applyConfChange(change: ConfChange, data: Uint8Array): void {
     const { id } = decodeMemberChange(change.context);
+    const sequence = this.#pendingSequence(id, data);
     // It has a number among the commands of its run, and raft sees to it that it comes once.
     if (id.proposer !== 0n) this.#state.admit(id);
     try {
@@ -264,23 +267,24 @@ export class Applier {
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
       this.#sink.confChange({ ...change, nodeId: 0n });
-      if (this.#isOurs(id)) this.#sink.reject(id.sequence, error);
+      if (sequence > 0) this.#sink.reject(sequence, error);
       return;
     }
     this.#sink.confChange(change);
     this.#sink.membersChanged();
-    if (this.#isOurs(id)) this.#sink.resolve(id.sequence, this.#state.membership.list());
+    if (sequence > 0) this.#sink.resolve(sequence, this.#state.membership.list());
   }
 
   /** The command of an entry, if it holds one that means something. One that this member has proposed need not be decoded again. */
   #proposedIn({ type, data }: Entry): ProposedCommand | undefined {
     if (type !== entryType.normal || data.length === 0) return undefined;
     const sequence = this.#ownSequence(data);
-    const atHand = sequence > 0 ? this.#sink.proposed(sequence) : this.#sink.forwarded(data);
+    const isPending = sequence > 0 && this.#sink.matches(sequence, data);
+    const atHand = isPending ? this.#sink.proposed(sequence) : this.#sink.forwarded(data);
     return atHand ?? proposedInLog(data);
   }
 
-  /** False: the state refused the command. `sequence`: 0 when it is not of this run. */
+  /** False: the state refused the command. `sequence` is 0 if no caller on this member waits for it. */
   #applyCommand(
     command: Command,
     caller: ProposedCommand["caller"],
@@ -313,6 +317,14 @@ export class Applier {
     else if (command.kind === "leaseGrant") this.#sink.leaseGranted(command.ttl);
     if (sequence > 0) this.#sink.resolve(sequence, answer);
     return true;
+  }
+
+  /**
+   * Returns the sequence number of the pending proposal that the entry contains, or 0. The id alone is not enough: a process that
+   * was reverted to an earlier memory snapshot uses ids again for different commands.
+   */
+  #pendingSequence(id: CommandId, data: Uint8Array): number {
+    return this.#isOurs(id) && this.#sink.matches(id.sequence, data) ? id.sequence : 0;
   }
 
   #isOurs(id: CommandId): boolean {

@@ -8,6 +8,7 @@ import { Applier, type ApplierSink } from "./applier.ts";
 const BITE_ENTRIES = 1_000;
 
 const nobody: ApplierSink = {
+  matches: () => false,
   proposed: () => undefined,
   forwarded: () => undefined,
   resolve() {},

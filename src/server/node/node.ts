@@ -270,6 +270,7 @@ export class MemberNode implements ServerNode {
       run,
       requestSizeBytesMax: this.#options.requestSizeBytesMax,
       appliedIndex: () => this.#state.appliedIndex,
+      lastAppliedSequence: (current) => this.#state.lastSequenceOf(current),
       isAuthenticated: () => this.#state.access.users.isEnabled,
       wake: () => this.#consensus.wake(),
       isEnded: () => this.#isEnded,
@@ -291,6 +292,7 @@ export class MemberNode implements ServerNode {
     return new Applier({
       ...{ state: this.#state, clock: this.#clock, log: this.#log, run, slowMs: slowApplyMs, observer },
       sink: {
+        matches: (sequence, data) => this.#proposals.matches(sequence, data),
         proposed: (sequence) => this.#proposals.proposed(sequence),
         forwarded: (data) => this.#forwarded.take(data),
         resolve: (sequence, answer) => this.#proposals.resolve(sequence, answer),

@@ -7,7 +7,8 @@ import type { ProposedCommand } from "../state/index.ts";
 
 class Waiter extends Pending<unknown> {
   readonly deadlineMs: number;
-  readonly sizeBytes: number;
+  /** The bytes of the log entry. */
+  readonly data: Uint8Array;
   readonly proposed: ProposedCommand | undefined;
   /** Set where it may come into the log twice. */
   readonly repeatable: Uint8Array | undefined;
@@ -16,10 +17,10 @@ class Waiter extends Pending<unknown> {
   /** Its place among all that leaders were given. */
   turn = 0;
 
-  constructor(deadlineMs: number, sizeBytes: number, options: WaitOptions) {
+  constructor(deadlineMs: number, data: Uint8Array, options: WaitOptions) {
     super();
     this.deadlineMs = deadlineMs;
-    this.sizeBytes = sizeBytes;
+    this.data = data;
     this.proposed = options.proposed;
     this.repeatable = options.repeatable;
     this.term = options.term;
@@ -95,11 +96,11 @@ export class Proposals {
   }
 
   /** Waits for the answer to command `sequence`. */
-  wait(sequence: number, sizeBytes: number, options: WaitOptions): Pending<unknown> {
-    const waiter = new Waiter(this.#clock.nowMs() + this.#limits.timeoutMs, sizeBytes, options);
+  wait(sequence: number, data: Uint8Array, options: WaitOptions): Pending<unknown> {
+    const waiter = new Waiter(this.#clock.nowMs() + this.#limits.timeoutMs, data, options);
     waiter.turn = ++this.#turns;
     this.#sequenceLast = Math.max(this.#sequenceLast, sequence);
-    this.#sizeBytes += sizeBytes;
+    this.#sizeBytes += data.length;
     this.#waiters.set(sequence, waiter);
     return waiter;
   }
@@ -107,6 +108,15 @@ export class Proposals {
   /** Whether the command is still waited for. */
   isPending(sequence: number): boolean {
     return this.#waiters.get(sequence) !== undefined;
+  }
+
+  /** Returns whether `data`, the bytes of a log entry, is exactly the command that is pending under `sequence`. */
+  matches(sequence: number, data: Uint8Array): boolean {
+    const waiter = this.#waiters.get(sequence);
+    if (waiter === undefined) return false;
+    return (
+      areEqual(waiter.data, data) || (waiter.repeatable !== undefined && areEqual(waiter.repeatable, data))
+    );
   }
 
   /** What is waited for, where it was given to `wait`. */
@@ -238,11 +248,15 @@ export class Proposals {
     const waiter = this.#waiters.get(sequence);
     if (waiter === undefined) return undefined;
     this.#waiters.delete(sequence);
-    this.#sizeBytes -= waiter.sizeBytes;
+    this.#sizeBytes -= waiter.data.length;
     if (this.#idle !== undefined && this.pending === 0) {
       this.#idle.resolve();
       this.#idle = undefined;
     }
     return waiter;
   }
+}
+
+function areEqual(left: Uint8Array, right: Uint8Array): boolean {
+  return left === right || Buffer.compare(left, right) === 0;
 }

@@ -4,7 +4,7 @@ import { limits } from "../../lib/limits.ts";
 import type { Pending } from "../../lib/pending.ts";
 import type { Caller } from "../auth/index.ts";
 import { LEASE_TIME_UNKNOWN } from "../lease/index.ts";
-import type { ConfChangeType, RawNode } from "../raft/index.ts";
+import { type ConfChangeType, encodeConfChange, type RawNode } from "../raft/index.ts";
 import {
   type Command,
   type CommandId,
@@ -35,6 +35,8 @@ export interface ProposerOptions {
   readonly run: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
+  /** Returns the highest sequence number of `run` that has been applied, or 0. */
+  readonly lastAppliedSequence: (run: Omit<CommandId, "sequence">) => number;
   /** Authentication is on: who asks for a command goes with it. */
   readonly isAuthenticated: () => boolean;
   /** There is something for raft to do. */
@@ -61,7 +63,7 @@ export class Proposer {
     const { raw, proposals, requestSizeBytesMax, appliedIndex, wake, isEnded } = this.#options;
     const run = this.#run;
     if (isEnded()) throw new RequestError("stopped");
-    const sequence = proposals.nextSequence;
+    const sequence = this.#nextSequence();
     const id = { proposer: run.proposer, runId: run.runId, sequence };
     const proposed = this.#options.isAuthenticated() ? { id, command, caller } : { id, command };
     const data = encodeProposed(proposed);
@@ -84,7 +86,7 @@ export class Proposer {
       proposals.keep(sequence, data);
       term = 0;
     }
-    const answer = proposals.wait(sequence, data.length, {
+    const answer = proposals.wait(sequence, data, {
       proposed: isOfClient(command) ? proposed : undefined,
       repeatable: repeatableData(proposed, data, isForLeaderOnly),
       term,
@@ -107,12 +109,11 @@ export class Proposer {
     const { raw, proposals, wake, isEnded } = this.#options;
     if (isEnded()) return Promise.reject(new RequestError("stopped"));
     if (raw.hasPendingConfChange) return Promise.reject(new RequestError("memberChangeUnderWay"));
-    const sequence = proposals.nextSequence;
+    const sequence = this.#nextSequence();
     const context = encodeMemberChange({ ...change, id: { ...this.#run, sequence } });
-    if (!raw.proposeConfChange({ type, nodeId: id, context })) {
-      return Promise.reject(new RequestError("noLeader"));
-    }
-    const answer = proposals.wait(sequence, context.length, { term: raw.term });
+    const confChange = { type, nodeId: id, context };
+    if (!raw.proposeConfChange(confChange)) return Promise.reject(new RequestError("noLeader"));
+    const answer = proposals.wait(sequence, encodeConfChange(confChange), { term: raw.term });
     wake();
     return answer.promise() as Promise<Member[]>;
   }
@@ -134,6 +135,15 @@ export class Proposer {
   beginRun(run: Omit<CommandId, "sequence">): void {
     this.#run = run;
     this.#options.proposals.abandon(new RequestError("leaderChanged"));
+  }
+
+  /**
+   * Returns an unused sequence number. If the process was reverted to an earlier memory snapshot, the log contains numbers that it
+   * does not remember using, and the state would drop commands that use them again as duplicates.
+   */
+  #nextSequence(): number {
+    const { proposals, lastAppliedSequence } = this.#options;
+    return Math.max(proposals.nextSequence, lastAppliedSequence(this.#run) + 1);
   }
 
   /** No leader is known, or this one hands over: commands wait for the next. */

@@ -55,6 +55,12 @@ export class Sessions {
     return this.#sessions.get(proposer)?.runId ?? 0;
   }
 
+  /** Returns the highest sequence number of the run that has been applied, or 0 if it is not the member's newest run. */
+  lastSequenceOf({ proposer, runId }: Omit<CommandId, "sequence">): number {
+    const session = this.#sessions.get(proposer);
+    return session?.runId === runId ? session.last : 0;
+  }
+
   /** The member was removed, and its id does not come back. */
   end(proposer: bigint): void {
     this.#sessions.delete(proposer);

@@ -218,6 +218,11 @@ export class StateMachine {
     return this.#sessions.runOf(proposer);
   }
 
+  /** Returns the highest sequence number of the run that has been applied, or 0. */
+  lastSequenceOf(run: Omit<CommandId, "sequence">): number {
+    return this.#sessions.lastSequenceOf(run);
+  }
+
   /** The entry at `place` is applied now, in this turn: whatever it changes belongs to it. */
   enter(place: LogPlace): void {
     this.#placeBefore = this.#place;

@@ -38,6 +38,7 @@ function setUp() {
     slowMs: 1_000,
     observer: undefined,
     sink: {
+      matches: () => true,
       proposed: (sequence) => atHand.get(sequence),
       forwarded: () => undefined,
       resolve: (sequence, answer) => answers.push([sequence, answer]),

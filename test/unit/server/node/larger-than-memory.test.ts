@@ -46,6 +46,7 @@ async function setUp() {
     slowMs: 1_000,
     observer: undefined,
     sink: {
+      matches: () => true,
       proposed: () => undefined,
       forwarded: () => undefined,
       resolve: (_, answer) => answers.push(answer),

@@ -11,7 +11,7 @@ describe("Proposals", () => {
   it("answers each command once", async () => {
     const proposals = new Proposals(new SimClock(), limits);
     const sequence = proposals.nextSequence;
-    const answer = proposals.wait(sequence, 10, { term: 1 });
+    const answer = proposals.wait(sequence, Buffer.alloc(10), { term: 1 });
     proposals.resolve(sequence, "first");
     proposals.resolve(sequence, "second");
     assert.equal(await answer, "first");
@@ -23,22 +23,30 @@ describe("Proposals", () => {
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
     const given = proposals.nextSequence;
     const proposed = { id: { proposer: 1n, runId: 1, sequence: given }, command };
-    void proposals.wait(given, 10, { term: 1, proposed });
+    void proposals.wait(given, Buffer.alloc(10), { term: 1, proposed });
     const other = proposals.nextSequence;
-    void proposals.wait(other, 10, { term: 1 });
+    void proposals.wait(other, Buffer.alloc(10), { term: 1 });
     assert.equal(proposals.proposed(given), proposed);
     assert.equal(proposals.proposed(other), undefined);
     proposals.resolve(given, "answer");
     assert.equal(proposals.proposed(given), undefined);
   });
 
+  it("matches a log entry only if it has the bytes that were proposed or re-proposed", () => {
+    const proposals = new Proposals(new SimClock(), limits);
+    void proposals.wait(1, Buffer.from("first"), { term: 1, repeatable: Buffer.from("again") });
+    const matches = (text: string): boolean => proposals.matches(1, Buffer.from(text));
+    assert.deepEqual(["first", "again", "other"].map(matches), [true, true, false]);
+    assert.equal(proposals.matches(2, Buffer.from("first")), false);
+  });
+
   it("refuses more commands than its count and its bytes allow", () => {
     const proposals = new Proposals(new SimClock(), limits);
     proposals.admit(1000);
-    void proposals.wait(proposals.nextSequence, 60, { term: 1 });
+    void proposals.wait(proposals.nextSequence, Buffer.alloc(60), { term: 1 });
     assert.throws(() => proposals.admit(60), /too many requests/);
-    void proposals.wait(proposals.nextSequence, 10, { term: 1 });
-    void proposals.wait(proposals.nextSequence, 10, { term: 1 });
+    void proposals.wait(proposals.nextSequence, Buffer.alloc(10), { term: 1 });
+    void proposals.wait(proposals.nextSequence, Buffer.alloc(10), { term: 1 });
     assert.throws(() => proposals.admit(1), /too many requests/);
     assert.equal(proposals.failedTotal, 2);
   });
@@ -48,7 +56,7 @@ describe("Proposals", () => {
     const proposals = new Proposals(clock, limits);
     const wait = (): number => {
       const sequence = proposals.nextSequence;
-      void proposals.wait(sequence, 60, { term: 1 });
+      void proposals.wait(sequence, Buffer.alloc(60), { term: 1 });
       return sequence;
     };
     proposals.resolve(wait(), undefined);
@@ -70,7 +78,7 @@ describe("Proposals", () => {
     await proposals.allAnswered(stopWritesMsMax);
     const told: string[] = [];
     const settled = () => new Promise((resolve) => setImmediate(resolve));
-    for (const sequence of [1, 2]) void proposals.wait(sequence, 1, { term: 1 });
+    for (const sequence of [1, 2]) void proposals.wait(sequence, Buffer.alloc(1), { term: 1 });
     void proposals.allAnswered(2 * stopWritesMsMax).then(() => told.push("the patient one"));
     void proposals.allAnswered(stopWritesMsMax).then(() => told.push("who stops"));
     proposals.resolve(1, undefined);
@@ -88,9 +96,9 @@ describe("Proposals", () => {
   it("gives up on a command after its time, and says that it timed out", async () => {
     const clock = new SimClock();
     const proposals = new Proposals(clock, limits);
-    const early = proposals.wait(proposals.nextSequence, 1, { term: 1 });
+    const early = proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
     clock.advance(5000);
-    const late = proposals.wait(proposals.nextSequence, 1, { term: 1 });
+    const late = proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
     clock.advance(2000);
     proposals.expire(() => "timeout");
     await assert.rejects(early.promise(), /request timed out/);
@@ -104,7 +112,7 @@ describe("Proposals", () => {
     const clock = new SimClock();
     const proposals = new Proposals(clock, limits);
     clock.advance(300);
-    const waiting = proposals.wait(proposals.nextSequence, 1, { term: 1 });
+    const waiting = proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
     clock.advance(7000);
     proposals.expire((sinceMs) => (sinceMs === 300 ? "timeoutLeaderFailed" : "timeout"));
     await assert.rejects(waiting.promise(), /possibly due to previous leader failure/);
@@ -113,11 +121,11 @@ describe("Proposals", () => {
   it("keeps commands that found no leader, in their order, and drops those that have expired", async () => {
     const clock = new SimClock();
     const proposals = new Proposals(clock, limits);
-    const expired = proposals.wait(1, 1, { term: 1 });
+    const expired = proposals.wait(1, Buffer.alloc(1), { term: 1 });
     proposals.keep(1, Buffer.from("1"));
     clock.advance(6_999);
     for (const sequence of [2, 3]) {
-      void proposals.wait(sequence, 1, { term: 1 });
+      void proposals.wait(sequence, Buffer.alloc(1), { term: 1 });
       proposals.keep(sequence, Buffer.from(String(sequence)));
     }
     clock.advance(1);
@@ -139,7 +147,7 @@ describe("Proposals", () => {
     const clock = new SimClock();
     const proposals = new Proposals(clock, limits);
     for (const sequence of [1, 2]) {
-      proposals.wait(sequence, 1, { term: 0 }).listen({ answer: () => {}, fail: () => {} });
+      proposals.wait(sequence, Buffer.alloc(1), { term: 0 }).listen({ answer: () => {}, fail: () => {} });
       proposals.keep(sequence, Buffer.from(String(sequence)));
       assert.equal(proposals.hasLeaderless, true);
       clock.advance(limits.timeoutMs);
@@ -152,11 +160,11 @@ describe("Proposals", () => {
     const proposals = new Proposals(new SimClock(), { ...limits, countMax: 10 });
     const data = ["1", "2", "3", "4"].map((text) => Buffer.from(text));
     for (const repeatable of data) {
-      void proposals.wait(proposals.nextSequence, 1, { term: 1, repeatable });
+      void proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 1, repeatable });
     }
     // Not to be passed on: only the leader that it was for may have it.
-    void proposals.wait(proposals.nextSequence, 1, { term: 1 });
-    void proposals.wait(proposals.nextSequence, 1, { term: 2, repeatable: Buffer.from("new") });
+    void proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
+    void proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 2, repeatable: Buffer.from("new") });
     proposals.resolve(2, "applied before the leader changed");
     proposals.repeatFor(2);
     proposals.repeatFor(2);
@@ -177,7 +185,10 @@ describe("Proposals", () => {
       return offered.splice(0);
     };
     for (const text of ["1", "2", "3"]) {
-      void proposals.wait(proposals.nextSequence, 1, { term: 1, repeatable: Buffer.from(text) });
+      void proposals.wait(proposals.nextSequence, Buffer.alloc(1), {
+        term: 1,
+        repeatable: Buffer.from(text),
+      });
     }
     assert.deepEqual(look(), []);
     clock.advance(500);
@@ -196,7 +207,9 @@ describe("Proposals", () => {
     for (const text of ["1", "2", "3"]) {
       const repeatable = Buffer.from(text);
       const options = { term: 1, repeatable };
-      proposals.wait(proposals.nextSequence, 1, options).listen({ answer: () => {}, fail: () => {} });
+      proposals
+        .wait(proposals.nextSequence, Buffer.alloc(1), options)
+        .listen({ answer: () => {}, fail: () => {} });
     }
     clock.advance(500);
     proposals.repeatLost(1);
@@ -208,7 +221,7 @@ describe("Proposals", () => {
 
   it("rejects all that wait when the member stops", async () => {
     const proposals = new Proposals(new SimClock(), limits);
-    const waiting = [1, 2].map(() => proposals.wait(proposals.nextSequence, 1, { term: 1 }));
+    const waiting = [1, 2].map(() => proposals.wait(proposals.nextSequence, Buffer.alloc(1), { term: 1 }));
     proposals.abandon(new RequestError("stopped"));
     for (const each of waiting) await assert.rejects(each.promise(), /server stopped/);
   });

@@ -48,6 +48,7 @@ function setUp() {
     run,
     requestSizeBytesMax,
     appliedIndex: () => 0,
+    lastAppliedSequence: () => 0,
     isAuthenticated: () => false,
     wake: () => {
       state.wakes++;
