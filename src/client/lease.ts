@@ -42,7 +42,7 @@ export class LeaseClient {
   }
 
   /**
-   * A grant that has taken more than half of its TTL is renewed once before it is answered.
+   * Grants a lease. The client counts the TTL from when it sends the request; time spent connecting does not count.
    *
    * @param ttl seconds; the server raises it to its smallest (2 by default) and answers what it granted
    * @param options.id in place of an id that the server chooses
@@ -53,13 +53,14 @@ export class LeaseClient {
   ): Promise<{ readonly header: Header; readonly id: bigint; readonly ttl: number }> {
     checkArgument("lease.grant", "the TTL", ttl, kinds.whole);
     checkOptions("lease.grant", options, { ...callOptionKinds, id: kinds.id });
-    const askedMs = performance.now();
-    const response = await this.#caller.call(methods.leaseGrant, { ttl, id: options.id ?? 0n }, options);
-    this.#keepAliveStream.granted(response.id, response.ttl, askedMs);
-    // Its time counts from the request, which may have waited for a server. A renewal gives it all again; a keeper tells if none does.
-    const halfMs = response.ttl * 500;
-    if (halfMs > 0 && performance.now() - askedMs > halfMs)
-      await this.keepAliveOnce(response.id, { timeoutMs: halfMs }).catch(() => undefined);
+    // A write is repeated only if it was not applied, so the lease cannot have begun before the last attempt was sent.
+    let sentMs = 0;
+    const onSend = (): void => {
+      sentMs = performance.now();
+    };
+    const request = { ttl, id: options.id ?? 0n };
+    const response = await this.#caller.call(methods.leaseGrant, request, { ...options, onSend });
+    this.#keepAliveStream.granted(response.id, response.ttl, sentMs);
     return jsonable({ header: toHeader(response.header), id: response.id, ttl: response.ttl });
   }
 

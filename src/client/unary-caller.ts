@@ -15,6 +15,8 @@ export interface CallTarget {
   readonly connection?: Connection;
   /** The first failure is the answer: for questions about how a member is. */
   readonly isTriedOnce?: boolean;
+  /** Called immediately before each attempt is sent, after connecting and authenticating. */
+  readonly onSend?: () => void;
 }
 
 /** What is sent, to one member after the other. */
@@ -26,6 +28,7 @@ interface Attempt {
   readonly signal: AbortSignal | undefined;
   /** Whether another member may have it. */
   readonly isMovable: boolean;
+  readonly onSend: (() => void) | undefined;
 }
 
 /**
@@ -54,7 +57,7 @@ export class UnaryCaller {
     isRead: boolean = method.isRead,
   ): Promise<Response> {
     const bytes = method.encode(request);
-    const { signal } = options;
+    const { signal, onSend } = options;
     const deadlineMs = performance.now() + timeoutMsOf(options, this.#options);
     /** Of a read, from each member that was asked: the first one counts. */
     const answers: Promise<Buffer>[] = [];
@@ -73,6 +76,7 @@ export class UnaryCaller {
             deadlineMs,
             signal,
             isMovable: endpoints > 1 && options.isTriedOnce !== true,
+            onSend,
           },
           patienceMs,
         );
@@ -100,7 +104,7 @@ export class UnaryCaller {
   /** @param patienceMs how long the member may take to give a token: one that is cut off from its cluster gives none */
   async #attempt(
     connection: Connection,
-    { path, bytes, deadlineMs, signal, isMovable }: Attempt,
+    { path, bytes, deadlineMs, signal, isMovable, onSend }: Attempt,
     patienceMs: number,
   ): Promise<Buffer> {
     if (signal?.aborted) throw abortedFailure(false);
@@ -113,6 +117,7 @@ export class UnaryCaller {
     );
     for (let isRenewed = false; ; isRenewed = true) {
       const metadata = await unlessAborted(this.#authenticator.metadata(connection, turnEndMs), signal);
+      onSend?.();
       try {
         return await connection.unary(path, bytes, metadata, deadlineMs, signal);
       } catch (error) {

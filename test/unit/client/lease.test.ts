@@ -30,8 +30,15 @@ function renewing(ttlOf: (request: number, id: bigint) => number | undefined): D
   };
 }
 
+/** Moves performance.now() ahead until the end of the test. Timers are not affected. */
+function skipTime(durationMs: number): void {
+  const now = performance.now.bind(performance);
+  performance.now = () => now() + durationMs;
+}
+
 describe("lease keepers", () => {
   const open = openClients();
+  afterEach(() => void Reflect.deleteProperty(performance, "now"));
 
   it("renew every third of the TTL until they are stopped", async () => {
     const times: number[] = [];
@@ -157,16 +164,35 @@ describe("lease keepers", () => {
     assert.equal(long.signal.aborted, false);
   });
 
-  it("keep a lease whose grant took longer than its TTL, as where a server starts", async () => {
+  it("do not count the time that a grant waited for its connection", async () => {
+    const server = await startFakeServer({
+      unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
+    });
+    const { lease } = open({ endpoints: server.endpoint, timeoutMs: 600_000, connectTimeoutMs: 600_000 });
+    const granted = lease.grant(60);
+    skipTime(61_000);
+    assert.equal(lease.keepAlive((await granted).id).signal.aborted, false);
+  });
+
+  it("have the remaining TTL of a slow grant, which returns without waiting for a renewal", async () => {
+    let renewals = 0;
     const server = await startFakeServer({
       unary: {
-        "Lease/LeaseGrant": () =>
-          sleep(1_050, encodeLeaseGrantResponse({ header, id: 7n, ttl: 1, error: "" })),
+        "Lease/LeaseGrant": () => {
+          skipTime(40_000);
+          return encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" });
+        },
       },
-      duplex: { "Lease/LeaseKeepAlive": renewing(() => 60) },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => void renewals++) },
     });
-    const { lease } = open({ endpoints: server.endpoint });
-    assert.equal(lease.keepAlive((await lease.grant(1)).id).signal.aborted, false);
+    const { lease } = open({ endpoints: server.endpoint, timeoutMs: 600_000 });
+    const { id } = await lease.grant(60);
+    assert.equal(renewals, 0);
+    const { signal } = lease.keepAlive(id);
+    assert.equal(signal.aborted, false);
+    skipTime(20_000);
+    assert.equal(signal.aborted, true);
   });
 
   it("vouch for a lease whose time was over before they began only once a server has renewed it", async () => {
