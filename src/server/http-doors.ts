@@ -101,7 +101,7 @@ export class HttpDoors {
     const isKeys = surface === "keys";
     const hosts = isKeys ? [...config.keyApiHosts, hostname()] : config.hostWhitelist;
     const keys = {
-      operations: keyOperationsOf(operations),
+      operations: keyOperationsOf(operations, clock),
       audit: audit && ((req: IncomingMessage, res: ServerResponse) => auditHttp(req, res, audit)),
       requestBytesMax: config.requestSizeBytesMax,
     };

@@ -197,3 +197,20 @@ describe("A membership change that a follower has asked for when the leader's di
     await cluster.until(() => asked.node.members().length === 4);
   });
 });
+
+describe("Removing the leader", () => {
+  it("succeeds if the successor has not yet applied the entries of the previous term", async () => {
+    const { cluster, leader, asked } = await setUp();
+    // The followers receive the write but not its commit index, and the successor cannot commit anything.
+    const { raftIndex } = leader.node;
+    cluster.passes = (from, to, { type, commit }) =>
+      from === leader.id ? commit <= raftIndex : type !== messageType.appResp || to === leader.id;
+    put(leader, "a").catch(() => {});
+    const removal = asked.node.memberRemove(leader.id);
+    removal.catch(() => {});
+    await cluster.until(() => asked.node.leaderId !== leader.id && asked.node.leaderId !== 0n);
+    await cluster.pass(200);
+    cluster.passes = () => true;
+    assert.equal((await cluster.settle(removal)).length, 2);
+  });
+});

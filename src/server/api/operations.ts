@@ -89,6 +89,12 @@ export class Operations {
     return request.serializable ? this.#readHere(permitted) : this.node.readBarrier().then(permitted);
   }
 
+  /** As `read`, for one part of a RangeStream. A serializable request waits for its revision, as in `range`. */
+  readPart<T>(request: RangeRequest, call: CallContext, read: () => Eventual<T>): Eventual<T> {
+    const permitted = () => this.read(request, call, read);
+    return request.serializable ? this.#readHere(permitted) : permitted();
+  }
+
   /** `read`, for a caller who may read the range. */
   read<T>(range: KeyRange, call: CallContext, read: () => Eventual<T>): Eventual<T> {
     const { access } = this.node;
@@ -141,7 +147,7 @@ export class Operations {
     const { access } = this.node;
     if (!access.users.isEnabled) {
       assertPossible();
-      return this.node.ask<K>(command);
+      return this.node.ask<K>(command, undefined, call);
     }
     // Here to spare the log what it would refuse; what counts is what it says itself.
     return this.credentials.admit(
@@ -149,7 +155,7 @@ export class Operations {
       (caller) => access.assertCommand(command, caller),
       (caller): Eventual<ApplyResults[K]> => {
         assertPossible();
-        return this.node.ask<K>(command, caller).promise();
+        return this.node.ask<K>(command, caller, call).promise();
       },
     ) as Answer<ApplyResults[K]>;
   }
@@ -171,7 +177,7 @@ export class Operations {
       this.credentials.admit(call, check, () => undefined),
     );
     if (ttl > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
-    return await this.credentials.admit(call, check, (caller) => this.node.leaseGrant(id, ttl, caller));
+    return await this.credentials.admit(call, check, (caller) => this.node.leaseGrant(id, ttl, caller, call));
   }
 
   leaseRevoke(request: LeaseRevokeRequest, call: CallContext): Answer<LeaseRevokeResponse> {
@@ -218,24 +224,24 @@ export class Operations {
   async memberAdd({ peerUrls, isLearner }: MemberAddRequest, call: CallContext): Promise<MemberAdded> {
     this.guard.admit(call, false);
     const urls = parsePeerUrls(peerUrls);
-    return await this.asRoot(call, () => this.node.memberAdd(urls, isLearner));
+    return await this.asRoot(call, () => this.node.memberAdd(urls, isLearner, call));
   }
 
   async memberRemove(id: bigint, call: CallContext): Promise<Member[]> {
     this.guard.admit(call, false);
-    return await this.asRoot(call, () => this.node.memberRemove(id));
+    return await this.asRoot(call, () => this.node.memberRemove(id, call));
   }
 
   /** etcd takes any text for a URL here, and is then unable to reach the member. */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
     this.guard.admit(call, false);
     const urls = parsePeerUrls(peerUrls);
-    return await this.asRoot(call, () => this.node.memberUpdate(id, urls));
+    return await this.asRoot(call, () => this.node.memberUpdate(id, urls, call));
   }
 
   async memberPromote(id: bigint, call: CallContext): Promise<Member[]> {
     this.guard.admit(call, false);
-    return await this.asRoot(call, () => this.node.memberPromote(id));
+    return await this.asRoot(call, () => this.node.memberPromote(id, call));
   }
 
   /** For any user. Unless `isLinearizable`, as this member knows them. */

@@ -26,6 +26,11 @@ export interface CallContext {
   /** Runs `fn` once when the caller cancels, its deadline passes or its connection is lost. */
   onCancel(fn: () => void): void;
   readonly isCancelled: boolean;
+  /**
+   * True once the call is cancelled or its deadline has passed. Unlike `isCancelled` this reads the clock, so it is also correct
+   * after a pause of the process, when the deadline's timer has not fired yet.
+   */
+  readonly isAbandoned: boolean;
 }
 
 /** Answers one request with one message; throws RequestError or StatusError for any other outcome. */

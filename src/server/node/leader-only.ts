@@ -1,6 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import type { RawNode } from "../raft/index.ts";
+import type { ClientCall } from "./types.ts";
 
 export interface LeaderOnlyOptions {
   readonly raw: Pick<RawNode, "isLeader" | "leader">;
@@ -24,13 +25,18 @@ export class LeaderOnly {
 
   /**
    * Done here when this member leads, else `there`; again while leadership changes. Rejects with stopped, with timeout,
-   * and with what the work rejects with.
+   * and with what the work rejects with. No attempt begins once `call` is abandoned.
    */
-  async done<T>(here: () => Promise<T>, there: (leader: bigint) => Promise<T>): Promise<T> {
+  async done<T>(
+    here: () => Promise<T>,
+    there: (leader: bigint) => Promise<T>,
+    call?: ClientCall,
+  ): Promise<T> {
     const { raw, clock, timeoutMs, retryMs, isEnded } = this.#options;
     const endMs = clock.nowMs() + timeoutMs;
     for (;;) {
       if (isEnded()) throw new RequestError("stopped");
+      if (call?.isAbandoned) throw new RequestError("timeout");
       try {
         if (raw.isLeader) return await here();
         if (raw.leader !== 0n) return await there(raw.leader);
@@ -62,8 +68,8 @@ export class LeaderOnly {
   }
 
   /** As done(), for what must not be done twice. Rejects with timeoutLeaderFailed where the leader that was asked has stopped over it. */
-  doneOnce<T>(here: () => Promise<T>, there: (leader: bigint) => Promise<T>): Promise<T> {
-    return this.done(here, async (leader) => {
+  doneOnce<T>(here: () => Promise<T>, there: (leader: bigint) => Promise<T>, call?: ClientCall): Promise<T> {
+    const thereOnce = async (leader: bigint): Promise<T> => {
       try {
         return await there(leader);
       } catch (error) {
@@ -71,7 +77,8 @@ export class LeaderOnly {
         const isUnsure = error instanceof RequestError && error.code === "stopped";
         throw isUnsure ? new RequestError("timeoutLeaderFailed") : error;
       }
-    });
+    };
+    return this.done(here, thereOnce, call);
   }
 
   /** Done here, for another member that asks. Rejects with notLeader where this one does not lead. */

@@ -1,5 +1,6 @@
 import type { LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { RequestError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/log.ts";
 import { minTtlSeconds } from "../lease/index.ts";
 import type { ConfChangeType, RawNode } from "../raft/index.ts";
@@ -16,7 +17,7 @@ import { MemberChanges, type MemberChangesOptions } from "./member-changes.ts";
 import type { PeerNetwork } from "./peers.ts";
 import type { Proposer } from "./proposer.ts";
 import { type LeaderWork, RemoteLeader } from "./remote-calls.ts";
-import type { MemberAdded, ServerNode } from "./types.ts";
+import type { ClientCall, MemberAdded, ServerNode } from "./types.ts";
 import { VotersToBe } from "./voters-to-be.ts";
 
 export interface LeadershipOptions {
@@ -67,7 +68,7 @@ export class Leadership {
         return sinceMs === undefined ? undefined : clock.nowMs() - sinceMs;
       },
       raftStatus: () => raw.status(),
-      propose: (type, id, change) => this.#askForChange(type, id, change),
+      propose: (type, id, change, call) => this.#askForChange(type, id, change, call),
     });
     this.#votersToBe = new VotersToBe({
       ...{ raw, membership, log },
@@ -103,33 +104,35 @@ export class Leadership {
     return this.#transfer.to(target, this.#options.timeoutMs);
   }
 
-  add(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAdded> {
-    return this.#changes.add(peerUrls, isLearner);
+  add(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
+    return this.#changes.add(peerUrls, isLearner, call);
   }
 
   /**
    * A leader that is removed hands over first: the others could not be sure to learn from it, before it goes, that its
    * removal is committed, and of two the one that is left could not elect itself.
    */
-  async remove(id: bigint): Promise<Member[]> {
+  async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
     this.#changes.assertRemovable(id);
     if (id === this.#options.raw.leader) {
       await this.#only.done(
         () => this.#transfer.away(this.#options.timeoutMs),
         (leader) => this.#remote.leaderResign(leader),
+        call,
       );
     }
-    return await this.#changes.remove(id);
+    return await this.#changes.remove(id, call);
   }
 
-  update(id: bigint, peerUrls: readonly string[]): Promise<Member[]> {
-    return this.#changes.update(id, peerUrls);
+  update(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
+    return this.#changes.update(id, peerUrls, call);
   }
 
-  promote(id: bigint): Promise<Member[]> {
+  promote(id: bigint, call?: ClientCall): Promise<Member[]> {
     return this.#only.doneOnce(
-      () => this.#changes.promote(id),
+      () => this.#changes.promote(id, call),
       (leader) => this.#remote.memberPromote(leader, id),
+      call,
     );
   }
 
@@ -165,15 +168,20 @@ export class Leadership {
     type: ConfChangeType,
     nodeId: bigint,
     change: Omit<MemberChange, "id">,
+    call: ClientCall | undefined,
   ): Promise<Member[]> {
     const here = (): Promise<Member[]> => this.#proposeChange(type, nodeId, change);
     const context = encodeProposedChange(change);
-    return await this.#only.doneOnce(here, (leader) =>
-      this.#remote.memberChange(leader, { type, nodeId, context }),
+    return await this.#only.doneOnce(
+      here,
+      (leader) => this.#remote.memberChange(leader, { type, nodeId, context }),
+      call,
     );
   }
 
   #proposeChange(wanted: ConfChangeType, nodeId: bigint, as: Omit<MemberChange, "id">): Promise<Member[]> {
+    // A new leader does not know the current membership yet. LeaderOnly retries on this error.
+    if (this.#options.raw.isApplyingEarlierTerms) return Promise.reject(new RequestError("leaderChanged"));
     const { type, change } = this.#changes.asProposed(wanted, nodeId, as);
     return this.#options.proposer.proposeChange(type, nodeId, change);
   }

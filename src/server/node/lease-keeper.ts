@@ -7,7 +7,7 @@ import type { Log } from "../../lib/log.ts";
 import { overTurns } from "../../lib/steps.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import { LEASE_TIME_UNKNOWN, type Lessor, type RenewOutcome } from "../lease/index.ts";
-import type { ServerNode } from "./types.ts";
+import type { ClientCall, ServerNode } from "./types.ts";
 
 const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
@@ -153,7 +153,12 @@ export class LeaseKeeper {
   }
 
   /** On any member. Throws leaseTtlTooLarge, leaseExists, and what propose throws. */
-  async grant(id: bigint, ttlSeconds: number, caller?: Caller): Promise<LeaseGrantResponse> {
+  async grant(
+    id: bigint,
+    ttlSeconds: number,
+    caller?: Caller,
+    call?: ClientCall,
+  ): Promise<LeaseGrantResponse> {
     if (ttlSeconds > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
     const grant = {
       kind: "leaseGrant",
@@ -163,13 +168,13 @@ export class LeaseKeeper {
     const leaseTimeMs = this.#lessor.proposalLeaseTimeMs(this.#clock.nowMs());
     if (leaseTimeMs !== LEASE_TIME_UNKNOWN) {
       try {
-        return await this.#proposeAsLeader({ ...grant, leaseTimeMs }, caller);
+        return await this.#proposeAsLeader({ ...grant, leaseTimeMs }, caller, call);
       } catch (error) {
         if (!(error instanceof RequestError) || error.code !== "notLeader") throw error;
       }
     }
     // The next leader's lease clock shows another time: this member's would move it.
-    return await this.#propose({ ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN }, caller);
+    return await this.#propose({ ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN }, caller, call);
   }
 
   /**

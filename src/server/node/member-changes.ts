@@ -2,6 +2,7 @@ import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { type ConfChangeType, confChangeType, type RaftStatus } from "../raft/index.ts";
 import type { MemberChange, Membership } from "../state/index.ts";
+import type { ClientCall } from "./types.ts";
 
 /** How long a connection must have lasted to count as healthy (etcd, HealthInterval). */
 const HEALTHY_MS = 5_000;
@@ -20,7 +21,12 @@ export interface MemberChangesOptions {
   readonly connectedForMs: (member: bigint) => number | undefined;
   readonly raftStatus: () => RaftStatus;
   /** Puts the change through the log; resolves with the members once it is applied here, rejects as the state refuses. */
-  readonly propose: (type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">) => Promise<Member[]>;
+  readonly propose: (
+    type: ConfChangeType,
+    id: bigint,
+    change: Omit<MemberChange, "id">,
+    call?: ClientCall,
+  ) => Promise<Member[]>;
 }
 
 /**
@@ -37,13 +43,17 @@ export class MemberChanges {
   }
 
   /** Throws what Membership.check throws, memberNotEnoughStarted, unhealthy, and as the log does. */
-  async add(peerUrls: readonly string[], isLearner: boolean): Promise<{ member: Member; members: Member[] }> {
+  async add(
+    peerUrls: readonly string[],
+    isLearner: boolean,
+    call?: ClientCall,
+  ): Promise<{ member: Member; members: Member[] }> {
     const { newMemberId, learnersMax, membership } = this.#options;
     if (this.#options.isStrict) this.#assertRoom(isLearner);
     const sorted = [...peerUrls].sort();
     const id = newMemberId(sorted);
     const type = isLearner ? confChangeType.addLearnerNode : confChangeType.addNode;
-    const members = await this.#change(type, id, { ...nothing, peerUrls: sorted, learnersMax });
+    const members = await this.#change(type, id, { ...nothing, peerUrls: sorted, learnersMax }, call);
     const member = members.find((each) => each.id === id) ?? membership.get(id);
     return { member: member ?? { id, name: "", peerUrls: sorted, clientUrls: [], isLearner }, members };
   }
@@ -78,17 +88,17 @@ export class MemberChanges {
     membership.check(confChangeType.removeNode, id, { ...nothing, id: nobody });
   }
 
-  async remove(id: bigint): Promise<Member[]> {
+  async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
     this.assertRemovable(id);
-    return await this.#change(confChangeType.removeNode, id, nothing);
+    return await this.#change(confChangeType.removeNode, id, nothing, call);
   }
 
-  async update(id: bigint, peerUrls: readonly string[]): Promise<Member[]> {
-    return await this.#change(confChangeType.updateNode, id, { ...nothing, peerUrls: [...peerUrls] });
+  async update(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
+    return await this.#change(confChangeType.updateNode, id, { ...nothing, peerUrls: [...peerUrls] }, call);
   }
 
   /** On the leader, which alone knows how far the learner is. */
-  async promote(id: bigint): Promise<Member[]> {
+  async promote(id: bigint, call?: ClientCall): Promise<Member[]> {
     const { membership, isStrict, raftStatus, memberId, connectedForMs } = this.#options;
     const change = { ...nothing, isPromotion: true };
     membership.check(confChangeType.addNode, id, { ...change, id: nobody });
@@ -108,15 +118,20 @@ export class MemberChanges {
       const there = [...voters.map((voter) => voter.id), id].filter(isThere).length;
       if (there < quorum(voters.length + 1)) throw new RequestError("learnerNotReady");
     }
-    const members = await this.#change(confChangeType.addNode, id, change);
+    const members = await this.#change(confChangeType.addNode, id, change, call);
     this.promotedTotal++;
     return members;
   }
 
   /** Asks the state first: what it refuses now need not go through the log. */
-  async #change(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
+  async #change(
+    type: ConfChangeType,
+    id: bigint,
+    change: Omit<MemberChange, "id">,
+    call?: ClientCall,
+  ): Promise<Member[]> {
     this.#options.membership.check(type, id, { ...change, id: nobody });
-    return await this.#options.propose(type, id, change);
+    return await this.#options.propose(type, id, change, call);
   }
 
   /** A new voter raises the quorum before it can help to reach it; one that is to vote will have done so. */

@@ -45,7 +45,7 @@ import { answerCall, hashOf } from "./remote-calls.ts";
 import { runIdAt } from "./run-id.ts";
 import { SnapshotExchange } from "./snapshot-exchange.ts";
 import { type SnapshotLog, type SnapshotStore, Snapshotter } from "./snapshotter.ts";
-import type { ApplyResults, MemberAdded, NodeObserver, NodeStats, ServerNode } from "./types.ts";
+import type { ApplyResults, ClientCall, MemberAdded, NodeObserver, NodeStats, ServerNode } from "./types.ts";
 import { VersionAgreement } from "./version-agreement.ts";
 
 export interface NodeOptions {
@@ -332,8 +332,8 @@ export class MemberNode implements ServerNode {
       ...{ reconfiguration, newMemberId, heartbeatMs, requestSizeBytesMax },
       electionTicks: this.#electionTicks,
       timeoutMs: this.#timeoutMs,
-      propose: (command, caller) => this.propose(command, caller),
-      proposeAsLeader: (command, caller) => this.#proposeAsLeader(command, caller),
+      propose: (command, caller, call) => this.propose(command, caller, call),
+      proposeAsLeader: (command, caller, call) => this.#proposeAsLeader(command, caller, call),
       readBarrier: () => this.readBarrier(),
       wake: () => this.#consensus.wake(),
       isEnded: () => this.#isEnded,
@@ -584,15 +584,17 @@ export class MemberNode implements ServerNode {
   propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Promise<ApplyResults[K]> {
-    return this.#proposer.propose(command, false, caller) as Promise<ApplyResults[K]>;
+    return this.#proposer.propose(command, false, caller, call) as Promise<ApplyResults[K]>;
   }
 
   ask<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Pending<ApplyResults[K]> {
-    return this.#proposer.ask(command, false, caller) as Pending<ApplyResults[K]>;
+    return this.#proposer.ask(command, false, caller, call) as Pending<ApplyResults[K]>;
   }
 
   readBarrier(): Promise<void> {
@@ -627,28 +629,28 @@ export class MemberNode implements ServerNode {
     this.#versions.look();
   }
 
-  memberAdd(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAdded> {
-    return this.#leadership.add(peerUrls, isLearner);
+  memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
+    return this.#leadership.add(peerUrls, isLearner, call);
   }
 
-  memberRemove(id: bigint): Promise<Member[]> {
-    return this.#leadership.remove(id);
+  memberRemove(id: bigint, call?: ClientCall): Promise<Member[]> {
+    return this.#leadership.remove(id, call);
   }
 
-  memberUpdate(id: bigint, peerUrls: readonly string[]): Promise<Member[]> {
-    return this.#leadership.update(id, peerUrls);
+  memberUpdate(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
+    return this.#leadership.update(id, peerUrls, call);
   }
 
-  memberPromote(id: bigint): Promise<Member[]> {
-    return this.#leadership.promote(id);
+  memberPromote(id: bigint, call?: ClientCall): Promise<Member[]> {
+    return this.#leadership.promote(id, call);
   }
 
   moveLeader(target: bigint): Promise<void> {
     return this.#leadership.moveTo(target);
   }
 
-  leaseGrant(id: bigint, ttl: number, caller?: Caller): Promise<LeaseGrantResponse> {
-    return this.#leadership.leases.grant(id, ttl, caller);
+  leaseGrant(id: bigint, ttl: number, caller?: Caller, call?: ClientCall): Promise<LeaseGrantResponse> {
+    return this.#leadership.leases.grant(id, ttl, caller, call);
   }
 
   leaseRenew(id: bigint): Promise<number> {
@@ -744,8 +746,9 @@ export class MemberNode implements ServerNode {
   #proposeAsLeader<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Promise<ApplyResults[K]> {
-    return this.#proposer.propose(command, true, caller) as Promise<ApplyResults[K]>;
+    return this.#proposer.propose(command, true, caller, call) as Promise<ApplyResults[K]>;
   }
 
   #handler(): PeerHandler {

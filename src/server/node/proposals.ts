@@ -4,6 +4,7 @@ import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { IntMap } from "../../lib/int-map.ts";
 import { Pending } from "../../lib/pending.ts";
 import type { ProposedCommand } from "../state/index.ts";
+import type { ClientCall } from "./types.ts";
 
 class Waiter extends Pending<unknown> {
   readonly deadlineMs: number;
@@ -12,6 +13,7 @@ class Waiter extends Pending<unknown> {
   readonly proposed: ProposedCommand | undefined;
   /** Set where it may come into the log twice. */
   readonly repeatable: Uint8Array | undefined;
+  readonly call: ClientCall | undefined;
   /** Of the leader that it was last given to; 0: it is kept until there is one. */
   term: number;
   /** Its place among all that leaders were given. */
@@ -23,6 +25,7 @@ class Waiter extends Pending<unknown> {
     this.data = data;
     this.proposed = options.proposed;
     this.repeatable = options.repeatable;
+    this.call = options.call;
     this.term = options.term;
   }
 }
@@ -32,6 +35,8 @@ export interface WaitOptions {
   readonly proposed?: ProposedCommand | undefined;
   /** The bytes that the next leader may be given in its place, under the same id. */
   readonly repeatable?: Uint8Array | undefined;
+  /** Undefined for the member's own commands. */
+  readonly call?: ClientCall | undefined;
   /** Of the leader that it was given to. */
   readonly term: number;
 }
@@ -131,11 +136,16 @@ export class Proposals {
 
   /**
    * Offers what is kept to `propose`, which gives it to the leader of `term`, in order, until it says no. What has expired is
-   * passed over: whoever waited was told that its outcome is unknown.
+   * passed over: whoever waited was told that its outcome is unknown. A command whose client has cancelled or timed out is
+   * dropped and fails with a timeout, because it could overwrite what the client has written through another member since.
    */
   offer(term: number, propose: (data: Uint8Array) => boolean): void {
     let taken = 0;
     for (const { sequence, data } of this.#leaderless) {
+      if (this.#waiters.get(sequence)?.call?.isAbandoned) {
+        this.failedTotal++;
+        this.#take(sequence)?.abandon(new RequestError("timeout"));
+      }
       const waiter = this.#waiters.get(sequence);
       if (waiter !== undefined && !propose(data)) break;
       if (waiter !== undefined) {

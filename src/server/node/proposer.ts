@@ -14,6 +14,7 @@ import {
   type ProposedCommand,
 } from "../state/index.ts";
 import type { Proposals } from "./proposals.ts";
+import type { ClientCall } from "./types.ts";
 
 /** Room in a command around the request that it carries: its id and kind. */
 const COMMAND_OVERHEAD_BYTES = 64;
@@ -57,12 +58,14 @@ export class Proposer {
 
   /**
    * The state's answer to the command, or its refusal, or when the outcome is unknown a time-out. `isForLeaderOnly`: it
-   * must not reach the log through another member. Throws stopped, requestTooLarge, notLeader and tooManyRequests.
+   * must not reach the log through another member. Throws stopped, requestTooLarge, notLeader and tooManyRequests, and
+   * timeout if `call` is already abandoned.
    */
-  ask(command: Command, isForLeaderOnly: boolean, caller?: Caller): Pending<unknown> {
+  ask(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Pending<unknown> {
     const { raw, proposals, requestSizeBytesMax, appliedIndex, wake, isEnded } = this.#options;
     const run = this.#run;
     if (isEnded()) throw new RequestError("stopped");
+    if (call?.isAbandoned) throw new RequestError("timeout");
     const sequence = this.#nextSequence();
     const id = { proposer: run.proposer, runId: run.runId, sequence };
     const proposed = this.#options.isAuthenticated() ? { id, command, caller } : { id, command };
@@ -90,15 +93,16 @@ export class Proposer {
       proposed: isOfClient(command) ? proposed : undefined,
       repeatable: repeatableData(proposed, data, isForLeaderOnly),
       term,
+      call,
     });
     wake();
     return answer;
   }
 
   /** The same as a promise, which all of it rejects. */
-  propose(command: Command, isForLeaderOnly: boolean, caller?: Caller): Promise<unknown> {
+  propose(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Promise<unknown> {
     try {
-      return this.ask(command, isForLeaderOnly, caller).promise();
+      return this.ask(command, isForLeaderOnly, caller, call).promise();
     } catch (error) {
       return Promise.reject(error);
     }

@@ -33,6 +33,12 @@ export interface ApplyResults {
   clusterVersion: undefined;
 }
 
+/** The client call on whose behalf a write is proposed. */
+export interface ClientCall {
+  /** True once the client has cancelled or timed out. The write is then neither proposed nor re-proposed. */
+  readonly isAbandoned: boolean;
+}
+
 export interface MemberAdded {
   readonly member: Member;
   readonly members: Member[];
@@ -66,6 +72,7 @@ export interface ServerNode {
   propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Promise<ApplyResults[K]>;
   /**
    * The same without a promise, for what comes often. What is refused at once (requestTooLarge, tooManyRequests, stopped) is
@@ -74,6 +81,7 @@ export interface ServerNode {
   ask<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Pending<ApplyResults[K]>;
   /** Resolves when reading local state is linearizable: a read index confirmed and applied. */
   readBarrier(): Promise<void>;
@@ -90,15 +98,15 @@ export interface ServerNode {
    * they are then. Reject with memberNotFound, memberExists, peerUrlExists, learnerTooMany, learnerNotReady,
    * memberNotLearner, memberNotEnoughStarted, unhealthy (lib/errors.ts names etcd's texts), and as propose does.
    */
-  memberAdd(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAdded>;
-  memberRemove(id: bigint): Promise<Member[]>;
-  memberUpdate(id: bigint, peerUrls: readonly string[]): Promise<Member[]>;
-  memberPromote(id: bigint): Promise<Member[]>;
+  memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded>;
+  memberRemove(id: bigint, call?: ClientCall): Promise<Member[]>;
+  memberUpdate(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]>;
+  memberPromote(id: bigint, call?: ClientCall): Promise<Member[]>;
   /** Hands leadership to `target`. Rejects with notLeader, badLeaderTransferee, leaderTransferTimeout. */
   moveLeader(target: bigint): Promise<void>;
 
   /** id 0n: the member chooses one. */
-  leaseGrant(id: bigint, ttl: number, caller?: Caller): Promise<LeaseGrantResponse>;
+  leaseGrant(id: bigint, ttl: number, caller?: Caller, call?: ClientCall): Promise<LeaseGrantResponse>;
   /** The TTL after renewal; 0 when there is no such lease. */
   leaseRenew(id: bigint): Promise<number>;
   /** ttl -1 when there is no such lease; header undefined. */

@@ -117,6 +117,15 @@ export class RawNode {
     return this.isLeader && hasPendingConfChange(this.state);
   }
 
+  /**
+   * True if this member is a new leader that has not yet applied the entries of earlier terms. Raft assumes that they contain a
+   * membership change, so `hasPendingConfChange` is true until then.
+   */
+  get isApplyingEarlierTerms(): boolean {
+    const { log, pendingConfIndex, term } = this.state;
+    return this.hasPendingConfChange && log.term(pendingConfIndex) !== term;
+  }
+
   /** This member leads, and `peer` follows by the log. */
   isReplicating(peer: bigint): boolean {
     return this.isLeader && this.state.tracker.get(peer)?.state === progressState.replicate;

@@ -29,7 +29,14 @@ async function exported(
   const config = { address, serviceName: "store", instanceId: "n1", samplesPerMillion };
   const tracing = await openTracing(config, new SystemClock(), silentLog);
   const metadata = new Map(traceparent === undefined ? [] : [["traceparent", traceparent]]);
-  const context = { metadata, timeoutMs: undefined, peer: "", onCancel: () => {}, isCancelled: false };
+  const context = {
+    metadata,
+    timeoutMs: undefined,
+    peer: "",
+    onCancel: () => {},
+    isCancelled: false,
+    isAbandoned: false,
+  };
   tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(code);
   await tracing.close();
   return Buffer.concat(requests);
@@ -69,7 +76,7 @@ describe("Tracing", () => {
         void warnings.push({ message, ...fields });
       const tracing = await openTracing(config, new SystemClock(), { ...silentLog, warn });
       const unknown = { metadata: new Map(), timeoutMs: undefined, peer: "" };
-      const context = { ...unknown, onCancel: () => {}, isCancelled: false };
+      const context = { ...unknown, onCancel: () => {}, isCancelled: false, isAbandoned: false };
       tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(grpcCode.ok);
       const startMs = performance.now();
       await tracing.close();

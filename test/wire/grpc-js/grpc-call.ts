@@ -56,6 +56,10 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
     return `${remoteAddress ?? "unknown"}:${remotePort ?? 0}`;
   }
 
+  get isAbandoned(): boolean {
+    return this.isCancelled;
+  }
+
   onCancel(fn: () => void): void;
   /** grpc-js: the call is over, whoever ended it. */
   onCancel(): void;

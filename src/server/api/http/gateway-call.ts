@@ -9,6 +9,17 @@ import { type CallStatus, toStatus } from "../status.ts";
 import type { CallContext } from "../transport.ts";
 import { HttpError, sendBody, statusByCode } from "./errors.ts";
 
+/**
+ * How long a request on a half-closed connection still counts as awaited. A client that times out and one that only shuts down its
+ * sending side after the request (as `nc` does) look the same to the server.
+ */
+const HALF_CLOSE_GRACE_MS = 500;
+
+/** Returns whether the client of an HTTP request that began `elapsedMs` ago has stopped waiting for the response. */
+export function hasClientLeft(socket: Socket, elapsedMs: number): boolean {
+  return socket.destroyed || (socket.readableEnded && elapsedMs >= HALF_CLOSE_GRACE_MS);
+}
+
 /** A gRPC call that came as an HTTP request. */
 export class GatewayCall implements CallContext {
   readonly metadata: ReadonlyMap<string, string>;
@@ -16,6 +27,8 @@ export class GatewayCall implements CallContext {
   readonly peer: string;
   isCancelled = false;
   readonly #socket: Socket;
+  readonly #clock: Clock;
+  readonly #startMs: number;
   readonly #listeners: (() => void)[] = [];
 
   /** `onTimeout`: the caller's own deadline has passed. */
@@ -31,6 +44,8 @@ export class GatewayCall implements CallContext {
     this.peer = `${req.socket.remoteAddress}:${req.socket.remotePort}`;
     const { socket } = req;
     this.#socket = socket;
+    this.#clock = clock;
+    this.#startMs = clock.nowMs();
     const onHalfClose = (): void => {
       if (this.#listeners.length > 0) this.#cancel();
     };
@@ -54,6 +69,12 @@ export class GatewayCall implements CallContext {
       // A stream may have been ended from this side, and its handler does not know.
       this.#cancel();
     });
+  }
+
+  get isAbandoned(): boolean {
+    const elapsedMs = this.#clock.nowMs() - this.#startMs;
+    const isLate = this.timeoutMs !== undefined && elapsedMs >= this.timeoutMs;
+    return this.isCancelled || isLate || hasClientLeft(this.#socket, elapsedMs);
   }
 
   /**

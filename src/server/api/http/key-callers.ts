@@ -1,34 +1,44 @@
 import type { IncomingMessage } from "node:http";
+import type { Clock } from "../../../lib/clock.ts";
 import { andThen, type Eventual } from "../../../lib/eventual.ts";
 import type { Operations } from "../operations.ts";
 import type { CallContext } from "../transport.ts";
+import { hasClientLeft } from "./gateway-call.ts";
 import { createKeyOperations, type KeyOperations } from "./key-operations.ts";
 
 /** The operations for who sends the request. Rejects as Credentials.authenticate for a wrong password. */
 export type KeyOperationsOf = (request: IncomingMessage) => Eventual<KeyOperations>;
 
 /** Tells callers by their Authorization: a token of the etcd API, or the name and password of a user (Basic). */
-export function keyOperationsOf(operations: Operations): KeyOperationsOf {
+export function keyOperationsOf(operations: Operations, clock: Clock): KeyOperationsOf {
   const { node, credentials } = operations;
-  const nobodys = createKeyOperations(operations);
   return (request) => {
     const { authorization } = request.headers;
-    if (authorization === undefined || !node.access.users.isEnabled) return nobodys;
-    const call = (token: string) => createKeyOperations(operations, callWith(token, request));
+    const startMs = clock.nowMs();
+    const elapsedMs = (): number => clock.nowMs() - startMs;
+    const call = (token?: string) => createKeyOperations(operations, callWith(token, request, elapsedMs));
+    if (authorization === undefined || !node.access.users.isEnabled) return call();
     const basic = /^Basic +(.+)$/i.exec(authorization)?.[1];
     if (basic === undefined) return call(authorization);
     const text = Buffer.from(basic, "base64").toString("utf8");
     const end = text.indexOf(":");
-    const login = callWith("", request);
+    const login = callWith(undefined, request, elapsedMs);
     return andThen(credentials.authenticate(text.slice(0, end), text.slice(end + 1), login), call);
   };
 }
 
-function callWith(token: string, { socket }: IncomingMessage): CallContext {
+function callWith(
+  token: string | undefined,
+  { socket }: IncomingMessage,
+  elapsedMs: () => number,
+): CallContext {
   return {
-    metadata: new Map([["token", token]]),
+    metadata: new Map(token === undefined ? [] : [["token", token]]),
     timeoutMs: undefined,
     peer: `${socket.remoteAddress}:${socket.remotePort}`,
+    get isAbandoned() {
+      return hasClientLeft(socket, elapsedMs());
+    },
     onCancel() {},
     get isCancelled() {
       return socket.destroyed;

@@ -32,17 +32,8 @@ export interface KeyOperations {
   memberRemove(id: bigint): Promise<void>;
 }
 
-/** An HTTP request has no gRPC metadata, and a write that was proposed is not taken back when its client leaves. */
-const httpCall: CallContext = {
-  metadata: new Map(),
-  timeoutMs: undefined,
-  peer: "http",
-  onCancel() {},
-  isCancelled: false,
-};
-
 /** The member's operations, as those of `call`: of one who has no more to say than the request. */
-export function createKeyOperations(operations: Operations, call: CallContext = httpCall): KeyOperations {
+export function createKeyOperations(operations: Operations, call: CallContext): KeyOperations {
   const { node } = operations;
   return {
     isAtHand: node.kv.isAtHand,

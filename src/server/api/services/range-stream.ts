@@ -31,7 +31,7 @@ export function createRangeStream(context: ServiceContext, rangeAnswers: RangeAn
     assertValidRangeStream(request);
     if (!request.serializable) await node.readBarrier();
     if (request.countOnly) {
-      const response = await operations.read(request, stream.context, () => node.kv.range(request));
+      const response = await operations.readPart(request, stream.context, () => node.kv.range(request));
       completeHeader(response, node);
       stream.send(encodeRangeStreamResponse({ rangeResponse: response }));
       return;
@@ -72,7 +72,7 @@ async function sendChunks(
     // Only the last chunk tells a count.
     const isCounted = sentKeys + limit >= keysMax;
     const chunkRequest = { ...request, key, revision, limit };
-    const answer = context.operations.read(chunkRequest, stream.context, () =>
+    const answer = context.operations.readPart(chunkRequest, stream.context, () =>
       readChunk(chunkRequest, isCounted, context),
     );
     const read = answer instanceof Promise ? await answer : answer;

@@ -36,6 +36,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
   #hasSentHeaders = false;
   #isEndedByHandler = false;
   #deadline: Timer | undefined;
+  #deadlineMs = Number.POSITIVE_INFINITY;
   #cancelListeners: (() => void)[] | undefined;
   #reader: MessageReader | undefined;
   #isPausedByHandler = false;
@@ -69,6 +70,12 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     return this.host.commonName;
   }
 
+  get isAbandoned(): boolean {
+    return (
+      this.isCancelled || (this.#deadline !== undefined && this.options.clock.nowMs() >= this.#deadlineMs)
+    );
+  }
+
   onCancel(fn: () => void): void {
     if (this.isCancelled) fn();
     else if (this.#cancelListeners === undefined) this.#cancelListeners = [fn];
@@ -85,8 +92,11 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
         return;
       }
       this.timeoutMs = timeoutMs;
-      if (timeoutMs !== undefined)
-        this.#deadline = this.options.clock.after(timeoutMs, () => this.endByTransport(deadlineExceeded));
+      if (timeoutMs !== undefined) {
+        const { clock } = this.options;
+        this.#deadlineMs = clock.nowMs() + timeoutMs;
+        this.#deadline = clock.after(timeoutMs, () => this.endByTransport(deadlineExceeded));
+      }
     }
     this.start();
   }

@@ -41,6 +41,10 @@ export class FakeContext implements CallContext {
     this.metadata = new Map(Object.entries(metadata));
   }
 
+  get isAbandoned(): boolean {
+    return this.isCancelled;
+  }
+
   onCancel(fn: () => void): void {
     if (this.isCancelled) fn();
     else this.#listeners.push(fn);

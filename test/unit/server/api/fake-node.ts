@@ -22,7 +22,7 @@ import {
   wantsOfTxn,
   watchSourceOf,
 } from "../../../../src/server/mvcc/index.ts";
-import type { ApplyResults, MemberAdded, ServerNode } from "../../../../src/server/node/index.ts";
+import type { ApplyResults, ClientCall, MemberAdded, ServerNode } from "../../../../src/server/node/index.ts";
 import { emptyConfState } from "../../../../src/server/raft/index.ts";
 import { Access } from "../../../../src/server/state/access.ts";
 import { type Command, StateMachine } from "../../../../src/server/state/index.ts";
@@ -96,7 +96,9 @@ export class FakeNode implements ServerNode {
   async propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Promise<ApplyResults[K]> {
+    if (call?.isAbandoned) throw new RequestError("timeout");
     this.commands.push(command);
     const error = this.proposeError;
     this.proposeError = undefined;
@@ -110,9 +112,10 @@ export class FakeNode implements ServerNode {
   ask<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
+    call?: ClientCall,
   ): Pending<ApplyResults[K]> {
     const pending = new Pending<ApplyResults[K]>();
-    this.propose<K>(command, caller).then(
+    this.propose<K>(command, caller, call).then(
       (answer) => pending.settle(answer),
       (error) => pending.abandon(error),
     );

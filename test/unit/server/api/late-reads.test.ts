@@ -18,7 +18,7 @@ import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
 import { createKeyOperations } from "../../../../src/server/api/http/key-operations.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
-import { FakeApi, type FakeStream, tableOptions, until } from "./fake-call.ts";
+import { FakeApi, FakeContext, type FakeStream, tableOptions, until } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "./requests.ts";
 
@@ -120,7 +120,7 @@ describe("The API over a store that must read from disk", () => {
 
   it("is healthy, and its plain keys are read", async () => {
     await put("a", "1");
-    const operations = createKeyOperations(new Operations(node, tableOptions));
+    const operations = createKeyOperations(new Operations(node, tableOptions), new FakeContext());
     assert.equal(valueIn(await operations.range(rangeRequest("a"))), "1");
     assert.deepEqual(await operations.lastChange(fromUtf8("a")), { revision: 2, isRemoval: false });
     const checks: string[] = [];

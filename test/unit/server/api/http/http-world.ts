@@ -94,7 +94,7 @@ export class HttpWorld {
       serverVersion: "3.7.0",
       corsOrigins: options.corsOrigins ?? [],
       hostWhitelist: options.hostWhitelist ?? ["*"],
-      keys: { operations: keyOperationsOf(operations), requestBytesMax },
+      keys: { operations: keyOperationsOf(operations, clock), requestBytesMax },
       ...(options.surface === "client"
         ? {
             gateway: {

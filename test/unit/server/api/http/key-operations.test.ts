@@ -8,7 +8,7 @@ import {
   type KeyOperations,
 } from "../../../../../src/server/api/http/key-operations.ts";
 import { Operations } from "../../../../../src/server/api/index.ts";
-import { tableOptions } from "../fake-call.ts";
+import { FakeContext, tableOptions } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 
 const key = "k" as ByteString;
@@ -49,7 +49,7 @@ describe("Key operations", () => {
       txnOpsMax: 128,
       authentication: tableOptions.authentication,
     };
-    operations = createKeyOperations(new Operations(node, options));
+    operations = createKeyOperations(new Operations(node, options), new FakeContext());
   });
 
   it("write through the KV service and read what was written", async () => {

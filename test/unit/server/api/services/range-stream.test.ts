@@ -161,4 +161,13 @@ describe("KV.RangeStream", () => {
     assert.equal(await endOf(rangeRequest("k")), "timeout");
     assert.equal((await read(rangeRequest("k", { sortOrder: 1, serializable: true }))).length, 1);
   });
+
+  for (const countOnly of [false, true]) {
+    it(`waits for the revision of a serializable request on a member that is behind (countOnly: ${countOnly})`, async () => {
+      const request = rangeRequest("k00000", { serializable: true, revision: 2, countOnly });
+      assert.equal(await endOf(request), "futureRevision");
+      node.readBarrier = async () => fill(1);
+      assert.equal((await read(request)).at(-1)?.count, 1);
+    });
+  }
 });

@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { connect as connectHttp2 } from "node:http2";
+import { connect } from "node:net";
+import { encodePutRequest } from "../../../../src/codec/index.ts";
+import { SystemClock } from "../../../../src/lib/clock.ts";
+import { Pending } from "../../../../src/lib/pending.ts";
+import { createWireTransport } from "../../../../src/server/api/wire/index.ts";
+import type { ClientCall } from "../../../../src/server/node/index.ts";
+import { transportOptions } from "../../../suites/transport-suite.ts";
+import { FakeApi, until } from "./fake-call.ts";
+import { FakeNode } from "./fake-node.ts";
+import { HttpWorld } from "./http/http-world.ts";
+import { putRequest } from "./requests.ts";
+
+/** Makes writes wait for ever, as without a leader. Returns the list of their calls. */
+function holdWrites(node: FakeNode): ClientCall[] {
+  const calls: ClientCall[] = [];
+  node.ask = (_command, _caller, call) => {
+    calls.push(call!);
+    return new Pending();
+  };
+  return calls;
+}
+
+/** A clock that can jump ahead without firing timers, as after a pause of the process. */
+class JumpingClock extends SystemClock {
+  offsetMs = 0;
+
+  override nowMs(): number {
+    return super.nowMs() + this.offsetMs;
+  }
+}
+
+describe("A write that waits for a leader", () => {
+  for (const ending of ["cancellation", "deadline"] as const) {
+    it(`is abandoned after the ${ending} of its gRPC call`, async () => {
+      const node = new FakeNode();
+      const calls = holdWrites(node);
+      const clock = new JumpingClock();
+      const transport = createWireTransport(new FakeApi(node).methods, { ...transportOptions, clock });
+      const session = connectHttp2(`http://127.0.0.1:${await transport.listen()}`).on("error", () => {});
+      try {
+        const headers = {
+          ":method": "POST",
+          ":path": "/etcdserverpb.KV/Put",
+          "content-type": "application/grpc",
+        };
+        const stream = session.request({ ...headers, "grpc-timeout": "1H" }).on("error", () => {});
+        const message = encodePutRequest(putRequest("a", "1"));
+        stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, message.length), message]));
+        await until(() => calls.length === 1);
+        assert.equal(calls[0]!.isAbandoned, false);
+        if (ending === "deadline") clock.offsetMs = 3_600_000;
+        else stream.destroy();
+        await until(() => calls[0]!.isAbandoned);
+      } finally {
+        session.destroy();
+        await transport.close(0);
+      }
+    });
+  }
+
+  for (const [surface, requestLine] of [
+    ["client", "POST /v3/kv/put"],
+    ["keys", "PUT /a"],
+  ] as const) {
+    it(`is abandoned after the client of ${requestLine} closes its connection`, async () => {
+      const world = await HttpWorld.start({ surface });
+      const calls = holdWrites(world.node);
+      const socket = connect(world.port, "127.0.0.1");
+      try {
+        const body = '{"key":"YQ=="}';
+        socket.write(
+          `${requestLine} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+        );
+        await until(() => calls.length === 1);
+        assert.equal(calls[0]!.isAbandoned, false);
+        socket.destroy();
+        await until(() => calls[0]!.isAbandoned);
+      } finally {
+        socket.destroy();
+        await world.stop();
+      }
+    });
+  }
+});
