@@ -15,7 +15,8 @@ import {
 } from "../../../codec/index.ts";
 import { AssertionError } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY, fromUtf8, prefixEnd } from "../../../lib/bytes.ts";
-import { RequestError, StatusError } from "../../../lib/errors.ts";
+import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
+import { type Caller, memberItself } from "../../auth/index.ts";
 import { completeHeader } from "../response-header.ts";
 import type { CallContext } from "../transport.ts";
 import { EventReader } from "./event-reader.ts";
@@ -28,21 +29,32 @@ const OWN_LEASE_SECONDS = 60;
 export interface Claim {
   readonly key: ByteString;
   readonly createRevision: number;
-  readonly lease: bigint;
 }
 
-export interface MadeClaim extends Claim {
+interface MadeClaim extends Claim {
   readonly value: ByteString;
   /** None was older. */
   readonly isFirst: boolean;
   readonly header: ResponseHeader | undefined;
 }
 
-/** That a claim is the oldest one. */
-export interface Turn {
+/** The result of waiting for a lock or for leadership. */
+export interface Acquisition extends Claim {
+  readonly lease: bigint;
+  /** The header of the transaction that created or found the key. */
+  readonly claimHeader: ResponseHeader | undefined;
+  /** The header of the request that showed that no older key is left. */
   readonly header: ResponseHeader | undefined;
-  /** False: its lease has ended while its owner waited, and the name is not his. */
-  readonly isStanding: boolean;
+}
+
+export interface AcquireRequest {
+  readonly name: ByteString;
+  /** If 0, a new lease is granted, which the client has to keep alive. */
+  readonly lease: bigint;
+  /** The value of the key. If undefined, an existing key keeps its value. */
+  readonly value: ByteString | undefined;
+  /** The error message if the key is deleted while the call waits. */
+  readonly expiredMessage: string;
 }
 
 /**
@@ -56,56 +68,76 @@ export class Claims {
     this.#context = context;
   }
 
-  /** Puts the claim, or finds the one that there is with this lease. `lease` 0: of a new one, which the caller has to keep alive. */
-  async make(name: ByteString, lease: bigint, value: ByteString, call: CallContext): Promise<MadeClaim> {
-    const used = lease === 0n ? await this.#grant(call) : lease;
-    const key = `${prefixOf(name)}${fromUtf8(used.toString(16))}` as ByteString;
-    const put = { key, value, lease: used, prevKv: false, ignoreValue: false, ignoreLease: false };
+  /**
+   * Creates the client's key, or finds the existing one, and resolves when no older key is left. A call that fails removes the
+   * key, which would otherwise block the queue until its lease ends.
+   *
+   * The user is identified once, so the wait may outlast the token. Permissions are checked again at every read.
+   */
+  async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
+    const { name, value } = request;
+    this.#context.guard.admit(call, false);
+    const caller = await this.#context.credentials.callerOf(call);
+    const isOwnLease = request.lease === 0n;
+    const lease = isOwnLease ? await this.#grant(call) : request.lease;
+    let claim: MadeClaim | undefined;
+    try {
+      claim = await this.#make(name, lease, value ?? EMPTY, call);
+      if (value !== undefined && value !== claim.value) await this.setValue(claim, value, call);
+      const header = claim.isFirst ? claim.header : await this.#untilFirst(request, claim, caller, call);
+      // The client could neither renew nor revoke a lease whose id it never receives.
+      if (isOwnLease && call.isAbandoned) throw new RequestError("timeout");
+      return {
+        key: claim.key,
+        createRevision: claim.createRevision,
+        lease,
+        claimHeader: claim.header,
+        header,
+      };
+    } catch (error) {
+      if (isOwnLease) await this.#revoke(lease, error);
+      // If the first transaction has an unknown outcome, nothing is deleted: a retry with the same lease may hold the key by now.
+      else if (claim !== undefined) await this.#remove(claim);
+      throw error;
+    }
+  }
+
+  /** Creates the key of `lease`, or returns the existing one. */
+  async #make(name: ByteString, lease: bigint, value: ByteString, call: CallContext): Promise<MadeClaim> {
+    const key = `${prefixOf(name)}${fromUtf8(lease.toString(16))}` as ByteString;
+    const put = { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
     const oldest: RequestOp = { case: "range", request: oldestOf(name) };
     const request: TxnRequest = {
       compare: [isCreatedAt(key, 0)],
       success: [{ case: "put", request: put }, oldest],
       failure: [{ case: "range", request: range({ key }) }, oldest],
     };
-    const response = await this.#txn(request, call).catch(async (error: Error) => {
-      if (lease === 0n) await this.#takeBack(used, call, error);
-      throw error;
-    });
+    const response = await this.#txn(request, call);
     const found = response.succeeded ? undefined : firstOf(response, 0);
     const createRevision = found?.createRevision ?? response.header?.revision ?? 0;
     const isFirst = firstOf(response, 1)?.createRevision === createRevision;
-    return {
-      key,
-      createRevision,
-      lease: used,
-      value: found?.value ?? value,
-      isFirst,
-      header: response.header,
-    };
+    return { key, createRevision, value: found?.value ?? value, isFirst, header: response.header };
   }
 
-  /** Resolves when no older claim is left; takes the claim back when the caller goes before that. */
-  async untilFirst(name: ByteString, claim: Claim, call: CallContext): Promise<Turn> {
+  /** Resolves when no older key is left. Rejects if the call is cancelled or the key has been deleted. */
+  async #untilFirst(
+    { name, expiredMessage }: AcquireRequest,
+    { key, createRevision }: Claim,
+    caller: Caller | undefined,
+    call: CallContext,
+  ): Promise<ResponseHeader | undefined> {
     const prefix = prefixOf(name);
     const newest = { sortOrder: sortOrder.descend, sortTarget: sortTarget.create, limit: 1, keysOnly: true };
-    const older = { key: prefix, rangeEnd: prefixEnd(prefix), maxCreateRevision: claim.createRevision - 1 };
-    try {
-      for (;;) {
-        // The one before this alone is looked at: all would wake up each time otherwise.
-        const { kvs, header } = await this.read({ ...newest, ...older }, call);
-        if (kvs[0] === undefined) return await this.#turnOf(claim, call);
-        await this.#untilDeleted(kvs[0].key, header?.revision ?? 0, call);
-      }
-    } catch (error) {
-      // Without it those behind would wait for the end of its lease.
-      await this.withdraw(claim, call).catch(() => undefined);
-      throw error;
+    const older = { key: prefix, rangeEnd: prefixEnd(prefix), maxCreateRevision: createRevision - 1 };
+    for (;;) {
+      // Each waiter watches only its predecessor, so that a release wakes one waiter and not all.
+      const { kvs, header } = await this.#read(range({ ...newest, ...older }), caller, call);
+      if (kvs[0] === undefined) break;
+      await this.#untilDeleted(kvs[0].key, header?.revision ?? 0, call);
     }
-  }
-
-  async #turnOf({ key, createRevision }: Claim, call: CallContext): Promise<Turn> {
-    const { kvs, header } = await this.read({ key }, call);
-    return { header, isStanding: kvs[0]?.createRevision === createRevision };
+    const { kvs, header } = await this.#read(range({ key }), caller, call);
+    if (kvs[0]?.createRevision !== createRevision) throw new StatusError(grpcCode.unknown, expiredMessage);
+    return header;
   }
 
   async #untilDeleted(key: ByteString, revision: number, call: CallContext): Promise<void> {
@@ -119,43 +151,73 @@ export class Claims {
     }
   }
 
-  /** Changes the value of the claim; does not succeed when it stands no more. */
-  async setValue(claim: Claim, value: ByteString, call: CallContext): Promise<TxnResponse> {
-    const { key, createRevision, lease } = claim;
-    const put = { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
-    const success: RequestOp[] = [{ case: "put", request: put }];
-    return await this.#txn({ compare: [isCreatedAt(key, createRevision)], success, failure: [] }, call);
+  /** Changes the value of the key and keeps its lease. Rejects with "election: not leader" if the key no longer exists. */
+  async setValue({ key, createRevision }: Claim, value: ByteString, call: CallContext): Promise<TxnResponse> {
+    const put = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: true };
+    // The first comparison alone would also hold for revision 0 and a missing key.
+    const compare = [
+      isCreatedAt(key, createRevision),
+      { ...isCreatedAt(key, 0), result: compareResult.greater },
+    ];
+    const response = await this.#txn(
+      { compare, success: [{ case: "put", request: put }], failure: [] },
+      call,
+    );
+    if (!response.succeeded) throw new StatusError(grpcCode.unknown, "election: not leader");
+    return response;
   }
 
-  /** Deletes the claim if it still stands, also for a caller that has gone. */
-  async withdraw({ key, createRevision }: Claim, call: CallContext): Promise<TxnResponse> {
-    const success: RequestOp[] = [{ case: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: false } }];
-    const request = { compare: [isCreatedAt(key, createRevision)], success, failure: [] };
+  /** Deletes the key, if it still exists, with the permissions of the client. */
+  async withdraw(claim: Claim, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
-    return completeHeader(await operations.ask<"txn">({ kind: "txn", request }, call), node);
+    return completeHeader(
+      await operations.ask<"txn">({ kind: "txn", request: removalOf(claim) }, call),
+      node,
+    );
   }
 
-  /** The claim that has the name. */
-  oldest(name: ByteString, call: CallContext): Promise<RangeResponse> {
-    return this.read(oldestOf(name), call);
+  /** Reads the oldest key of `name` at `revision`, or at the current revision if that is 0. */
+  oldest(
+    name: ByteString,
+    revision: number,
+    caller: Caller | undefined,
+    call: CallContext,
+  ): Promise<RangeResponse> {
+    return this.#read({ ...oldestOf(name), revision }, caller, call);
   }
 
-  async read(request: Partial<RangeRequest>, call: CallContext): Promise<RangeResponse> {
-    const { node, operations } = this.#context;
-    const whole = range(request);
-    return completeHeader(await operations.range(whole, call, () => node.kv.range(whole)), node);
+  /** Performs a linearizable read with the current permissions of `caller`. */
+  async #read(request: RangeRequest, caller: Caller | undefined, call: CallContext): Promise<RangeResponse> {
+    const { node, guard } = this.#context;
+    guard.admit(call, false);
+    await node.readBarrier();
+    node.access.assertRead(request, caller);
+    return completeHeader(await node.kv.range(request), node);
   }
 
   async #grant(call: CallContext): Promise<bigint> {
     return (await this.#context.operations.leaseGrant({ id: 0n, ttl: OWN_LEASE_SECONDS }, call)).id;
   }
 
-  /** Nobody else knows of the lease: with it goes the claim, should it have been made after all. */
-  async #takeBack(lease: bigint, call: CallContext, error: Error): Promise<void> {
+  /** Deletes the key of a failed call. The member does this itself, because the client may have left or lost its permission. */
+  async #remove(claim: Claim): Promise<void> {
+    const { node, log } = this.#context;
     try {
-      await this.#context.operations.ask<"leaseRevoke">(
+      await node.propose<"txn">({ kind: "txn", request: removalOf(claim) }, memberItself);
+    } catch (error) {
+      log.warn(
+        "could not delete the key of a failed Lock or Campaign call; it may remain until its lease ends",
+        { error },
+      );
+    }
+  }
+
+  /** Revokes the lease that was granted for a call that failed with `error`. This also deletes the key, if it was created. */
+  async #revoke(lease: bigint, error: unknown): Promise<void> {
+    try {
+      await this.#context.node.propose<"leaseRevoke">(
         { kind: "leaseRevoke", request: { id: lease } },
-        call,
+        memberItself,
       );
     } catch {
       // It is left: the answer must not say that nothing was changed.
@@ -177,7 +239,12 @@ export function prefixOf(name: ByteString): ByteString {
   return `${name}/` as ByteString;
 }
 
-function oldestOf(name: ByteString): RangeRequest {
+function removalOf({ key, createRevision }: Claim): TxnRequest {
+  const success: RequestOp[] = [{ case: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: false } }];
+  return { compare: [isCreatedAt(key, createRevision)], success, failure: [] };
+}
+
+export function oldestOf(name: ByteString): RangeRequest {
   const key = prefixOf(name);
   const order = { sortOrder: sortOrder.ascend, sortTarget: sortTarget.create, limit: 1 };
   return range({ key, rangeEnd: prefixEnd(key), ...order });

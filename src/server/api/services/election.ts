@@ -9,16 +9,19 @@ import {
   eventType,
   type KeyValue,
   type LeaderKey,
-  type ResponseHeader,
 } from "../../../codec/index.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../lib/bytes.ts";
-import { grpcCode, StatusError } from "../../../lib/errors.ts";
-import { headerAt } from "../response-header.ts";
+import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
+import type { Caller } from "../../auth/index.ts";
+import { completeHeader, headerAt } from "../response-header.ts";
 import type { MethodHandler, ServerStream, UnaryHandler } from "../transport.ts";
-import { type Claim, Claims, prefixOf } from "./claims.ts";
+import { type Claim, Claims, oldestOf, prefixOf } from "./claims.ts";
 import { EventReader } from "./event-reader.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { roomOf } from "./stream-room.ts";
+
+/** In a range request, revision 0 selects the current revision. */
+const CURRENT_REVISION = 0;
 
 /** v3electionpb.Election: leader election for callers that have nothing but requests and answers. */
 export function createElectionService(context: ServiceContext): Record<string, MethodHandler> {
@@ -26,24 +29,28 @@ export function createElectionService(context: ServiceContext): Record<string, M
 
   const campaign: UnaryHandler = async (bytes, call) => {
     const { name, lease, value } = decodeCampaignRequest(bytes);
-    const claim = await claims.make(name, lease, value, call);
-    if (claim.value !== value) assertLeads(await claims.setValue(claim, value, call));
-    if (!claim.isFirst && !(await claims.untilFirst(name, claim, call)).isStanding)
-      throw new StatusError(grpcCode.unknown, "election: session is expired");
+    const claim = await claims.acquire(
+      { name, lease, value, expiredMessage: "election: session is expired" },
+      call,
+    );
     const leader = { name, key: claim.key, rev: claim.createRevision, lease: claim.lease };
-    return encodeCampaignResponse({ header: claim.header, leader });
+    return encodeCampaignResponse({ header: claim.claimHeader, leader });
   };
 
   const proclaim: UnaryHandler = async (bytes, call) => {
     context.guard.admit(call, false);
     const { leader, value } = decodeProclaimRequest(bytes);
     const response = await claims.setValue(claimOf(leader), value, call);
-    assertLeads(response);
     return encodeHeaderOnlyResponse({ header: response.header });
   };
 
   const leader: UnaryHandler = async (bytes, call) => {
-    const { header, kvs } = await claims.oldest(decodeLeaderRequest(bytes).name, call);
+    const request = oldestOf(decodeLeaderRequest(bytes).name);
+    const { node, operations } = context;
+    const { header, kvs } = completeHeader(
+      await operations.range(request, call, () => node.kv.range(request)),
+      node,
+    );
     if (kvs[0] === undefined) throw new StatusError(grpcCode.unknown, "election: no leader");
     return encodeLeaderResponse({ header, kv: kvs[0] });
   };
@@ -70,11 +77,7 @@ export function createElectionService(context: ServiceContext): Record<string, M
 
 function claimOf(leader: LeaderKey | undefined): Claim {
   if (leader === undefined) throw new StatusError(grpcCode.unknown, '"leader" field must be provided');
-  return { key: leader.key, createRevision: leader.rev, lease: leader.lease };
-}
-
-function assertLeads({ succeeded }: { readonly succeeded: boolean }): void {
-  if (!succeeded) throw new StatusError(grpcCode.unknown, "election: not leader");
+  return { key: leader.key, createRevision: leader.rev };
 }
 
 /** Tells who leads, and each time that another does or says something new. */
@@ -83,7 +86,8 @@ class Observer {
   readonly #claims: Claims;
   readonly #context: ServiceContext;
   readonly #room: ReturnType<typeof roomOf>;
-  #toldRevision = 0;
+  #caller: Caller | undefined;
+  #lastSent: Pick<KeyValue, "key" | "modRevision"> | undefined;
   #events: EventReader | undefined;
 
   constructor(stream: ServerStream, claims: Claims, context: ServiceContext) {
@@ -95,56 +99,58 @@ class Observer {
     stream.context.onCancel(() => this.#events?.callerLeft());
   }
 
-  /** Rejects when the caller has gone, and when a read fails. */
+  /**
+   * Follows the history of the election revision by revision, so that a leader that has already resigned again is reported too.
+   * Rejects when the call is cancelled or a read fails.
+   */
   async run(name: ByteString): Promise<never> {
-    for (;;) {
-      const { header, kvs } = await this.#claims.oldest(name, this.#stream.context);
-      const revision = header?.revision ?? 0;
-      if (kvs[0] !== undefined) await this.#follow(kvs[0], revision, header);
-      else await this.#untilClaimed(name, revision);
+    const { node, guard, credentials } = this.#context;
+    guard.admit(this.#stream.context, false);
+    await node.readBarrier();
+    // As for a watch, the user is identified once, so the stream may outlast the token.
+    this.#caller = await credentials.callerOf(this.#stream.context);
+    for (let revision = CURRENT_REVISION; ; ) {
+      try {
+        revision = await this.#observeFrom(name, revision);
+      } catch (error) {
+        if (!(error instanceof RequestError) || error.code !== "compacted") throw error;
+        revision = CURRENT_REVISION;
+      }
     }
   }
 
-  /** Until that leader's claim is gone, or its history. */
-  async #follow(leader: KeyValue, revision: number, header: ResponseHeader | undefined): Promise<void> {
-    await this.#tell(leader, header);
-    await this.#read({ key: leader.key, startRevision: revision + 1 }, async (type, kv) => {
-      if (type === eventType.delete) return true;
-      await this.#tell(kv, headerAt(kv.modRevision, this.#context.node));
-      return false;
-    });
-  }
-
-  async #untilClaimed(name: ByteString, revision: number): Promise<void> {
-    const key = prefixOf(name);
-    const place = { key, rangeEnd: prefixEnd(key), startRevision: revision + 1 };
-    await this.#read(place, async (type) => type === eventType.put);
-  }
-
-  async #read(
-    place: ConstructorParameters<typeof EventReader>[1],
-    isLast: (type: number, kv: KeyValue) => Promise<boolean>,
-  ): Promise<void> {
+  /** Reports the leader at `revision` and its later values. Returns the revision at which the leader changes. */
+  async #observeFrom(name: ByteString, revision: number): Promise<number> {
+    const { header, kvs } = await this.#claims.oldest(name, revision, this.#caller, this.#stream.context);
+    const readRevision = revision === CURRENT_REVISION ? (header?.revision ?? 0) : revision;
+    const [leader] = kvs;
+    if (leader !== undefined) await this.#send(leader, readRevision);
+    const prefix = prefixOf(name);
+    const keys = leader === undefined ? { key: prefix, rangeEnd: prefixEnd(prefix) } : { key: leader.key };
+    const place = { ...keys, startRevision: readRevision + 1 };
     const events = new EventReader(this.#context.node.watchHub, place, this.#stream.context);
     this.#events = events;
     try {
-      let event = await events.next();
-      while (event !== undefined && !(await isLast(event.type, event.kv))) event = await events.next();
+      for (;;) {
+        const event = await events.next();
+        if (event === undefined) return CURRENT_REVISION;
+        if (leader === undefined || event.type === eventType.delete) return event.kv.modRevision;
+        await this.#send(event.kv, event.kv.modRevision);
+      }
     } finally {
       events.close();
     }
   }
 
-  async #tell(kv: KeyValue, header: ResponseHeader | undefined): Promise<void> {
-    // Where history was compacted, the same is found again.
-    if (kv.modRevision <= this.#toldRevision) return;
-    this.#toldRevision = kv.modRevision;
+  async #send(kv: KeyValue, revision: number): Promise<void> {
+    const { node } = this.#context;
+    const { key, modRevision } = kv;
+    // After a compaction the current leader is read again, and may already have been reported.
+    if (key === this.#lastSent?.key && modRevision === this.#lastSent.modRevision) return;
+    this.#lastSent = { key, modRevision };
     // The caller may have lost the permission since the stream began.
-    await this.#context.operations.read(
-      { key: kv.key, rangeEnd: EMPTY },
-      this.#stream.context,
-      () => undefined,
-    );
-    if (!this.#stream.send(encodeLeaderResponse({ header, kv }))) await this.#room.wait();
+    node.access.assertRead({ key, rangeEnd: EMPTY }, this.#caller);
+    if (!this.#stream.send(encodeLeaderResponse({ header: headerAt(revision, node), kv })))
+      await this.#room.wait();
   }
 }

@@ -5,7 +5,6 @@ import {
   encodeLockResponse,
 } from "../../../codec/index.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
-import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import { completeHeader } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport.ts";
 import { Claims } from "./claims.ts";
@@ -18,11 +17,8 @@ export function createLockService(context: ServiceContext): Record<string, Metho
 
   const lock: UnaryHandler = async (bytes, call) => {
     const { name, lease } = decodeLockRequest(bytes);
-    const claim = await claims.make(name, lease, EMPTY, call);
-    const { key } = claim;
-    if (claim.isFirst) return encodeLockResponse({ header: claim.header, key });
-    const { header, isStanding } = await claims.untilFirst(name, claim, call);
-    if (!isStanding) throw new StatusError(grpcCode.unknown, "mutex: session is expired");
+    const request = { name, lease, value: undefined, expiredMessage: "mutex: session is expired" };
+    const { header, key } = await claims.acquire(request, call);
     return encodeLockResponse({ header, key });
   };
 

@@ -9,6 +9,7 @@ import {
   type LeaderKey,
 } from "../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import { createDeferred } from "../../../../../src/lib/deferred.ts";
 import { grpcCode } from "../../../../../src/lib/errors.ts";
 import { FakeApi, until } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
@@ -122,5 +123,66 @@ describe("Election service", () => {
       Array.from({ length: 301 }, (_, i) => i),
     );
     stream.context.cancel();
+  });
+
+  it("reports a new leader whose key is older than the previous leader's last value", async () => {
+    const first = await campaign(0xa1n, "A");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    const second = campaign(0xb2n, "B");
+    await until(() => stream.sent.length === 1 && hasKey(node, "primary/b2"));
+    await proclaim(first, "A2");
+    await resign(first);
+    await second;
+    await until(() => stream.sent.length === 3);
+    assert.deepEqual(
+      stream.sent.map((message) => decodeLeaderResponse(message).kv?.value),
+      ["A", "A2", "B"],
+    );
+    stream.context.cancel();
+  });
+
+  it("reports leaders that have resigned again before the observer reads them", async () => {
+    const first = await campaign(0xa1n, "A");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    await until(() => stream.sent.length === 1);
+    const barrier = createDeferred<void>();
+    node.readBarrier = () => barrier.promise;
+    await resign(first);
+    for (const value of ["B", "C"]) await resign(await campaign(0xb2n, value));
+    barrier.resolve();
+    await until(() => stream.sent.length === 3);
+    assert.deepEqual(
+      stream.sent.map((message) => decodeLeaderResponse(message).kv?.value),
+      ["A", "B", "C"],
+    );
+    stream.context.cancel();
+  });
+
+  it("continues with the current leader if the history has been compacted", async () => {
+    const first = await campaign(0xa1n, "A");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    await until(() => stream.sent.length === 1);
+    const barrier = createDeferred<void>();
+    node.readBarrier = () => barrier.promise;
+    await resign(first);
+    const { rev } = await campaign(0xb2n, "B");
+    await node.propose<"compaction">({ kind: "compaction", request: { revision: rev, physical: false } });
+    barrier.resolve();
+    await until(() => stream.sent.length === 2);
+    assert.equal(decodeLeaderResponse(stream.sent[1]!).kv?.value, "B");
+    stream.context.cancel();
+  });
+
+  it("keeps the key's lease whichever lease a Proclaim request names", async () => {
+    const leader = await campaign(0xa1n, "A");
+    for (const lease of [0n, 0xb2n]) await proclaim({ ...leader, lease }, "A2");
+    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } });
+    assert.equal(hasKey(node, leader.key), false);
+  });
+
+  it("does not create a key for a Proclaim request with revision 0", async () => {
+    const leader = { name, key: fromUtf8("primary/a1"), rev: 0, lease: 0n };
+    await assert.rejects(proclaim(leader, "A"), refused("election: not leader"));
+    assert.equal(hasKey(node, leader.key), false);
   });
 });

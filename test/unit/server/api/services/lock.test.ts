@@ -7,7 +7,10 @@ import {
 } from "../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { grpcCode, StatusError } from "../../../../../src/lib/errors.ts";
-import { FakeApi, FakeContext, until } from "../fake-call.ts";
+import { SimpleTokens } from "../../../../../src/server/api/credentials/simple-tokens.ts";
+import { type AuthChange, authChange, memberItself } from "../../../../../src/server/auth/index.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+import { FakeApi, FakeContext, tableOptions, until } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 import { hasKey, putRequest } from "../requests.ts";
 
@@ -104,5 +107,59 @@ describe("Lock service", () => {
 
   it("unlocks what is not locked without a word", async () => {
     assert.equal((await unlock("db/none")).header?.revision, 1);
+  });
+
+  it("revokes the lease that it granted for a call that is cancelled while it waits", async () => {
+    await lock(0xa1n);
+    const context = new FakeContext();
+    const waiting = lock(0n, context);
+    await until(() => holds(`db/${4_242n.toString(16)}`));
+    context.cancel();
+    await assert.rejects(waiting, StatusError);
+    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
+  });
+
+  describe("with authentication", () => {
+    const clock = new SimClock();
+    const permission = { permType: 2, key: fromUtf8("db/"), rangeEnd: fromUtf8("db0") };
+    const change = (each: AuthChange) => node.propose({ kind: "auth", change: each }, memberItself);
+    const release = () =>
+      node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } }, memberItself);
+
+    /** Starts a Lock call of the user "alice" behind a holder, and resolves when it waits. */
+    async function startWaiter() {
+      api = new FakeApi(node, { clock });
+      await lock(0xa1n);
+      await change(authChange("userAdd", { name: "root", passwordHash: "$" }));
+      await change(authChange("userGrantRole", { name: "root", role: "root" }));
+      await change(authChange("userAdd", { name: "alice", passwordHash: "$" }));
+      await change(authChange("roleAdd", { role: "db" }));
+      await change(authChange("roleGrantPermission", { role: "db", permission }));
+      await change(authChange("userGrantRole", { name: "alice", role: "db" }));
+      await change(authChange("enable", { tokenKey: fromUtf8("key") }));
+      const { users } = node.access;
+      const tokens = new SimpleTokens(users, clock, tableOptions.authentication.tokenTtlMs);
+      const token = await tokens.issue({ user: "alice", checkedAt: users.revision });
+      const waiting = lock(0xb2n, new FakeContext({ token }));
+      await until(() => node.watchHub.metrics().streams === 1);
+      return { waiting, token };
+    }
+
+    it("grants the lock to a waiter whose token has expired", async () => {
+      const { waiting, token } = await startWaiter();
+      clock.advance(3 * tableOptions.authentication.tokenTtlMs);
+      await assert.rejects(lock(0xc3n, new FakeContext({ token })), { code: "authTokenInvalid" });
+      await release();
+      assert.equal((await waiting).key, "db/b2");
+    });
+
+    it("rejects a waiter that has lost its permission, and removes its key", async () => {
+      const { waiting } = await startWaiter();
+      await change(authChange("userRevokeRole", { name: "alice", role: "db" }));
+      const rejected = assert.rejects(waiting, { code: "permissionDenied" });
+      await release();
+      await rejected;
+      assert.equal(holds("db/b2"), false);
+    });
   });
 });
