@@ -333,8 +333,8 @@ export const nodeMutants: readonly Mutant[] = [
     number: 182,
     rule: "a lease time enters the log of the leader that has counted it alone",
     file: "lease-keeper.ts",
-    from: "return await this.#proposeAsLeader({ ...grant, leaseTimeMs }, caller);",
-    to: "return await this.#propose({ ...grant, leaseTimeMs }, caller);",
+    from: "return await this.#proposeAsLeader({ ...grant, leaseTimeMs }, caller, call);",
+    to: "return await this.#propose({ ...grant, leaseTimeMs }, caller, call);",
     tests: amongOthers,
   },
   {
