@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import type { ClientCall, MemberNode } from "../../src/server/node/index.ts";
 import { messageType } from "../../src/server/raft/index.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { putRequest } from "../unit/server/node/node-world.ts";
 import { keyValues, ScriptedCluster, urlOf } from "./scripted-cluster.ts";
 
@@ -9,7 +8,6 @@ async function setUp() {
   const cluster = new ScriptedCluster([1n, 2n, 3n]);
   await cluster.begin();
   const { leader } = cluster;
-  await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
   await cluster.pass(200);
   return { cluster, leader, follower: cluster.followers[0]!, call: { isAbandoned: false } };
 }

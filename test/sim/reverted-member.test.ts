@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
-import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import { discardedProposals } from "./memory-revert.ts";
 import { keyValues, put, ScriptedCluster } from "./scripted-cluster.ts";
 
@@ -11,7 +10,6 @@ async function setUp() {
   await cluster.begin();
   const { leader } = cluster;
   const member = cluster.followers[0]!;
-  await cluster.settle(leader.node.propose({ kind: "clusterVersion", version: clusterVersionKnown }));
   await cluster.settle(put(member, "before"));
   member.pause();
   const entries = discardedProposals(member.id, member.state, 3).map((each) => ({
