@@ -100,8 +100,10 @@ func crashInSnapshot(ctx context.Context, t *testing.T, c *cluster) error {
 
 // isolate cuts a member off from its peers until the others have written outageRevisions.
 func (c *cluster) isolate(ctx context.Context, member int, then healing) error {
-	c.network.isolate(member)
 	defer c.network.heal(then)
+	if c.network.isolate(member) == 0 {
+		return fmt.Errorf("found no connection that member %d has dialed, so its isolation would be incomplete", member)
+	}
 	return c.awaitWritesWithout(ctx, member)
 }
 

@@ -107,7 +107,8 @@ func (n *network) copy(l *link, to, from net.Conn, ended chan<- struct{}) {
 	ended <- struct{}{}
 }
 
-func (n *network) isolate(member int) {
+// isolate cuts a member off, and returns how many of the open connections that it has dialed were cut.
+func (n *network) isolate(member int) (outgoing int) {
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
 	n.isolated, n.isolatedPid = member, n.members[member].Logs().(*expect.ExpectProcess).Pid()
@@ -116,6 +117,12 @@ func (n *network) isolate(member int) {
 		links = append(links, l)
 	}
 	n.cut(links...)
+	for _, l := range links {
+		if l.isCut && l.target != member {
+			outgoing++
+		}
+	}
+	return outgoing
 }
 
 // cut marks those links that lead to or from the isolated member. The caller holds the mutex.
