@@ -29,8 +29,8 @@ export const controls: readonly Control[] = [
     validator: "linearizable",
     run: { ...run, fault: "isolate-leader" },
     file: "src/server/api/operations.ts",
-    from: "return request.serializable ? this.#readHere(permitted)",
-    to: "return true ? this.#readHere(permitted)",
+    from: "request.serializable ? this.#readHere(permitted) : this.node.readBarrier().then(permitted)",
+    to: "this.#readHere(permitted) /* no read barrier */",
   },
   {
     name: "a watch that drops one revision",
