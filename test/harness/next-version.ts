@@ -6,7 +6,16 @@ import { repositoryRoot } from "./programs.ts";
 /** The name of the cluster version that `buildNextVersion` adds. */
 export const nextVersionText = "3.99.0";
 
-const BUILD_INPUTS = ["bin", "proto", "scripts", "src", "package.json", "tsconfig.json"];
+const BUILD_INPUTS = [
+  "bin",
+  "proto",
+  "scripts",
+  "src",
+  "package.json",
+  "package-lock.json",
+  "tsconfig.build.json",
+  "tsconfig.json",
+];
 
 /**
  * Builds a copy of the working tree that supports one more cluster version, and returns the path of its bin/run.js.

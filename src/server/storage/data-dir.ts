@@ -371,9 +371,9 @@ function unreleasedFormat(path: string, format: number): StorageFailure {
   return new StorageFailure(
     `${path} has format ${format}, which only development builds before MetaStore 0.1.0 can read`,
     "The directory was not changed. To keep its data, save a backup with the build that wrote it: metastore snapshot save " +
-      `FILE --data-dir ${dirname(dirname(path))} (without --data-dir if the cluster is still running). Then stop all ` +
-      "members and restore that file for each of them with this build: metastore snapshot restore FILE --data-dir " +
-      "NEW-DIRECTORY, with the member's --name, cluster and --storage flags. Start each member on its new directory.",
+      `FILE --data-dir ${dirname(dirname(path))}. In a cluster, stop all members, do this for each, and keep the backup ` +
+      "with the highest log term, then log index. Restore it for each member with this build: metastore snapshot restore " +
+      "FILE --data-dir NEW-DIRECTORY, with the member's --name, cluster and --storage flags. Then start on the new directories.",
   );
 }
 

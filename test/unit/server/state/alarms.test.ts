@@ -44,7 +44,7 @@ describe("Alarms", () => {
     assert.equal(alarms.isActive(alarmType.noSpace), false);
   });
 
-  it("is asked in no time, however many alarms an earlier version has let in", () => {
+  it("checks for an alarm in constant time, however many alarms there are", () => {
     const alarms = new Alarms();
     for (let memberId = 1n; memberId <= 100_000n; memberId++) alarms.apply({ ...raise, memberId, alarm: 7 });
     const startMs = performance.now();

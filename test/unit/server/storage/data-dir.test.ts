@@ -225,7 +225,7 @@ describe("The data directory", () => {
       fs.lock = () => assert.fail("taking the lock would modify the directory");
       await assert.rejects(DataDir.open(fs, path, silentLog), {
         message: new RegExp(`has format ${format}, which only development builds`),
-        hint: new RegExp(`snapshot save FILE --data-dir ${path} .*snapshot restore FILE`),
+        hint: new RegExp(`snapshot save FILE --data-dir ${path}\\..*snapshot restore FILE`),
       });
       assert.notEqual(await fs.stat(`${path}/member/metadata.tmp`), undefined);
     }

@@ -118,7 +118,7 @@ describe("KeyCounts", () => {
     assert.equal(stored.read().total, 1_000);
   });
 
-  it("merges what was emptied at once some at a time, and what an older build has left", () => {
+  it("merges buckets incrementally if many were emptied or left sparse", () => {
     const counts = new KeyCounts();
     const stored = new StoredCounts();
     const alive = new Set(Array.from({ length: 100_000 }, (_, i) => keyOf(i)));
