@@ -204,7 +204,7 @@ describe("Removing the leader", () => {
     // The followers receive the write but not its commit index, and the successor cannot commit anything.
     const { raftIndex } = leader.node;
     cluster.passes = (from, to, { type, commit }) =>
-      from === leader.id ? commit <= raftIndex : type !== messageType.appResp || to === leader.id;
+      type === messageType.appResp ? to === leader.id : from !== leader.id || commit <= raftIndex;
     put(leader, "a").catch(() => {});
     const removal = asked.node.memberRemove(leader.id);
     removal.catch(() => {});
