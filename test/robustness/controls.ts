@@ -67,6 +67,7 @@ export function buildControl(control: Control, root: string): string {
     "scripts",
     "src",
     "package.json",
+    "package-lock.json",
     "tsconfig.json",
     "tsconfig.build.json",
   ]) {
