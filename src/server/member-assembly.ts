@@ -65,8 +65,8 @@ export function createNode(
 ): MemberNode {
   const { opened, identity, state, durable } = storage;
   const { store } = state;
-  const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } =
-    config.peers;
+  const { quotaBytes, memory, peers } = config;
+  const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = peers;
   const watchHub = new WatchHub({
     ...{ source: store.watchSource, clock, prng, catchUp: watchCatchUpLimits },
     progressIntervalMs: config.watchProgressIntervalMs,
@@ -96,7 +96,7 @@ export function createNode(
     heartbeatMs: config.heartbeatIntervalMs,
     electionMs: config.electionTimeoutMs,
     requestSizeBytesMax: config.requestSizeBytesMax,
-    quotaBytes: config.quotaBytes,
+    ...{ quotaBytes, memory, appliedLogBytesMax: memory.appliedLogBytes },
     snapshotEntriesMin: config.snapshotCount,
     snapshotLogBytesMin: SNAPSHOT_LOG_BYTES_MIN,
     slowApplyMs: config.slowApplyMs,

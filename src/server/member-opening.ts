@@ -52,6 +52,7 @@ export async function openMember(
           kind: engine,
           path,
           cacheSizeBytes,
+          memoryBytes: config.memory.storeBytes,
           compactionPace,
           clock,
           observer,
@@ -60,6 +61,7 @@ export async function openMember(
           onFailure,
         }),
       segmentBytes: SEGMENT_BYTES,
+      capacity: config.memory,
       onSync: metrics.timings.walSynced,
     });
   const oldCluster = new OldCluster(config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));

@@ -38,6 +38,8 @@ export interface MemberStateOptions {
   readonly deletesPerTurnMax?: number;
   /** See DiskEngineOptions.onRewriteSkipped. */
   readonly onRewriteSkipped?: (error: Error) => void;
+  /** Memory for stored data, which bounds the reads and write buffers of an engine on disk. Defaults to a share of the heap. */
+  readonly memoryBytes?: number;
 }
 
 /** Throws UsageError where a new member could not have the engine: to be asked before a directory is made for it. */
@@ -69,10 +71,14 @@ export async function createMemberState(
   const opened = await openRocksDatabase({
     path,
     cacheSizeBytes: cacheSizeBytes - recordBytes,
-    writeBufferSizeBytes: WRITE_BUFFER_BYTES,
+    writeBufferSizeBytes: Math.min(WRITE_BUFFER_BYTES, Math.floor(memoryBytesOf(options) / 4)),
   });
   const database = onWritten === undefined ? opened : timed(opened, clock, onWritten);
   return await openDurableState({ ...options, database, cacheSizeBytes: recordBytes, onFailure });
+}
+
+function memoryBytesOf({ memoryBytes }: MemberStateOptions): number {
+  return memoryBytes ?? Math.floor(getHeapStatistics().heap_size_limit * READ_SHARE);
 }
 
 function timed(database: DiskDatabase, clock: Clock, onWritten: (durationMs: number) => void): DiskDatabase {
@@ -106,7 +112,7 @@ export async function openDurableState(
       database,
       cacheSizeBytes,
       ...(changeBytesMax === undefined ? {} : { changeBytesMax }),
-      readBytesMax: Math.floor(getHeapStatistics().heap_size_limit * READ_SHARE),
+      readBytesMax: memoryBytesOf(options),
       yieldTurn: () => turnEnd(clock),
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,

@@ -2,7 +2,13 @@ import type { Clock } from "../lib/clock.ts";
 import { isShortage, StorageFailure, UsageError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs.ts";
 import type { Log } from "../lib/log.ts";
-import { type DurableState, isWithoutPromise } from "./node/index.ts";
+import {
+  assertLoadable,
+  type DurableState,
+  isWithoutPromise,
+  type StoreCapacity,
+  snapshotSizeCheck,
+} from "./node/index.ts";
 import type { SnapshotMetadata } from "./raft/index.ts";
 import { clusterVersionBaseline, type StateMachine } from "./state/index.ts";
 import {
@@ -60,6 +66,8 @@ export interface MemberStorageOptions {
   readonly log: Log;
   /** Size of a segment of the write-ahead log. */
   readonly segmentBytes: number;
+  /** Limits the snapshot that is loaded into the memory engine. Unlimited if left out. */
+  readonly capacity?: StoreCapacity;
   readonly onSync: (sync: WalSync) => void;
   readonly onFailure: (failure: StorageFailure) => void;
 }
@@ -99,7 +107,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     await removeOthers(snapshots, opened, log);
     const { state, durable, close: closeState } = await options.openState(paths.database, engine);
     parts.add(() => closeState(isStateKept));
-    await recover(state, durable, snapshots, opened, log);
+    await recover(state, durable, snapshots, opened, options);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
     parts.add(async () => check.cancel());
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
@@ -189,13 +197,13 @@ async function recover(
   durable: DurableState | undefined,
   snapshots: FileSnapshotStore,
   opened: OpenedWal,
-  log: Log,
+  { log, capacity }: MemberStorageOptions,
 ): Promise<void> {
   assertNotAhead(state, opened);
   const mark = opened.snapshotMark;
   if (mark !== undefined && mark.index > state.appliedIndex) {
     log.info("Recovering from snapshot backend", { index: mark.index, appliedIndex: state.appliedIndex });
-    await load(state, snapshots, mark);
+    await load(state, snapshots, mark, durable === undefined ? capacity : undefined);
     await durable?.sync();
   } else {
     durable?.assertWhole();
@@ -211,8 +219,11 @@ async function load(
   state: StateMachine,
   snapshots: FileSnapshotStore,
   mark: SnapshotMetadata,
+  capacity: StoreCapacity | undefined,
 ): Promise<void> {
-  const restore = state.beginRestore();
+  const restore = state.beginRestore(
+    capacity && snapshotSizeCheck((sizeBytes) => assertLoadable(sizeBytes, capacity)),
+  );
   const { chunks } = await snapshots.open(mark);
   for await (const chunk of chunks) await restore.load(chunk);
   await restore.prepare();

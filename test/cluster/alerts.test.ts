@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
@@ -89,6 +89,24 @@ describe("The alert rules of docs/IN-PRODUCTION.md", function () {
       await fires("MetaStoreAlarm", server);
     } finally {
       client.close();
+      await server.kill();
+    }
+  });
+
+  it("fire if the heap or the memory is nearly used up", async () => {
+    const preload = join(folder, "ballast.cjs");
+    // The ballast is 86% of the heap limit, and the process pretends to be in a container that it fills.
+    writeFileSync(
+      preload,
+      `globalThis.ballast = Array.from({ length: 440 }, () => new Array(65_536).fill(0));
+      process.constrainedMemory = () => 256 * 2 ** 20;`,
+    );
+    const nodeFlags = ["--max-old-space-size=256", `--require=${preload}`];
+    const server = await ServerProcess.start({ kind: "metastore", folder, nodeFlags });
+    try {
+      await fires("MetaStoreHeapFilling", server);
+      await fires("MetaStoreMemoryFilling", server);
+    } finally {
       await server.kill();
     }
   });

@@ -42,6 +42,8 @@ export class ServerProcess {
   readonly kind: ServerKind;
   readonly folder: string;
   readonly clientPort: number;
+  /** Words that precede the command line from the next spawn on. They must `exec` it. */
+  wrapper: readonly string[] = [];
   #command: readonly string[];
   #child: ChildProcess | undefined;
   #exited: Promise<void> = Promise.resolve();
@@ -90,7 +92,7 @@ export class ServerProcess {
   }
 
   spawn(): void {
-    const [program, ...args] = this.#command;
+    const [program, ...args] = [...this.wrapper, ...this.#command];
     if (program === undefined) throw new Error("empty command line");
     const log = createWriteStream(join(this.folder, "server.log"), { flags: "a" });
     const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"], cwd: this.folder });

@@ -157,9 +157,17 @@ function keyApiHostsOf(settings: Settings, topology: Topology): string[] {
   return [...memberHostsOf(topology), ...given];
 }
 
-function cacheSizeOf(settings: Settings): number {
+function cacheSizeOf(settings: Settings, memory: MemoryBudget, warnings: string[]): number {
   const bounds = { min: limits.storageCacheBytesMin, max: Number.MAX_SAFE_INTEGER };
-  return settings.integer("storage-cache-bytes", bounds);
+  const requestedBytes = settings.integer("storage-cache-bytes", bounds);
+  const cacheBytes = Math.min(requestedBytes, Math.max(bounds.min, memory.storeBytes));
+  if (cacheBytes < requestedBytes && settings.isSet("storage-cache-bytes")) {
+    warnings.push(
+      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is ${cacheBytes} bytes. ` +
+        memoryAdvice(requestedBytes),
+    );
+  }
+  return cacheBytes;
 }
 
 /** Where the member keeps its data. */
@@ -241,7 +249,7 @@ export function storageOf(
 ): Pick<Config, "engine" | "memory" | "cacheSizeBytes" | "quotaBytes"> {
   const engine = settings.choice("storage") === "rocksdb" ? "rocksdb" : "memory";
   const quotaBytes = quotaOf(settings, engine, memory, warnings);
-  return { engine, memory, cacheSizeBytes: cacheSizeOf(settings), quotaBytes };
+  return { engine, memory, cacheSizeBytes: cacheSizeOf(settings, memory, warnings), quotaBytes };
 }
 
 /**
@@ -259,7 +267,7 @@ function quotaOf(settings: Settings, engine: EngineKind, memory: MemoryBudget, w
   if (requestedBytes <= bytesMax) return requestedBytes;
   warnings.push(
     `--quota-backend-bytes=${given} does not fit in memory, so the quota is ${bytesMax} bytes. ` +
-      memoryAdvice(given < 0 ? 2 * bytesMax : given),
+      `${memoryAdvice(given < 0 ? 2 * bytesMax : given)} Alternatively, use --storage rocksdb.`,
   );
   return bytesMax;
 }

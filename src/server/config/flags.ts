@@ -65,7 +65,7 @@ const shortFlags: readonly FlagSpec[] = [
     "storage-cache-bytes",
     "integer",
     String(limits.storageCacheBytes),
-    "What --storage rocksdb keeps in memory of its records and files, in bytes.",
+    "What --storage rocksdb keeps in memory of its records and files, in bytes. It is capped at what fits in memory.",
   ),
   served(
     "metastore",

@@ -15,6 +15,8 @@ const HEAP_RESERVE_BYTES = 32 * MIB;
 const HEAP_PER_STORED_BYTE = 3.5;
 /** Memory needed per byte of stored data: the heap, garbage that is not collected yet, and the Raft log. */
 const MEMORY_PER_STORED_BYTE = 6;
+/** Heap needed per byte of stored data for a single copy. */
+const HEAP_PER_LOADED_BYTE = 1.4;
 /** Lower bound of every budget, so that a member with very little memory still starts and accepts requests. */
 const BUDGET_BYTES_MIN = 4 * MIB;
 /** Share of V8's default heap limit that long-lived objects can use. The remainder is the young generation. */
@@ -32,12 +34,15 @@ export interface AvailableMemory {
 export interface MemoryBudget extends AvailableMemory {
   /** Maximum size of the data that is kept in memory, counted as the storage quota counts it. */
   readonly storeBytes: number;
+  /** Maximum size of the data that a member loads at all. With more data it exits with an explanation. */
+  readonly loadableBytes: number;
   /** Maximum size of applied log entries that are kept for followers that are slightly behind. */
   readonly appliedLogBytes: number;
   /** Maximum size of the log that a leader keeps for a follower that catches up from a snapshot. */
   readonly catchUpLogBytes: number;
   /** Maximum size of proposals that are not applied yet. The store can exceed its quota by this much. */
   readonly proposalBytes: number;
+  readonly adviceFor: typeof memoryAdvice;
 }
 
 /** Returns the memory that this process may use. */
@@ -71,9 +76,14 @@ export function memoryBudgetOf(memory: AvailableMemory): MemoryBudget {
   return {
     ...memory,
     storeBytes,
+    loadableBytes: Math.max(
+      2 * storeBytes,
+      smallest(spareBytes / HEAP_PER_LOADED_BYTE, spareHeapBytes / HEAP_PER_LOADED_BYTE),
+    ),
     appliedLogBytes: smallest(limits.appliedLogBytesMax, storeBytes / 4),
-    catchUpLogBytes: smallest(spareBytes / 3, spareHeapBytes / 2),
+    catchUpLogBytes: Math.max(2 * BUDGET_BYTES_MIN, smallest(spareBytes / 3, spareHeapBytes / 2)),
     proposalBytes: smallest(limits.proposalBytesInFlightMax, storeBytes / 4),
+    adviceFor: memoryAdvice,
   };
 }
 
@@ -92,8 +102,8 @@ export function memoryAdvice(storeBytes: number): string {
   const heapMib = Math.ceil((storeBytes * HEAP_PER_STORED_BYTE + HEAP_RESERVE_BYTES) / MIB);
   const totalMib = Math.ceil((storeBytes * MEMORY_PER_STORED_BYTE + PROCESS_RESERVE_BYTES) / MIB);
   return (
-    `To store ${Math.ceil(storeBytes / MIB)} MiB, give the server at least ${totalMib} MiB of memory and set ` +
-    `NODE_OPTIONS=--max-old-space-size=${heapMib}, or use --storage rocksdb.`
+    `To keep ${Math.ceil(storeBytes / MIB)} MiB in memory, give the server at least ${totalMib} MiB of memory and set ` +
+    `NODE_OPTIONS=--max-old-space-size=${heapMib}.`
   );
 }
 

@@ -26,6 +26,8 @@ export interface Lease {
   deadlineMs: number | undefined;
   /** The keys attached to it; made with the first. */
   keys: Set<ByteString> | undefined;
+  /** Estimated memory that `keys` takes. */
+  keysBytes: number;
   /** Which of all attachments to leases of this member was the last to this one. */
   lastAttachment: number;
   /** Goes up from lease to lease in the order in which this member got them. */
@@ -52,6 +54,7 @@ export function createLease(record: LeaseRecord, serial: number): Lease {
     ttlSeconds: record.ttlSeconds,
     deadlineMs: record.deadlineMs,
     keys: undefined,
+    keysBytes: 0,
     lastAttachment: 0,
     serial,
     reign: 0,

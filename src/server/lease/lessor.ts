@@ -42,6 +42,8 @@ export interface TimeToLive {
 
 /** The lease time of a grant that was proposed by a member that does not lead. */
 export const LEASE_TIME_UNKNOWN = -1;
+/** Memory that an attached key takes in addition to its bytes. */
+const ATTACHMENT_OVERHEAD_BYTES = 96;
 const NO_KEYS: ReadonlySet<ByteString> = new Set();
 /** The part of its TTL a floating lease stays without renewal before its deadline goes back to the log. */
 const IDLE_SHARE_OF_TTL = 0.4;
@@ -56,6 +58,7 @@ export class Lessor implements LeaseDirectory {
   readonly #leases = new Map<bigint, Lease>();
   #lastSerial = 0;
   #attachments = 0;
+  #attachedBytes = 0;
   /** Open snapshots. */
   readonly #views = new Set<LeaseView>();
   #expiries = new ExpiryHeap<HeapNode>();
@@ -143,6 +146,7 @@ export class Lessor implements LeaseDirectory {
     if (lease === undefined) throw new RequestError("leaseNotFound");
     this.#keep(lease);
     this.#leases.delete(id);
+    this.#attachedBytes -= lease.keysBytes;
     this.#changed?.add(id);
     if (this.#isTaken(lease)) {
       this.#expiries.remove(lease.expiry);
@@ -162,7 +166,19 @@ export class Lessor implements LeaseDirectory {
     lease.keys ??= new Set();
     const { size } = lease.keys;
     lease.keys.add(key);
-    if (lease.keys.size > size) lease.lastAttachment = ++this.#attachments;
+    if (lease.keys.size === size) return;
+    lease.lastAttachment = ++this.#attachments;
+    this.#addKeysBytes(lease, key.length + ATTACHMENT_OVERHEAD_BYTES);
+  }
+
+  /** Estimated memory that the keys attached to all leases take. */
+  get attachedBytes(): number {
+    return this.#attachedBytes;
+  }
+
+  #addKeysBytes(lease: Lease, bytes: number): void {
+    lease.keysBytes += bytes;
+    this.#attachedBytes += bytes;
   }
 
   /** As long as it is the same, no key has been attached to the lease that was not there before. */
@@ -172,7 +188,8 @@ export class Lessor implements LeaseDirectory {
 
   /** Nothing happens for a lease that is gone: its revoke deletes the keys after it. */
   detach(id: bigint, key: ByteString): void {
-    this.#leases.get(id)?.keys?.delete(key);
+    const lease = this.#leases.get(id);
+    if (lease?.keys?.delete(key)) this.#addKeysBytes(lease, -(key.length + ATTACHMENT_OVERHEAD_BYTES));
   }
 
   /** The keys attached to `id` in order of attachment; undefined when there is no such lease. */
@@ -198,6 +215,7 @@ export class Lessor implements LeaseDirectory {
     assert(this.#leader === undefined, "a leader does not load snapshots");
     for (const view of this.#views) view.replaced();
     this.#leases.clear();
+    this.#attachedBytes = 0;
     this.#fixedCount = 0;
     this.#leaseTimeMs = snapshot.leaseTimeMs;
     for (const record of snapshot.leases) {

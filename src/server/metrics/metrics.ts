@@ -4,6 +4,7 @@ import { type CounterFamily, MetricsRegistry } from "../../lib/metrics.ts";
 import type { CheckKind, HealthObserver, MetricsPage } from "../api/http/index.ts";
 import type { TransportObserver } from "../api/index.ts";
 import type { PeerObserver } from "../peer/index.ts";
+import { registerMemoryMetrics } from "./memory.ts";
 import { type MetricsSources, type ReportedVersions, registerNodeMetrics } from "./node.ts";
 import { registerPeerMetrics } from "./peer.ts";
 import { registerTimings, type TimingHooks } from "./timings.ts";
@@ -41,6 +42,7 @@ export class ServerMetrics implements MetricsPage {
     this.transport = new TransportMetrics(this.#registry, methods, isExtensive);
     this.health = registerHealth(this.#registry);
     this.#registry.collectProcessMetrics();
+    registerMemoryMetrics(this.#registry);
     this.#lag = new EventLoopLag(clock);
     this.#registry.pulledGauge(
       {

@@ -130,7 +130,7 @@ function registerStoreMetrics(registry: MetricsRegistry, { node, watch }: Metric
   gauge(
     "metastore_quota_used_ratio",
     "Share of the storage quota that is used; warned of from 0.8 on.",
-    () => node.usedBytes / node.quotaBytes,
+    () => node.quotaUsedRatio,
   );
   gauge("metastore_leases", "Leases that live.", () => node.leaseCount);
   if (watch === undefined) return;

@@ -106,6 +106,8 @@ export class Consensus {
     readonly entriesKept: () => number;
     /** As limits has it. */
     readonly appliedLogBytesMax: number;
+    /** Maximum size of the log that is retained for followers that catch up from a snapshot. Unlimited by default. */
+    readonly catchUpLogBytesMax?: number | undefined;
     /** A duty threw: this member's state can no longer be trusted. The loop has stopped. */
     readonly onFailure: (error: Error) => void;
   }) {
@@ -120,7 +122,12 @@ export class Consensus {
     this.#entriesKept = options.entriesKept;
     this.#appliedLogBytesMax = options.appliedLogBytesMax;
     this.#onFailure = options.onFailure;
-    this.#holds = new LogHolds(this.#clock, (peer) => this.#raw.isReplicating(peer));
+    this.#holds = new LogHolds({
+      clock: options.clock,
+      log: options.stable,
+      bytesMax: options.catchUpLogBytesMax ?? Number.POSITIVE_INFINITY,
+      matchIndexOf: (peer) => this.#raw.matchIndexOf(peer),
+    });
   }
 
   /** For so many ticks the log has been asked to write, and has finished nothing. */
@@ -299,7 +306,6 @@ export class Consensus {
 
   #applied(message: Message): void {
     for (const response of message.responses) this.#raw.step(response);
-    this.#holds.applied(message.entries);
     this.#cutLog(message.entries[message.entries.length - 1]!.index);
   }
 

@@ -8,5 +8,6 @@ export { isWithoutPromise, MemberNode, type NodeOptions } from "./node.ts";
 export * from "./peers.ts";
 export { QuotaKeeper } from "./quota-keeper.ts";
 export type { SnapshotLog, SnapshotStore } from "./snapshotter.ts";
+export { assertLoadable, type StoreCapacity, snapshotSizeCheck } from "./store-capacity.ts";
 export * from "./types.ts";
 export { VersionKeeper } from "./version-keeper.ts";

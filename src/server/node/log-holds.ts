@@ -1,57 +1,60 @@
 import type { Clock } from "../../lib/clock.ts";
-import type { Entry } from "../raft/index.ts";
 
-/** Bounds of one hold: what its entries may take in memory, and how long a member may need for a snapshot. */
-export const logHoldLimits = { bytesMax: 268_435_456, ageMsMax: 600_000 } as const;
-
-/** What an entry takes beside its command. */
+/** Maximum time for which the log is retained for one snapshot. */
+export const LOG_HOLD_MS_MAX = 600_000;
+/** Memory that an entry takes in addition to its data. */
 const ENTRY_OVERHEAD_BYTES = 256;
 
 interface Hold {
-  /** The snapshot goes as far as this entry. */
+  /** Index of the snapshot. */
   readonly index: number;
   readonly beganMs: number;
-  bytes: number;
+}
+
+export interface LogHoldsOptions {
+  readonly clock: Pick<Clock, "nowMs">;
+  readonly log: { readonly sizeBytes: number; firstIndex(): number; lastIndex(): number };
+  /** Maximum memory that the log may take because of holds. */
+  readonly bytesMax: number;
+  /** Returns the last index that the peer has, or undefined if this member is not its leader. */
+  readonly matchIndexOf: (peer: bigint) => number | undefined;
 }
 
 /**
- * Keeps the log of a leader behind the snapshots that it has sent, until their receivers follow by the log. Without it
- * a snapshot that takes longer than the log reaches back would be followed by another, and that one by the next.
+ * Retains the leader's log after each snapshot that it sends, until the receiver has caught up with what was written in the
+ * meantime. Otherwise a snapshot that takes longer than the log reaches back would be followed by another, indefinitely.
  */
 export class LogHolds {
-  readonly #clock: Pick<Clock, "nowMs">;
-  readonly #isReplicating: (peer: bigint) => boolean;
+  readonly #options: LogHoldsOptions;
+  /** Oldest first. */
   readonly #holds = new Map<bigint, Hold>();
 
-  /** `isReplicating`: this member leads, and the peer follows by the log. */
-  constructor(clock: Pick<Clock, "nowMs">, isReplicating: (peer: bigint) => boolean) {
-    this.#clock = clock;
-    this.#isReplicating = isReplicating;
+  constructor(options: LogHoldsOptions) {
+    this.#options = options;
   }
 
-  /** A snapshot up to `index` begins to go to `peer`. */
+  /** Starts to retain the entries after `index` for `peer`. */
   begin(peer: bigint, index: number): void {
-    this.#holds.set(peer, { index, beganMs: this.#clock.nowMs(), bytes: 0 });
+    this.#holds.delete(peer);
+    this.#holds.set(peer, { index, beganMs: this.#options.clock.nowMs() });
   }
 
-  /** These entries came to the log. */
-  applied(entries: readonly Entry[]): void {
-    if (this.#holds.size === 0) return;
-    let bytes = 0;
-    for (const entry of entries) bytes += entry.data.length + ENTRY_OVERHEAD_BYTES;
-    for (const hold of this.#holds.values()) hold.bytes += bytes;
-  }
-
-  /** Up to which index the log may be dropped: `index`, or less. */
+  /** Returns the index up to which the log may be dropped, which is at most `index`. Ends holds that have expired. */
   droppable(index: number): number {
+    const { clock, log, bytesMax, matchIndexOf } = this.#options;
+    const entries = log.lastIndex() - log.firstIndex() + 1;
+    let isTooLarge = log.sizeBytes + entries * ENTRY_OVERHEAD_BYTES > bytesMax;
     let droppable = index;
     for (const [peer, hold] of this.#holds) {
-      const isOver =
-        hold.bytes > logHoldLimits.bytesMax ||
-        this.#clock.nowMs() - hold.beganMs > logHoldLimits.ageMsMax ||
-        this.#isReplicating(peer);
-      if (isOver) this.#holds.delete(peer);
-      else droppable = Math.min(droppable, hold.index);
+      const matchIndex = matchIndexOf(peer);
+      const isNeeded = matchIndex !== undefined && matchIndex < Math.max(index, hold.index);
+      if (isNeeded && !isTooLarge && clock.nowMs() - hold.beganMs <= LOG_HOLD_MS_MAX) {
+        droppable = Math.min(droppable, Math.max(hold.index, matchIndex));
+        continue;
+      }
+      this.#holds.delete(peer);
+      // Ending the oldest hold may free enough for the others.
+      isTooLarge = false;
     }
     return droppable;
   }

@@ -45,6 +45,7 @@ import { answerCall, hashOf } from "./remote-calls.ts";
 import { runIdAt } from "./run-id.ts";
 import { SnapshotExchange } from "./snapshot-exchange.ts";
 import { type SnapshotLog, type SnapshotStore, Snapshotter } from "./snapshotter.ts";
+import { assertReceivable, type StoreCapacity, waitForCapacity } from "./store-capacity.ts";
 import type { ApplyResults, ClientCall, MemberAdded, NodeObserver, NodeStats, ServerNode } from "./types.ts";
 import { VersionAgreement } from "./version-agreement.ts";
 
@@ -99,6 +100,8 @@ export interface NodeOptions {
   readonly snapshotLogBytesMin: number;
   /** limits.appliedLogBytesMax when left out. */
   readonly appliedLogBytesMax?: number;
+  /** The limits that follow from the available memory (`config/memory-budget.ts`). Memory is unlimited if left out. */
+  readonly memory?: StoreCapacity & { readonly catchUpLogBytes: number; readonly proposalBytes: number };
   /** A failure that this member must not outlive: a bug, a broken disk. Called once. */
   readonly onFatal: (error: Error) => void;
   /** A command that takes longer to apply is counted and logged (flag --warning-apply-duration). */
@@ -144,6 +147,8 @@ export class MemberNode implements ServerNode {
   quotaRefusals = 0;
   /** Called at each of them. */
   onQuotaRefused: () => void = () => {};
+  /** Called after applying entries that made the store larger. */
+  onGrown: () => void = () => {};
 
   readonly #options: Omit<NodeOptions, "recovered">;
   /** Its log has never had an entry. */
@@ -214,7 +219,7 @@ export class MemberNode implements ServerNode {
       timeoutMs: this.#timeoutMs,
       patienceMs: options.electionMs / 2,
       countMax: limits.proposalsInFlightMax,
-      sizeBytesMax: limits.proposalBytesInFlightMax,
+      sizeBytesMax: options.memory?.proposalBytes ?? limits.proposalBytesInFlightMax,
     });
     const earlierRuns = { memberId, applied: state.runOf(memberId), entries: recovered.entries };
     const run = { proposer: memberId, runId: runIdAt(clock.wallMs(), earlierRuns) };
@@ -355,12 +360,14 @@ export class MemberNode implements ServerNode {
 
   /** An engine on disk has the state already: a snapshot is a mark in the log, once that is durable. */
   #newSnapshotter(): Snapshotter {
-    const { durable, snapshots, wal, snapshotEntriesMin, snapshotLogBytesMin, observer } = this.#options;
+    const { durable, snapshots, wal, snapshotEntriesMin, snapshotLogBytesMin, observer, memory } =
+      this.#options;
     return new Snapshotter({
       ...{ clock: this.#clock, log: this.#log, wal, appliedLogBytesMax: this.#appliedLogBytesMax },
       store: durable === undefined ? snapshots : syncedStore(durable, snapshots),
       entriesMin: snapshotEntriesMin,
       logBytesMin: snapshotLogBytesMin,
+      logBytesMax: memory === undefined ? undefined : memory.storeBytes / 2,
       open: (earlier) => (durable === undefined ? this.#openState(earlier) : this.#positionOnly()),
       onSaved: (durationMs) => observer?.snapshotSaved(durationMs),
       onFailure: (error) => this.fail(error),
@@ -368,7 +375,7 @@ export class MemberNode implements ServerNode {
   }
 
   #newExchange(): SnapshotExchange {
-    const { snapshots, wal, durable } = this.#options;
+    const { snapshots, wal, durable, memory } = this.#options;
     return new SnapshotExchange({
       ...{ log: this.#log, network: this.#network, state: this.#state, store: snapshots, wal },
       snapshotter: this.#snapshotter,
@@ -379,22 +386,35 @@ export class MemberNode implements ServerNode {
       step: (message) => this.#consensus.receive([message]),
       onRestored: () => this.#restored(),
       sync: () => durable?.sync() ?? Promise.resolve(),
+      checkSize: (sizeBytes) => {
+        if (memory !== undefined && durable === undefined) assertReceivable(sizeBytes, memory);
+      },
     });
   }
 
   #newConsensus(stable: MemoryLog, { hardState, entries }: NodeOptions["recovered"]): Consensus {
-    const { wal, catchUpEntries, beforeApply, beforeReady } = this.#options;
-    const apply = (committed: readonly Entry[]): Eventual<void> =>
-      andThen(this.#applier.apply(committed), () => {
+    const { wal, catchUpEntries, beforeApply, beforeReady, memory, durable } = this.#options;
+    const applyNow = (committed: readonly Entry[]): Eventual<void> => {
+      const bytesBefore = this.usedBytes;
+      return andThen(this.#applier.apply(committed), () => {
         this.#reads.applied();
         this.#snapshotter.applied(committed);
+        if (this.usedBytes > bytesBefore) this.onGrown();
       });
+    };
+    const apply = (committed: readonly Entry[]): Eventual<void> =>
+      memory === undefined || durable !== undefined
+        ? applyNow(committed)
+        : andThen(waitForCapacity(this.#state, memory), () =>
+            this.#isEnded ? undefined : applyNow(committed),
+          );
     return new Consensus({
       ...{ raw: this.#raw, stable, writer: wal, clock: this.#clock, memberId: this.memberId },
       durableCommit: hardState.commit,
       changeIndex: entries.findLast(({ type }) => type !== entryType.normal)?.index ?? 0,
       entriesKept: () => (this.#state.membership.size > 1 ? catchUpEntries : 0),
       appliedLogBytesMax: this.#appliedLogBytesMax,
+      catchUpLogBytesMax: memory?.catchUpLogBytes,
       sink: {
         apply:
           beforeApply === undefined
@@ -441,6 +461,22 @@ export class MemberNode implements ServerNode {
 
   get usedBytes(): number {
     return this.#state.sizeBytes;
+  }
+
+  get quotaUsedRatio(): number {
+    const storeBytes = this.#options.memory?.storeBytes ?? Number.POSITIVE_INFINITY;
+    return Math.max(this.#chargedBytes / this.quotaBytes, this.#state.leaseBytes / storeBytes);
+  }
+
+  /**
+   * The bytes that count against the quota. A compaction keeps the tombstones of its own revision, and only a later write
+   * makes them removable. They are excluded until that write, or deleting many small keys could block writes forever.
+   */
+  get #chargedBytes(): number {
+    const { store } = this.#state;
+    if (store.finishedCompactRevision < store.currentRevision) return this.usedBytes;
+    const { sizeBytes, sizeInUseBytes } = store.stats();
+    return this.usedBytes - (sizeBytes - sizeInUseBytes);
   }
 
   get clusterVersion(): number {
@@ -603,7 +639,7 @@ export class MemberNode implements ServerNode {
 
   admits(costBytes: number): boolean {
     if (costBytes === 0 || this.quotaBytes === Number.POSITIVE_INFINITY) return true;
-    const isAdmitted = this.usedBytes + costBytes < this.quotaBytes;
+    const isAdmitted = this.#chargedBytes + costBytes < this.quotaBytes && this.quotaUsedRatio < 1;
     if (!isAdmitted) {
       this.quotaRefusals++;
       this.onQuotaRefused();

@@ -18,8 +18,15 @@ const CLEARED_SHARE = 0.9;
 
 type KeptNode = Pick<
   ServerNode,
-  "memberId" | "leaderId" | "quotaBytes" | "usedBytes" | "quotaRefusals" | "alarms" | "propose"
-> & { onQuotaRefused: () => void; isRemoved(id: bigint): boolean };
+  | "memberId"
+  | "leaderId"
+  | "quotaBytes"
+  | "usedBytes"
+  | "quotaUsedRatio"
+  | "quotaRefusals"
+  | "alarms"
+  | "propose"
+> & { onQuotaRefused: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
 /** What is remembered over a restart: whether the quota counted as full. */
 export interface QuotaMemory {
@@ -49,6 +56,7 @@ export class QuotaKeeper {
   #looksForAlarm = 0;
   #isWarned = false;
   #isProposing = false;
+  #isRaising = false;
 
   constructor(
     node: KeptNode,
@@ -70,6 +78,9 @@ export class QuotaKeeper {
   start(): void {
     // Not with the next look: the process may be killed before, and the alarm is raised now.
     this.#node.onQuotaRefused = () => this.#remember(true);
+    this.#node.onGrown = () => {
+      if (this.#node.quotaUsedRatio >= 1) void this.#raise();
+    };
     this.#timer = this.#clock.every(CHECK_MS, () => this.#check());
   }
 
@@ -78,8 +89,7 @@ export class QuotaKeeper {
   }
 
   #check(): void {
-    const { quotaBytes, usedBytes: sizeBytes, memberId } = this.#node;
-    const share = sizeBytes / quotaBytes;
+    const { quotaBytes, usedBytes: sizeBytes, quotaUsedRatio: share, memberId } = this.#node;
     if (share >= WARNED_SHARE && !this.#isWarned) {
       const usedPercent = percentOf(share);
       this.#log.warn("most of the storage quota is used: compact, or raise it", {
@@ -100,6 +110,26 @@ export class QuotaKeeper {
     this.#looksForAlarm = mayGo && !isRaised && !isRefusing ? this.#looksForAlarm + 1 : 0;
     if (this.#looksWithRoom >= LOOKS_WITH_ROOM) void this.#clear(memberId, { usedPercent: percentOf(share) });
     else if (this.#looksForAlarm >= LOOKS_FOR_ALARM) this.#remember(false);
+  }
+
+  /**
+   * Raises the alarm if writes that other members admitted have filled this member's quota, which may be smaller than
+   * theirs. The writes are still applied: only the alarm, which goes through the log, changes what a command does.
+   */
+  async #raise(): Promise<void> {
+    const { memberId, quotaBytes, usedBytes } = this.#node;
+    if (this.#isRaising || this.#fullMembers().length > 0) return;
+    this.#isRaising = true;
+    this.#remember(true);
+    const request = { action: alarmAction.activate, memberId, alarm: alarmType.noSpace };
+    try {
+      await this.#node.propose({ kind: "alarm", request }, memberItself);
+      this.#log.warn("the storage quota is used up: raised the NOSPACE alarm", { quotaBytes, usedBytes });
+    } catch (error) {
+      this.#log.warn("could not raise the NOSPACE alarm; the next write tries again", { error });
+    } finally {
+      this.#isRaising = false;
+    }
   }
 
   /** Those with the alarm. */

@@ -1,6 +1,6 @@
 import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError } from "../../lib/errors.ts";
-import { clusterVersionKnown, decodeStateChunk, type StateMeta } from "../state/index.ts";
+import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta } from "../state/index.ts";
 
 /**
  * The chunks of another member's state as they come. Throws DecodeError where beginRestore() would fail over them: that
@@ -8,6 +8,7 @@ import { clusterVersionKnown, decodeStateChunk, type StateMeta } from "../state/
  */
 export async function* checkedChunks(
   chunks: AsyncIterable<Uint8Array>,
+  onChunk?: (chunk: StateChunk) => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let meta: StateMeta | undefined;
   let last: Place | undefined;
@@ -16,6 +17,7 @@ export async function* checkedChunks(
   const unleased = new Map<ByteString, bigint>();
   for await (const bytes of chunks) {
     const chunk = decodeStateChunk(bytes);
+    onChunk?.(chunk);
     if (chunk.meta !== undefined) {
       if (meta !== undefined) throw new DecodeError("a snapshot of a state has its meta data twice");
       meta = chunk.meta;

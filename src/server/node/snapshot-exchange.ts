@@ -7,6 +7,7 @@ import type { PeerNetwork } from "./peers.ts";
 import { checkedChunks } from "./snapshot-check.ts";
 import { SnapshotReception } from "./snapshot-reception.ts";
 import type { OpenState, SnapshotLog, SnapshotStore, Snapshotter } from "./snapshotter.ts";
+import { snapshotSizeCheck } from "./store-capacity.ts";
 
 /**
  * Snapshots between members. The leader sends its applied state as it is now; the receiver makes the file durable
@@ -26,6 +27,7 @@ export class SnapshotExchange {
   readonly #step: (message: Message) => void;
   readonly #onRestored: () => void;
   readonly #sync: () => Promise<void>;
+  readonly #checkSize: (sizeBytes: number) => void;
   #reception: SnapshotReception | undefined;
 
   constructor(options: {
@@ -49,6 +51,8 @@ export class SnapshotExchange {
     readonly onRestored: () => void;
     /** Resolves when the state in place is durable, where it is kept beside the files. */
     readonly sync: () => Promise<void>;
+    /** Throws if an incoming snapshot of this size does not fit in memory. */
+    readonly checkSize?: (sizeBytes: number) => void;
   }) {
     this.#log = options.log;
     this.#network = options.network;
@@ -63,6 +67,7 @@ export class SnapshotExchange {
     this.#step = options.step;
     this.#onRestored = options.onRestored;
     this.#sync = options.sync;
+    this.#checkSize = options.checkSize ?? (() => {});
   }
 
   /** Raft names an index; what goes out is the state now, which is the same or later. */
@@ -83,7 +88,7 @@ export class SnapshotExchange {
     if (isNeeded()) {
       const reception = await this.#beginReception(message.term, isNeeded);
       try {
-        const needed = checkedChunks(reception.chunks(chunks));
+        const needed = checkedChunks(reception.chunks(chunks), snapshotSizeCheck(this.#checkSize));
         const sizeBytes = await this.#store.write(metadata, needed, contentBytes);
         this.#log.info("received a snapshot", {
           from: message.from.toString(16),

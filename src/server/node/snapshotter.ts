@@ -78,6 +78,7 @@ export class Snapshotter {
   readonly #entriesMin: number;
   readonly #logBytesMin: number;
   readonly #appliedLogBytesMax: number;
+  readonly #logBytesMax: number;
   readonly #open: (earlier?: StateExtent) => OpenState;
   readonly #onSaved: (durationMs: number) => void;
   readonly #onFailure: (error: Error) => void;
@@ -107,6 +108,8 @@ export class Snapshotter {
     readonly logBytesMin: number;
     /** As limits has it. */
     readonly appliedLogBytesMax: number;
+    /** A snapshot is due after this much log however large the state is, because a restart reads the log into memory. */
+    readonly logBytesMax?: number | undefined;
     /** Called when a snapshot begins. `earlier`: what is at hand, and may be left out. */
     readonly open: (earlier?: StateExtent) => OpenState;
     /** A snapshot is durable, its mark too, and what is older is gone. The duration is without the latter. */
@@ -114,13 +117,17 @@ export class Snapshotter {
     readonly onFailure: (error: Error) => void;
   }) {
     this.#clock = options.clock;
-    this.#pace = { clock: options.clock, isHurried: () => this.#isStopped || this.#isPaused };
+    this.#pace = {
+      clock: options.clock,
+      isHurried: () => this.#isStopped || this.#isPaused || this.#logBytesSince >= this.#logBytesMax / 2,
+    };
     this.#log = options.log;
     this.#store = options.store;
     this.#wal = options.wal;
     this.#entriesMin = options.entriesMin;
     this.#logBytesMin = options.logBytesMin;
     this.#appliedLogBytesMax = options.appliedLogBytesMax;
+    this.#logBytesMax = options.logBytesMax ?? Number.POSITIVE_INFINITY;
     this.#open = options.open;
     this.#onSaved = options.onSaved;
     this.#onFailure = options.onFailure;
@@ -131,6 +138,7 @@ export class Snapshotter {
     for (const entry of entries) this.#logBytesSince += entry.data.length + ENTRY_OVERHEAD_BYTES;
     if (this.#logBytesSince >= Math.max(this.#logBytesMin, LOG_PER_SNAPSHOT * this.#lastSizeBytes))
       this.#begin();
+    else if (this.#logBytesSince >= this.#logBytesMax) this.#begin();
   }
 
   /** The member has started: what it had to apply for that, the next start need not apply again. */

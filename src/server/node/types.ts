@@ -87,6 +87,8 @@ export interface ServerNode {
   readBarrier(): Promise<void>;
   /** What counts against the quota: records and their history, leases, alarms. */
   readonly usedBytes: number;
+  /** The used share of the quota, or of the memory for stored data if that is higher, as it can be with RocksDB and many leases. */
+  readonly quotaUsedRatio: number;
   /** Whether `costBytes` more would fit in the quota (semantics-kv-mvcc 10). */
   admits(costBytes: number): boolean;
   /** How often admits() said no. */

@@ -10,7 +10,6 @@ import type { RaftConfig } from "./config.ts";
 import { describeMessageType, hex } from "./description.ts";
 import { isLocalMessage, isResponseMessage, makeMessage } from "./messages.ts";
 import { lossShownBy, objectionTo, withCommitTerm } from "./objections.ts";
-import { progressState } from "./progress.ts";
 import { hasPendingConfChange } from "./proposals.ts";
 import { Raft } from "./raft.ts";
 import { flushAppends } from "./replication.ts";
@@ -126,9 +125,9 @@ export class RawNode {
     return this.hasPendingConfChange && log.term(pendingConfIndex) !== term;
   }
 
-  /** This member leads, and `peer` follows by the log. */
-  isReplicating(peer: bigint): boolean {
-    return this.isLeader && this.state.tracker.get(peer)?.state === progressState.replicate;
+  /** Returns the last index that the peer is known to have, or undefined if this member is not its leader. */
+  matchIndexOf(peer: bigint): number | undefined {
+    return this.isLeader ? this.state.tracker.get(peer)?.match : undefined;
   }
 
   status(): RaftStatus {

@@ -172,6 +172,11 @@ export class StateMachine {
     );
   }
 
+  /** Memory that the leases and the keys attached to them take. They stay in memory with every engine. */
+  get leaseBytes(): number {
+    return leaseCostBytes * this.lessor.size + this.lessor.attachedBytes;
+  }
+
   /** Undefined: commands may be applied as they come. */
   get loader(): EngineLoader | undefined {
     return this.store.loader;
@@ -389,15 +394,16 @@ export class StateMachine {
 
   /**
    * Begins to take the state of a snapshot in place of this one. Nothing changes until finish(), which changes all
-   * at once: readers see the one state or the other.
+   * at once: readers see the one state or the other. `onChunk` sees each chunk first, and may throw to end the restore.
    */
-  beginRestore(): StateRestore {
+  beginRestore(onChunk?: (chunk: StateChunk) => void): StateRestore {
     let meta: StateMeta | undefined;
     let records: ReturnType<Store["restore"]> | undefined;
     const leases: LeaseRecord[] = [];
     return {
       load: (bytes) => {
         const chunk = decodeStateChunk(bytes);
+        onChunk?.(chunk);
         if (chunk.meta !== undefined) {
           assertClusterVersionKnown(chunk.meta.clusterVersion);
           meta = chunk.meta;

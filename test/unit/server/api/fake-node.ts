@@ -129,6 +129,10 @@ export class FakeNode implements ServerNode {
 
   quotaRefusals = 0;
 
+  get quotaUsedRatio(): number {
+    return this.usedBytes / this.quotaBytes;
+  }
+
   get usedBytes(): number {
     return this.kv.stats().sizeBytes;
   }

@@ -50,7 +50,7 @@ describe("The memory budget", () => {
   });
 
   it("leaves room for the largest default request if there is less memory than the reserve", () => {
-    const budget = memoryBudgetOf(memoryOf(64, 16));
+    const { adviceFor: _, ...budget } = memoryBudgetOf(memoryOf(64, 16));
     for (const bytes of Object.values(budget)) assert.ok(bytes > limits.requestSizeBytesMax);
   });
 

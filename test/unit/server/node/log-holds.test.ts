@@ -1,49 +1,50 @@
 import assert from "node:assert/strict";
-import { LogHolds, logHoldLimits } from "../../../../src/server/node/log-holds.ts";
-import {
-  confChangeType,
-  type Entry,
-  entryType,
-  type Message,
-  messageType,
-} from "../../../../src/server/raft/index.ts";
+import { LOG_HOLD_MS_MAX, LogHolds } from "../../../../src/server/node/log-holds.ts";
+import { confChangeType, type Message, messageType } from "../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { simIdentity } from "../../../sim/member.ts";
 import { NodeWorld } from "./node-world.ts";
 import { answerTo, message, ScriptedNetwork } from "./scripted-network.ts";
 
-function entryOf(bytes: number): Entry {
-  return { term: 1, index: 1, type: entryType.normal, data: new Uint8Array(bytes) };
-}
-
 describe("LogHolds", () => {
+  const bytesMax = 1_000_000;
   let nowMs = 0;
-  const replicating = new Set<bigint>();
+  let lastIndex = 0;
+  const matchIndexes = new Map<bigint, number>();
+  const log = { sizeBytes: 0, firstIndex: () => 1, lastIndex: () => lastIndex };
   let holds: LogHolds;
 
   beforeEach(() => {
-    replicating.clear();
-    nowMs = 0;
-    holds = new LogHolds({ nowMs: () => nowMs }, (peer) => replicating.has(peer));
+    matchIndexes.set(2n, 0).set(3n, 0);
+    [nowMs, lastIndex, log.sizeBytes] = [0, 500, 0];
+    const clock = { nowMs: () => nowMs };
+    holds = new LogHolds({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
   });
 
-  it("keep the log behind the snapshots on their way, and let all else go", () => {
+  it("retain the entries after a snapshot until its receiver has them", () => {
     assert.equal(holds.droppable(500), 500);
     holds.begin(2n, 100);
     holds.begin(3n, 200);
     assert.equal(holds.droppable(50), 50);
     assert.equal(holds.droppable(500), 100);
-    replicating.add(2n);
+    matchIndexes.set(2n, 150);
+    assert.equal(holds.droppable(500), 150);
+    matchIndexes.set(2n, 500);
     assert.equal(holds.droppable(500), 200);
-    replicating.add(3n);
+    matchIndexes.set(3n, 500);
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("are forgotten once their member follows, whatever becomes of it later", () => {
+  it("do not return if a member that has caught up falls behind again", () => {
     holds.begin(2n, 100);
-    replicating.add(2n);
+    matchIndexes.set(2n, 500);
     holds.droppable(500);
-    replicating.delete(2n);
+    assert.equal(holds.droppable(900), 900);
+  });
+
+  it("end if this member is no longer the receiver's leader", () => {
+    holds.begin(2n, 100);
+    matchIndexes.delete(2n);
     assert.equal(holds.droppable(500), 500);
   });
 
@@ -53,22 +54,21 @@ describe("LogHolds", () => {
     assert.equal(holds.droppable(500), 300);
   });
 
-  it("end when their entries take more than bytesMax", () => {
-    const quarter = [entryOf(logHoldLimits.bytesMax / 4)];
+  it("end, oldest first, if the log takes more than bytesMax", () => {
     holds.begin(2n, 100);
-    for (let i = 0; i < 3; i++) holds.applied(quarter);
+    holds.begin(3n, 200);
+    log.sizeBytes = bytesMax / 2;
     assert.equal(holds.droppable(500), 100);
-    holds.applied(quarter);
-    assert.equal(holds.droppable(500), 500);
-    const small = Array.from({ length: logHoldLimits.bytesMax / 256 + 1 }, () => entryOf(0));
-    holds.begin(2n, 100);
-    holds.applied(small);
+    log.sizeBytes = bytesMax;
+    assert.equal(holds.droppable(500), 200);
+    // Empty entries take memory too.
+    [lastIndex, log.sizeBytes] = [bytesMax / 100, 0];
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("end when their member has needed more than ageMsMax", () => {
+  it("end after LOG_HOLD_MS_MAX", () => {
     holds.begin(2n, 100);
-    nowMs = logHoldLimits.ageMsMax;
+    nowMs = LOG_HOLD_MS_MAX;
     assert.equal(holds.droppable(500), 100);
     nowMs++;
     assert.equal(holds.droppable(500), 500);
@@ -115,7 +115,15 @@ describe("LogHolds", () => {
       assert.equal(network.snapshots.length, snapshots);
       await write(2_000);
       lateIndex = network.snapshots.at(-1)?.snapshot?.metadata.index ?? 0;
+      // The receiver acknowledges the snapshot, but more is written before it has received the retained entries.
+      const { answerTo: answerAll } = network;
+      network.answerTo = (sent) =>
+        sent.to === late && sent.entries.length > 0 ? undefined : answerAll(sent);
+      const acknowledgement = { to: self, from: late, term: world.node.term, index: lateIndex };
       network.handler.snapshotSent(late, true);
+      network.handler.receive([message({ type: messageType.appResp, ...acknowledgement })]);
+      await write(300);
+      network.answerTo = answerAll;
       await world.pass(1_000);
       assert.equal(network.snapshots.length, snapshots);
       assert.equal(lateIndex, world.node.raftIndex);

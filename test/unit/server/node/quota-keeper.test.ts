@@ -25,6 +25,10 @@ function setUp(isClearing = true, wasSet = false) {
     error: undefined as Error | undefined,
     proposals: 0,
     onQuotaRefused: () => {},
+    onGrown: () => {},
+    get quotaUsedRatio(): number {
+      return this.usedBytes / this.quotaBytes;
+    },
   };
   const node = Object.assign(world, {
     alarms: () => world.raised.map((memberId) => ({ memberId, alarm: alarmType.noSpace })),
@@ -32,8 +36,8 @@ function setUp(isClearing = true, wasSet = false) {
     propose: async ({ request }: { request: { action: number; memberId: bigint } }) => {
       world.proposals++;
       if (world.error !== undefined) throw world.error;
-      assert.equal(request.action, alarmAction.deactivate);
       world.raised = world.raised.filter((id) => id !== request.memberId);
+      if (request.action === alarmAction.activate) world.raised.push(request.memberId);
     },
   });
   const keeper = new QuotaKeeper(node as never, {
@@ -56,6 +60,19 @@ function setUp(isClearing = true, wasSet = false) {
 }
 
 describe("QuotaKeeper", () => {
+  it("raises the alarm once if writes through other members fill this member's quota", async () => {
+    const { world, lookOn } = setUp();
+    for (const usedBytes of [999, 1_000, 1_100]) {
+      world.usedBytes = usedBytes;
+      world.onGrown();
+      await turn();
+      assert.deepEqual(world.raised, usedBytes < 1_000 ? [] : [1n]);
+    }
+    assert.equal(world.proposals, 1);
+    await lookOn(0);
+    assert.deepEqual(world.raised, []);
+  });
+
   it("takes back the alarm of this member once less than nine tenths are used, and no other's", async () => {
     const { world, look, lookOn } = setUp();
     world.raised = [1n, 2n];

@@ -29,6 +29,7 @@ function entries(count: number, bytes: number): Entry[] {
 function setUp(
   options: {
     writeFails?: boolean;
+    logBytesMax?: number;
     /** Whether there is room on the disk now. */
     hasRoom?: () => boolean;
     written?: Promise<void>;
@@ -48,6 +49,7 @@ function setUp(
     log: { ...silentLog, warn: (text) => warnings.push(text) },
     entriesMin: 10,
     logBytesMin: 10_000,
+    logBytesMax: options.logBytesMax,
     appliedLogBytesMax: limits.appliedLogBytesMax,
     store: {
       async write({ index }, chunks) {
@@ -162,6 +164,15 @@ describe("Snapshotter", () => {
     snapshotter.applied([large!]);
     await settle();
     assert.equal(events[0], "write 42 2");
+  });
+
+  it("takes a snapshot after logBytesMax of log however large the state is", async () => {
+    const { snapshotter, events, settle } = setUp({ logBytesMax: 20_000 });
+    for (const count of [10, 10, 10]) {
+      snapshotter.applied(entries(count, 500));
+      await settle();
+    }
+    assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
   it("lets more log gather the larger the state is", async () => {
