@@ -10,13 +10,21 @@ export interface TcpGatewayOptions {
   readonly targets: readonly GatewayTarget[];
   /** So long a server that did not answer comes after all others. */
   readonly retryMs: number;
+  /** How long a client waits for a silent server before the other servers are probed. */
+  readonly greetingTimeoutMs?: number;
   readonly onAway: (target: GatewayTarget, reason: string) => void;
 }
 
 const DIAL_TIMEOUT_MS = 2_000;
-/** The beginnings of HTTP/2 and of TLS, which a server answers at once, whatever is asked later. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: that byte begins a handshake
-const GREETING = /^(?:PRI|\x16)/;
+const TLS_HANDSHAKE = 0x16;
+/** The HTTP/2 connection preface, with an empty SETTINGS frame. */
+const HTTP2_GREETING = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");
+
+/** Returns bytes in the client's protocol that contain no request and that a running server responds to immediately, if there are any. */
+function greetingIn(first: Buffer): Buffer | undefined {
+  if (first[0] === TLS_HANDSHAKE) return first;
+  return first.toString("latin1", 0, 3) === "PRI" ? HTTP2_GREETING : undefined;
+}
 
 /** Hands each connection on to one of the servers, in turn, byte by byte: what is said on it is theirs, TLS too. */
 export class TcpGateway {
@@ -32,8 +40,11 @@ export class TcpGateway {
       this.#track(socket);
       this.#serve(socket, this.#inTurn());
     });
-    // Each takes two descriptors, and the process needs some for itself.
-    this.#server.maxConnections = Math.max(1, Math.floor(descriptorsMax() / 2) - 32);
+    // A client takes one descriptor, and about one more for each server while they are probed. The process needs some for itself.
+    this.#server.maxConnections = Math.max(
+      1,
+      Math.floor(descriptorsMax() / (options.targets.length + 1)) - 32,
+    );
   }
 
   /** Rejects with the system's error (EADDRINUSE); answers the port. */
@@ -87,17 +98,34 @@ export class TcpGateway {
   }
 
   /**
-   * A member that starts takes connections, and says nothing. Where another may serve, its client is let go to come again: what it has
-   * sent may be a write, and is not handed to a second member.
+   * Disconnects the client of a silent server as soon as another server responds to a probe. A member that is starting or frozen
+   * accepts connections but sends nothing. The client has to reconnect by itself, because it may already have sent a write.
    */
   #expectAnswer(first: Buffer, server: Socket, target: GatewayTarget): void {
-    if (!GREETING.test(first.toString("latin1", 0, 3))) return;
-    const timer = setTimeout(() => {
-      if (server.bytesRead > 0) return;
-      this.#leaveOut(target, "it takes connections, and does not answer");
-      if (!this.#options.targets.every(this.#isAway)) server.destroy();
-    }, DIAL_TIMEOUT_MS);
-    server.once("close", () => clearTimeout(timer));
+    const greeting = greetingIn(first);
+    if (greeting === undefined) return;
+    const { targets, greetingTimeoutMs = DIAL_TIMEOUT_MS } = this.#options;
+    const probe = (other: GatewayTarget): void => {
+      const socket = connect({ ...other, timeout: DIAL_TIMEOUT_MS });
+      this.#track(socket);
+      socket.write(greeting);
+      socket.once("timeout", () => socket.destroy());
+      socket.on("lookup", (error, address) => {
+        if (!error && this.#isOwn(other, address)) socket.destroy();
+      });
+      socket.once("data", () => {
+        socket.destroy();
+        this.#awayUntilMs.delete(other);
+        if (server.destroyed || server.bytesRead > 0) return;
+        this.#leaveOut(target, "it accepts connections but does not respond");
+        server.destroy();
+      });
+    };
+    const timer = setInterval(() => {
+      if (server.destroyed || server.bytesRead > 0) clearInterval(timer);
+      else for (const other of targets) if (other !== target) probe(other);
+    }, greetingTimeoutMs);
+    server.once("close", () => clearInterval(timer));
   }
 
   #leaveOut(target: GatewayTarget, reason: string): void {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { connect, createServer, type Server } from "node:net";
+import { connect, createServer, type Server, type Socket } from "node:net";
 import { type GatewayTarget, TcpGateway } from "../../../src/cli/tcp-gateway.ts";
+import { createDeferred } from "../../../src/lib/deferred.ts";
 import { freePorts } from "../../harness/ports.ts";
 
 const host = "127.0.0.1";
@@ -55,47 +56,80 @@ describe("The gateway", () => {
     }
   });
 
-  it("leaves a member that takes connections and does not return a greeting, as one that starts", async () => {
-    const [a = 0, b = 0] = await freePorts(2);
-    const starting = createServer((socket) => socket.resume()).listen(a, host);
-    const serving = await named("b", b);
+  describe("with members that are slow to respond to a greeting", () => {
+    const greetingTimeoutMs = 50;
+    const open: { close(): unknown }[] = [];
     const away: GatewayTarget[] = [];
-    const targets = [a, b].map((port) => ({ host, port }));
-    const gateway = new TcpGateway({ targets, retryMs: 60_000, onAway: (target) => away.push(target) });
-    const port = await gateway.listen(host, 0);
-    try {
-      const client = connect({ host, port }).resume();
-      client.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-      await once(client, "close");
-      assert.deepEqual(away, [targets[0]]);
-      assert.deepEqual([await ask(port, "1"), await ask(port, "2")], ["b:1", "b:2"]);
-    } finally {
-      gateway.close();
-      for (const server of [starting, serving]) server.close();
-    }
-  });
-
-  it("lets a client wait where all members are slow to greet", async () => {
-    const ports = await freePorts(2);
-    const servers = ports.map((port) =>
-      createServer((socket) => setTimeout(() => socket.resume().end("late"), 2_300)).listen(port, host),
-    );
-    const gateway = new TcpGateway({
-      targets: ports.map((port) => ({ host, port })),
-      retryMs: 60_000,
-      onAway() {},
+    afterEach(() => {
+      for (const each of open.splice(0)) each.close();
+      away.length = 0;
     });
-    const port = await gateway.listen(host, 0);
-    const greet = async (): Promise<string> => {
+
+    async function member(port: number, onGreeting: (socket: Socket, data: Buffer) => void): Promise<void> {
+      const server = createServer((socket) =>
+        socket.on("error", () => {}).on("data", (data) => onGreeting(socket, data)),
+      );
+      open.push(server.listen(port, host));
+      await once(server, "listening");
+    }
+
+    function gatewayTo(ports: readonly number[], retryMs: number): Promise<number> {
+      const targets = ports.map((port) => ({ host, port }));
+      const gateway = new TcpGateway({
+        targets,
+        retryMs,
+        greetingTimeoutMs,
+        onAway: (target) => away.push(target),
+      });
+      open.push(gateway);
+      return gateway.listen(host, 0);
+    }
+
+    async function greet(
+      port: number,
+      greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\na write",
+    ): Promise<string> {
       const client = connect({ host, port });
-      client.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+      client.write(greeting);
       return (await client.toArray()).join("");
-    };
-    try {
-      assert.deepEqual([await greet(), await greet()], ["", "late"]);
-    } finally {
-      gateway.close();
-      for (const server of servers) server.close();
+    }
+
+    for (const [protocol, greeting] of [
+      ["HTTP/2", undefined],
+      ["TLS", "\x16hello"],
+    ] as const) {
+      it(`disconnects a ${protocol} client from a silent member once a member that had refused connections is back`, async () => {
+        const [a = 0, b = 0] = await freePorts(2);
+        const held = createDeferred<void>();
+        await member(b, () => held.resolve());
+        const port = await gatewayTo([a, b], 60_000);
+        const first = greet(port, greeting);
+        await held.promise;
+        let received = "";
+        await member(a, (socket, data) => {
+          received += data;
+          socket.end("a");
+        });
+        assert.equal(await first, "");
+        assert.doesNotMatch(received, /a write/, "a request is never sent to a second member");
+        assert.deepEqual(
+          away,
+          [a, b].map((each) => ({ host, port: each })),
+        );
+        assert.deepEqual([await greet(port, greeting), await greet(port, greeting)], ["a", "a"]);
+      });
+    }
+
+    for (const count of [1, 2]) {
+      it(`lets a client wait if no other member responds, with ${count} member(s) and --retry-delay 0s`, async () => {
+        const ports = await freePorts(count);
+        for (const port of ports) {
+          await member(port, (socket, data) => {
+            if (data.includes("a write")) setTimeout(() => socket.end("late"), 4 * greetingTimeoutMs);
+          });
+        }
+        assert.equal(await greet(await gatewayTo(ports, 0)), "late");
+      });
     }
   });
 
