@@ -1,9 +1,10 @@
 import type { Http2Session, IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { hostname } from "node:os";
 import { encodeMemberListResponse } from "../codec/index.ts";
+import { descriptorsMax } from "../lib/descriptors.ts";
 import { errorTable, grpcCode } from "../lib/errors.ts";
 import { percentEncoded } from "../lib/grpc-message.ts";
-import { ProxyListener, type ProxyTls } from "./proxy-listener.ts";
+import { ProxyListener, type ProxyTls, proxyConnectionsMax } from "./proxy-listener.ts";
 import type { MemberConnection, ProxyUpstream } from "./proxy-upstream.ts";
 
 export interface GrpcProxyOptions {
@@ -13,6 +14,7 @@ export interface GrpcProxyOptions {
   readonly advertisedUrl: string | undefined;
   /** Why the members cannot be read; undefined: they can. */
   readonly trouble: () => Promise<string | undefined>;
+  readonly warn: (message: string) => void;
 }
 
 const memberListPath = "/etcdserverpb.Cluster/MemberList";
@@ -33,8 +35,14 @@ export class GrpcProxy {
 
   constructor(options: GrpcProxyOptions) {
     this.#options = options;
+    const connectionsMax = proxyConnectionsMax(descriptorsMax());
     this.#listener = new ProxyListener({
       tls: options.tls,
+      connectionsMax,
+      onLimitReached: () =>
+        options.warn(
+          `rejecting connections beyond the limit of ${connectionsMax}; run more proxies, or raise ulimit -n`,
+        ),
       onCall: (call, headers, fields) => {
         call.on("error", () => {}); // 'close' follows
         this.#serve(call, headers, fields).catch((error: Error) => refuse(call, error.message));

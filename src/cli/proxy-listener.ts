@@ -39,6 +39,10 @@ export interface ProxyListenerOptions {
     fields: readonly string[],
   ) => void;
   readonly onRequest: RequestListener;
+  /** Maximum number of client connections. Further connections are closed immediately. */
+  readonly connectionsMax: number;
+  /** Called for the first connection that exceeds `connectionsMax`. */
+  readonly onLimitReached: () => void;
 }
 
 type StreamEvent = [
@@ -55,6 +59,17 @@ const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967
  */
 const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
 
+/** File descriptors that are left for the process itself. */
+const RESERVED_DESCRIPTORS = 64;
+
+/** Returns the connection limit of a proxy. Each client takes two file descriptors, one of them for its connection to a member. */
+export function proxyConnectionsMax(descriptors: number): number {
+  return Math.max(
+    1,
+    Math.min(limits.proxyConnectionsMax, Math.floor((descriptors - RESERVED_DESCRIPTORS) / 2)),
+  );
+}
+
 /** HTTP/2 and HTTP/1.1 on one port. */
 export class ProxyListener {
   readonly #http: HttpServer;
@@ -64,8 +79,10 @@ export class ProxyListener {
   readonly #clock = new SystemClock();
   #source: { readonly rules: TlsRules; material: TlsMaterial } | undefined;
 
-  constructor({ tls, onCall, onRequest }: ProxyListenerOptions) {
+  constructor({ tls, onCall, onRequest, connectionsMax, onLimitReached }: ProxyListenerOptions) {
     this.#http = createHttpServer(onRequest);
+    // Node enforces its header and request timeouts only on a server that has emitted this event.
+    this.#http.emit("listening");
     const options = { ...{ settings, maxSessionMemory: SESSION_MEGABYTES_MAX }, ...resets };
     this.#http2 = createHttp2Server(options);
     const onStream = (...[call, headers, , fields]: StreamEvent): void => onCall(call, headers, fields);
@@ -74,6 +91,8 @@ export class ProxyListener {
       tls === undefined
         ? createServer({ noDelay: true }, (socket) => this.#serveByFirstBytes(socket))
         : this.#createTlsServer(tls);
+    this.#server.maxConnections = connectionsMax;
+    this.#server.once("drop", onLimitReached);
     this.#server.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
       socket.on("error", () => {}); // 'close' follows
@@ -98,7 +117,11 @@ export class ProxyListener {
   }
 
   #serveByFirstBytes(socket: Socket): void {
+    // A client that sends nothing must not occupy one of the limited connections forever.
+    const timer = this.#clock.after(limits.protocolSniffMsMax, () => socket.destroy());
+    socket.once("close", () => timer.cancel());
     socket.once("data", (first) => {
+      timer.cancel();
       socket.pause();
       socket.unshift(first);
       const isHttp2 = first.toString("latin1", 0, 3) === "PRI";
@@ -122,6 +145,7 @@ export class ProxyListener {
 
   close(): void {
     this.#server.close();
+    this.#http.close();
     for (const socket of this.#sockets) socket.destroy();
   }
 }

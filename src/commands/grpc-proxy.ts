@@ -9,12 +9,13 @@ import { refuseNamed, renewCertificates, tlsOf, tlsVersions } from "../cli/proxy
 import { ProxyUpstream } from "../cli/proxy-upstream.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class GrpcProxyCommand extends ConnectedCommand {
   static override readonly isService = true;
   static override summary = "Hand gRPC calls on to the members of a cluster, from one address.";
   static override description =
-    `For programs that can be given one address only, and to have TLS end there. Each client goes to one of the --endpoints, and to the next when that is lost or silent; clients that ask for the members are told of the proxy. GET /health says whether a member can be read.
+    `For programs that can be given one address only, and to have TLS end there. Each client goes to one of the --endpoints, and to the next when that is lost or silent; clients that ask for the members are told of the proxy. GET /health says whether a member can be read. The proxy accepts at most ${limits.proxyConnectionsMax} connections, or about half of its file descriptor limit if that is lower.
 
 A certificate of the proxy's own (--cert) must have no common name: every caller would be that user. Users sign in with their passwords, as always.
 
@@ -84,6 +85,7 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
     const proxy = new GrpcProxy({
       ...{ upstream, tls, advertisedUrl: advertised === "" ? undefined : advertised },
       trouble: () => members.trouble(),
+      warn: (message) => out.notice(message),
     });
     const listening = await proxy.listen(host, port).catch((error: Error) => {
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");

@@ -24,6 +24,8 @@ export const limits = {
    * branches included: some tens of milliseconds of work, on every member.
    */
   txnKeysMax: 1_000_000,
+  /** Maximum number of client connections of one gRPC proxy. The limit is lower if the process has too few file descriptors. */
+  proxyConnectionsMax: 16_384,
   /** Peer URLs of one member, and characters of one of them. */
   peerUrlsMax: 32,
   peerUrlCharactersMax: 512,

@@ -35,7 +35,13 @@ describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
     upstream = new ProxyUpstream(parseEndpoints(`127.0.0.1:${await listenOnLoopback(member)}`), {
       ca: tls.ca,
     });
-    proxy = new GrpcProxy({ upstream, tls, advertisedUrl: undefined, trouble: async () => undefined });
+    proxy = new GrpcProxy({
+      upstream,
+      tls,
+      advertisedUrl: undefined,
+      trouble: async () => undefined,
+      warn: assert.fail,
+    });
     client = connect(`https://127.0.0.1:${await proxy.listen("127.0.0.1", 0)}`, { ...leaf, ca: root.cert });
     client.on("error", () => {});
     assert.equal(await statusOf(client), "0");
