@@ -78,6 +78,11 @@ export const limits = {
    * make one response; a watcher that would need a larger one is cancelled, and told so.
    */
   watchRevisionBytesMax: 134_217_728,
+  /**
+   * Lower bound of the process-wide limit on open gRPC streams and HTTP requests. The limit itself grows with the available
+   * memory (server/api/stream-limit.ts).
+   */
+  streamsMin: 4_096,
   /** Watchers on one stream. */
   watchersPerStreamMax: 100_000,
   /** One message of a backup on its way to a client (Maintenance.Snapshot), as in etcd. */

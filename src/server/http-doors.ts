@@ -13,6 +13,7 @@ import {
   type MethodTable,
   metricsConnectionsMax,
   type Operations,
+  type StreamLimit,
 } from "./api/index.ts";
 import type { Config, ListenAddress } from "./config/index.ts";
 import type { ServerMetrics } from "./metrics/index.ts";
@@ -31,6 +32,7 @@ export interface HttpDoorsOptions {
   readonly tls: TlsSource | undefined;
   /** That all connections of clients share. */
   readonly room: ConnectionRoom;
+  readonly streamLimit: StreamLimit;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -57,6 +59,7 @@ export class HttpDoors {
     this.#loads.push(late.load);
     return new HttpEndpoint({
       room: surface === "metrics" ? this.#metricsRoom : room,
+      streamLimit: surface === "metrics" ? undefined : this.#options.streamLimit,
       listener: late.listener,
       address:
         at === undefined

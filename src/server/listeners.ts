@@ -15,6 +15,8 @@ import {
   EarlyPort,
   headerDebugText,
   Operations,
+  StreamLimit,
+  streamsMaxOf,
   type Transport,
   type ListenAddress as TransportAddress,
   type TransportOptions,
@@ -78,6 +80,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const authentication = await readAuthentication(fs, config.authentication);
   const operations = new Operations(node, { electionTimeoutMs, txnOpsMax, authentication, clock, log });
   const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
+  const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
   const audit = openAuditLog(config, clock);
   const auditLog = audit?.forModule("audit");
   const methods = createMethodTable(operations, {
@@ -85,7 +88,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     requestBytesMax: config.requestSizeBytesMax,
     backupSpace: new BackupSpace(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
-  const shared = { operations, methods, config, metrics, auditLog, tls, room, clock, log };
+  const shared = { operations, methods, config, metrics, auditLog, tls, room, streamLimit, clock, log };
   const doors = new HttpDoors(shared);
   const beside = config.clientHttpListeners.length === 0 ? doors.open("client", undefined) : undefined;
   const transport = createTransport(shared, beside, options.earlyPorts ?? []);
@@ -146,7 +149,7 @@ function openAuditLog({ auditOutputs: outputs }: Config, clock: Clock): ServerLo
 
 /** gRPC. `beside`: serves the connections on its port that speak HTTP/1.1; undefined: they are closed. */
 function createTransport(
-  { methods, config, metrics, tls, room, clock, log }: HttpDoorsOptions,
+  { methods, config, metrics, tls, room, streamLimit, clock, log }: HttpDoorsOptions,
   beside: HttpEndpoint | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
@@ -163,7 +166,7 @@ function createTransport(
       isUnary: (path) => methods.get(path)?.kind === "unary",
       ...{ clock, log },
     }),
-    ...{ room, clock, log },
+    ...{ room, streamLimit, clock, log },
   });
 }
 

@@ -69,7 +69,7 @@ export function createNode(
   const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = peers;
   const watchHub = new WatchHub({
     ...{ source: store.watchSource, clock, prng, catchUp: watchCatchUpLimits },
-    progressIntervalMs: config.watchProgressIntervalMs,
+    ...{ progressIntervalMs: config.watchProgressIntervalMs, watcherBytesMax: config.memory.storeBytes / 2 },
   });
   if (failing !== undefined) store.onCommit(() => failing.revisionWritten());
   store.onCommit((revision, records) => watchHub.notify(revision, records));

@@ -11,6 +11,7 @@ export { Operations, type OperationsOptions } from "./operations.ts";
 export { type MethodKind, type RpcRow, rpcTable } from "./rpc-table.ts";
 export { BackupSpace } from "./services/backup-space.ts";
 export { tellingSlowRequests } from "./slow-requests.ts";
+export { StreamLimit, streamsMaxOf } from "./stream-limit.ts";
 export * from "./transport.ts";
 export { ETCD_API_VERSION, PRODUCT_VERSION } from "./version.ts";
 export { createWireTransport } from "./wire/index.ts";

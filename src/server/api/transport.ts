@@ -8,6 +8,7 @@ import type { TlsSource } from "../../tls/index.ts";
 import type { ConnectionRoom } from "./connection-room.ts";
 import type { EarlyPort } from "./early-port.ts";
 import type { ShownHead } from "./header-debug.ts";
+import type { StreamLimit } from "./stream-limit.ts";
 
 /**
  * What a gRPC transport does for the services, in bytes: it knows paths, streams, deadlines, metadata and status,
@@ -93,6 +94,8 @@ export interface TransportOptions extends ListenAddress {
   readonly onHead?: ((head: ShownHead) => void) | undefined;
   /** Undefined: there may be any number of connections. */
   readonly room?: ConnectionRoom | undefined;
+  /** If undefined, only `concurrentStreamsMax` limits the streams. */
+  readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
   readonly log: Log;
 }

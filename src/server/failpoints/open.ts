@@ -22,6 +22,10 @@ export async function openFailpoints(
     // As with an etcd that was built without them: its tests set some that they can do without.
     if (missing.length > 0) log.warn("there are no such failpoints, and nothing happens there", { missing });
     const server = address && (await FailpointServer.listen(failpoints, address.host, address.port));
+    log.warn(
+      "failpoints are enabled and can crash or stall this member; unset GOFAIL_HTTP and GOFAIL_FAILPOINTS outside of tests",
+      { address: address && `${address.host}:${address.port}`, terms },
+    );
     return new FailingParts(failpoints, server);
   } catch (error) {
     const { message } = error as Error;

@@ -103,6 +103,8 @@ export interface WatchSink {
    * cluster, member and term.
    */
   send(delivery: WatchDelivery): boolean;
+  /** True for the single watcher of a Lock or Election call. The limit on streams bounds these, so the hub never rejects one. */
+  readonly isInternal?: boolean;
 }
 
 export interface WatchDelivery {

@@ -31,6 +31,8 @@ export interface WatchHubOptions {
   /** Period of progress_notify answers, up to 10 % of jitter on top (flag --watch-progress-notify-interval). */
   readonly progressIntervalMs: number;
   readonly catchUp: CatchUpLimits;
+  /** Memory that the watchers of all streams may use together, in bytes. Default: unlimited. */
+  readonly watcherBytesMax?: number;
 }
 
 /** Names as in etcd_debugging_mvcc_*. */
@@ -89,6 +91,7 @@ export class WatchHub implements WatchHubContract {
       clock,
       prng,
       progressIntervalMs,
+      freeBytes: options.watcherBytesMax ?? Number.POSITIVE_INFINITY,
       get currentRevision() {
         return source.currentRevision;
       },

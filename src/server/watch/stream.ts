@@ -14,11 +14,17 @@ import { createWatchOptions } from "./watcher.ts";
 /** So many are looked at in microseconds. */
 const FEW_WATCHERS = 100;
 
+/** Heap that a watcher uses apart from its keys, and that the id of an ended watcher uses. Both are rounded up. */
+const WATCHER_BYTES = 512;
+const ENDED_ID_BYTES = 64;
+
 /** What a stream needs of its hub. */
 export interface StreamHost {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly progressIntervalMs: number;
+  /** Memory that is left for watchers, shared by all streams. */
+  freeBytes: number;
   /** The newest revision of the store. */
   readonly currentRevision: number;
   /** Every event up to this revision has been handed to the synced watchers. */
@@ -40,6 +46,7 @@ const refusal = {
   emptyRange: "mvcc: watcher range is empty",
   duplicateId: "mvcc: duplicate watch ID provided on the WatchStream",
   tooMany: "mvcc: too many watchers on the WatchStream",
+  noMemory: "mvcc: too many watchers for the memory of this member",
 } as const;
 
 /** One watch stream: ids, answers to requests, progress (semantics-watch-lease A2, A3, A6). */
@@ -105,6 +112,7 @@ export class HubStream implements WatchStream, WatcherStream {
       hadEvents: false,
     };
     this.#watchers.set(watcher.id, watcher);
+    this.#host.freeBytes -= bytesOf(watcher.range);
     this.#host.enter(watcher);
     if (progressNotify) this.#startProgressTimer();
     this.#answer({ watchId: watcher.id, created: true, canceled: false, cancelReason: "" });
@@ -113,10 +121,10 @@ export class HubStream implements WatchStream, WatcherStream {
   cancel(watchId: WatchId): void {
     const watcher = this.#watchers.get(watchId);
     if (watcher !== undefined) {
-      this.#watchers.delete(watchId);
-      this.#behind.delete(watcher);
+      this.#remove(watcher);
       this.#host.leave(watcher);
-    } else if (!this.#ended.delete(watchId)) return;
+    } else if (this.#ended.delete(watchId)) this.#host.freeBytes += ENDED_ID_BYTES;
+    else return;
     this.#answer({ watchId, created: false, canceled: true, cancelReason: "" });
   }
 
@@ -157,7 +165,12 @@ export class HubStream implements WatchStream, WatcherStream {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#progressTimer?.cancel();
-    for (const watcher of this.#watchers.values()) this.#host.leave(watcher);
+    for (const watcher of this.#watchers.values()) {
+      this.#host.leave(watcher);
+      this.#host.freeBytes += bytesOf(watcher.range);
+    }
+    this.#host.freeBytes += this.#ended.size * ENDED_ID_BYTES;
+    this.#ended.clear();
     this.#watchers.clear();
     this.#behind.clear();
     this.#host.closed(this);
@@ -176,12 +189,20 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   forget(watcher: Watcher): void {
-    this.#watchers.delete(watcher.id);
-    this.#behind.delete(watcher);
+    if (!this.#remove(watcher)) return;
     // A client may never cancel what has ended: the oldest are forgotten.
     if (this.#ended.size >= limits.watchersPerStreamMax)
       this.#ended.delete(this.#ended.values().next().value!);
+    else this.#host.freeBytes -= ENDED_ID_BYTES;
     this.#ended.add(watcher.id);
+  }
+
+  /** Returns false if the watcher was removed before. */
+  #remove(watcher: Watcher): boolean {
+    this.#behind.delete(watcher);
+    if (!this.#watchers.delete(watcher.id)) return false;
+    this.#host.freeBytes += bytesOf(watcher.range);
+    return true;
   }
 
   #isTaken(watchId: WatchId): boolean {
@@ -196,6 +217,8 @@ export class HubStream implements WatchStream, WatcherStream {
     }
     if (watchId !== 0 && this.#isTaken(watchId)) return refusal.duplicateId;
     if (this.#watchers.size >= limits.watchersPerStreamMax) return refusal.tooMany;
+    const bytes = bytesOf({ start: firstKey(request.key), end: rangeEnd });
+    if (bytes > this.#host.freeBytes && !this.#sink.isInternal) return refusal.noMemory;
     return undefined;
   }
 
@@ -250,6 +273,10 @@ export class HubStream implements WatchStream, WatcherStream {
       if (isDue) this.#sendProgress(watcher.id);
     }
   }
+}
+
+function bytesOf({ start, end }: Watcher["range"]): number {
+  return WATCHER_BYTES + start.length + end.length;
 }
 
 /** An empty key stands for the first key there can be. */

@@ -8,9 +8,11 @@ import type { Log } from "../../../lib/log.ts";
 import { freeSocketPath } from "../../../lib/socket-path.ts";
 import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../../tls/index.ts";
 import type { ConnectionRoom } from "../connection-room.ts";
+import type { StreamLimit } from "../stream-limit.ts";
 import type { WritesAnswered } from "../transport.ts";
 import { declaredLength } from "./body.ts";
 import { hasAnswered, OpenAnswers } from "./open-answers.ts";
+import { withinStreamLimit } from "./request-limit.ts";
 import { inRequestOrder } from "./request-order.ts";
 import { showWriteProgress } from "./write-progress.ts";
 
@@ -26,6 +28,8 @@ export interface HttpEndpointOptions {
   readonly bodyBytesMax: number;
   /** Undefined: there may be any number of connections. */
   readonly room?: ConnectionRoom | undefined;
+  /** If undefined, any number of requests may be open. */
+  readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
   readonly log: Log;
   /** For tests; the limits of the product otherwise. In milliseconds. */
@@ -55,7 +59,7 @@ export class HttpEndpoint {
   readonly #log: Log;
 
   constructor(given: HttpEndpointOptions) {
-    const { listener, address, tls, bodyBytesMax, room, clock, log, timeouts } = given;
+    const { listener, address, tls, bodyBytesMax, room, streamLimit, clock, log, timeouts } = given;
     const options = {
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: timeouts?.headersMs ?? limits.httpHeadersTimeoutMs,
@@ -65,7 +69,8 @@ export class HttpEndpoint {
       requireHostHeader: true,
     };
     this.#answers = new OpenAnswers(clock);
-    const inOrder = inRequestOrder(listener);
+    const unlimited = inRequestOrder(listener);
+    const inOrder = streamLimit === undefined ? unlimited : withinStreamLimit(unlimited, streamLimit);
     const ordered: RequestListener = (req, res) => {
       this.#answers.add(req, res);
       inOrder(req, res);

@@ -49,10 +49,7 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
     responseType: string,
   ): Promise<void> => {
     try {
-      // The body is not held in a variable, so that it can be collected while the call waits.
-      const response = await readBody(req, res, bodyBytesMax).then(
-        (body) => handle(fromJson(requestType, parsed(body) ?? {}), call) as PromiseLike<Buffer> | Buffer,
-      );
+      const response = await invoke(handle, requestType, readBody(req, res, bodyBytesMax), call);
       const answer = await jsonOf(responseType, response, res, clock);
       if (!res.headersSent) sendBody(res, "application/json", answer);
     } catch (error) {
@@ -94,6 +91,18 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
       .then((body) => method.handle(fromJson(requestType, parsed(body) ?? {}), stream))
       .catch((error: Error) => stream.end(error));
   };
+}
+
+/** Calls a unary handler. No variable holds the body, so that it can be collected while the call waits. */
+function invoke(
+  handle: UnaryHandler,
+  type: string,
+  body: Promise<Buffer>,
+  call: GatewayCall,
+): Promise<Buffer> {
+  return body.then(
+    (bytes) => handle(fromJson(type, parsed(bytes) ?? {}), call) as PromiseLike<Buffer> | Buffer,
+  );
 }
 
 /**

@@ -17,7 +17,7 @@ export class EventReader {
 
   constructor(hub: WatchHubContract, { key, rangeEnd = EMPTY, startRevision }: Place, call: CallContext) {
     this.#call = call;
-    this.#stream = hub.openStream({ send: (delivery) => this.#take(delivery) });
+    this.#stream = hub.openStream({ send: (delivery) => this.#take(delivery), isInternal: true });
     this.#stream.create({
       ...{ key, rangeEnd, startRevision, watchId: 0 },
       ...{ progressNotify: false, prevKv: false, fragment: false, filters: [] },

@@ -7,6 +7,7 @@ import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/log.ts";
 import { secretUint32 } from "../../../lib/secret.ts";
 import { verifiedCommonName } from "../../../tls/index.ts";
+import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-limit.ts";
 import { unreadAnswers } from "../unread-answers.ts";
 import { ClosedStreams, type StreamEnd } from "./closed-streams.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
@@ -60,6 +61,7 @@ export interface ConnectionOptions {
   readonly messageBytesMax: number;
   readonly headerBytesMax: number;
   readonly concurrentStreamsMax: number;
+  readonly streamLimit?: StreamLimit | undefined;
   readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   readonly clock: Clock;
   readonly log: Log;
@@ -101,6 +103,7 @@ export class Connection implements StreamHost, FrameSink {
   readonly #liveness: PeerLiveness;
   readonly #share: TurnShare;
   readonly #streams = new IntMap<WireStream>(STREAMS_SECRET);
+  readonly #account: StreamAccount | undefined;
   readonly #closed = new ClosedStreams();
   /** Streams that wait until the peer has taken some of its answers. */
   readonly #waiting = new Set<WireStream>();
@@ -143,6 +146,7 @@ export class Connection implements StreamHost, FrameSink {
     this.peer = peer;
     this.#options = options;
     this.#hooks = hooks;
+    this.#account = options.streamLimit?.open(peer.replace(/:\d+$/, ""), () => this.endForMemory());
     this.#output = new Output(socket);
     this.sender = new Sender(this.#output, () => this.#requestFlush());
     this.#reader = new FrameReader(this);
@@ -545,7 +549,7 @@ export class Connection implements StreamHost, FrameSink {
       this.#refuseStream(streamId, http2Error.protocolError);
       return;
     }
-    this.#open(streamId, head, block.isEnd);
+    this.#open(streamId, head, block.isEnd, streamWeightOf(list.sizeBytes));
   }
 
   /** Why a stream may not be opened, whatever its headers say. */
@@ -559,12 +563,13 @@ export class Connection implements StreamHost, FrameSink {
     return undefined;
   }
 
-  #open(streamId: number, head: RequestHead, isEnd: boolean): void {
+  #open(streamId: number, head: RequestHead, isEnd: boolean, weight: number): void {
     const stream = this.#hooks.accept(this, streamId, head);
-    if (stream === undefined) {
+    if (stream === undefined || this.#account?.acquire(weight) === false) {
       this.#refuseStream(streamId, http2Error.refusedStream);
       return;
     }
+    stream.weight = weight;
     this.#streams.set(streamId, stream);
     if (isEnd) stream.isRemoteClosed = true;
     stream.begin();
@@ -721,6 +726,7 @@ export class Connection implements StreamHost, FrameSink {
 
   #forget(stream: WireStream, end: StreamEnd): void {
     if (!this.#streams.delete(stream.id)) return;
+    this.#account?.release(stream.weight);
     this.#closed.add(stream.id, end);
     this.#waiting.delete(stream);
     stream.onGone();
@@ -768,6 +774,7 @@ export class Connection implements StreamHost, FrameSink {
   #stopServing(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#account?.close();
     this.#reader.stop();
     this.#liveness.stop();
     this.#output.discard();

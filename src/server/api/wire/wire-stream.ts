@@ -36,6 +36,8 @@ export abstract class WireStream extends SendState {
   /** What `content-length` promises; -1: nothing. */
   readonly declaredBytes: number;
   receivedBytes = 0;
+  /** How many streams this one counts as toward the process-wide limit. */
+  weight = 0;
   /** Made when the stream sends more than one DATA frame: most send one. */
   receiveWindow: ReceiveWindow | undefined;
 

@@ -11,6 +11,16 @@ const log = { ...silentLog, warn: (_message: string, fields?: LogFields) => void
 const open = (config: FailpointConfig) => openFailpoints(config, new SystemClock(), createPrng(1), log);
 
 describe("Failpoints without a port", () => {
+  beforeEach(() => {
+    warnings.length = 0;
+  });
+
+  it("are logged as a warning", async () => {
+    const terms = 'defragOpenFileError=return("gone")';
+    (await open({ address: undefined, terms })).close();
+    assert.deepEqual(warnings, [{ address: undefined, terms }]);
+  });
+
   it("are set by their terms alone, and refuse those that are none", async () => {
     const parts = await open({ address: undefined, terms: 'defragOpenFileError=return("gone")' });
     await assert.rejects(parts.beforeDefragment(), /^Error: gone$/);
@@ -23,6 +33,6 @@ describe("Failpoints without a port", () => {
     const parts = await open({ address: undefined, terms });
     await assert.rejects(parts.beforeDefragment(), /^Error: gone$/);
     parts.close();
-    assert.deepEqual(warnings, [{ missing: ["beforeCommit"] }]);
+    assert.deepEqual(warnings[0], { missing: ["beforeCommit"] });
   });
 });

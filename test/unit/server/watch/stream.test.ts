@@ -178,6 +178,31 @@ describe("HubStream: create (A2)", () => {
     assert.equal(last.cancelReason, "mvcc: too many watchers on the WatchStream");
     assert.equal(last.watchId, -1);
   });
+
+  it("rejects a client's watcher while all streams together use watcherBytesMax", () => {
+    const world = new WatchWorld({}, undefined, 15_000);
+    const request = createRequest({ key: bytes("k".repeat(10_000)), watchId: 1 });
+    const fits = (isInternal = false): boolean => {
+      let isCreated = false;
+      const send = ({ canceled }: { canceled: boolean }): boolean => {
+        isCreated = !canceled;
+        return true;
+      };
+      const stream = world.hub.openStream({ send, isInternal });
+      stream.create(request);
+      stream.close();
+      return isCreated;
+    };
+    const { stream } = world.open();
+    const endings = [() => stream.cancel(1), () => stream.retain(() => false, String), () => stream.close()];
+    for (const end of endings) {
+      stream.cancel(1);
+      stream.create(request);
+      assert.deepEqual([fits(), fits(true)], [false, true]);
+      end();
+      assert.equal(fits(), true);
+    }
+  });
 });
 
 describe("HubStream: cancel and close (A3)", () => {
@@ -267,6 +292,7 @@ describe("HubStream: progress (A6)", () => {
     const clock = new ManualClock();
     const host = {
       ...{ clock, prng: createPrng(7), progressIntervalMs: 1_000, currentRevision: 5, notifiedRevision: 5 },
+      freeBytes: Number.POSITIVE_INFINITY,
       get isUnsure() {
         looks++;
         return false;

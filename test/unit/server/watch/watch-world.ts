@@ -359,13 +359,18 @@ export class WatchWorld<Source extends ModelSource = ModelSource> {
   readonly source: Source;
   readonly hub: WatchHub;
 
-  constructor(limits: Partial<CatchUpLimits> = {}, source = new ModelSource() as Source) {
+  constructor(
+    limits: Partial<CatchUpLimits> = {},
+    source = new ModelSource() as Source,
+    watcherBytesMax = Number.POSITIVE_INFINITY,
+  ) {
     this.source = source;
     this.hub = new WatchHub({
       source: this.source,
       clock: this.clock,
       prng: createPrng(7),
       progressIntervalMs: 1_000,
+      watcherBytesMax,
       catchUp: { ...watchCatchUpLimits, ...limits },
     });
   }

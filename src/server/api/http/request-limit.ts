@@ -1,0 +1,35 @@
+import type { RequestListener } from "node:http";
+import type { Socket } from "node:net";
+import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-limit.ts";
+import { sendPlainError } from "./errors.ts";
+
+/** An HTTP/1.1 request, with its socket and parser, takes about as much heap as this many gRPC streams. */
+const REQUEST_WEIGHT = 4;
+/** What RFC 9113 adds to the size of a header for its name and for its value. */
+const STRING_OVERHEAD_BYTES = 16;
+
+/** Counts each request toward the process-wide limit on streams until its response is closed. Responds 503 if there is no room. */
+export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {
+  const accounts = new WeakMap<Socket, StreamAccount>();
+  const openAccount = (socket: Socket): StreamAccount => {
+    const account = limit.open(socket.remoteAddress ?? "unknown", () => socket.destroy());
+    accounts.set(socket, account);
+    // Pipelined responses that never had their turn do not emit "close".
+    socket.once("close", account.close);
+    return account;
+  };
+  return (req, res) => {
+    if (req.socket.destroyed) return;
+    const account = accounts.get(req.socket) ?? openAccount(req.socket);
+    const headerBytes = req.rawHeaders.reduce((sum, text) => sum + text.length + STRING_OVERHEAD_BYTES, 0);
+    const weight = REQUEST_WEIGHT - 1 + streamWeightOf(headerBytes + (req.url?.length ?? 0));
+    if (account.acquire(weight)) {
+      res.once("close", () => account.release(weight));
+      listener(req, res);
+      return;
+    }
+    res.shouldKeepAlive = false;
+    res.setHeader("Retry-After", "1");
+    sendPlainError(res, 503, "too many open requests; retry later");
+  };
+}

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { ServerResponse } from "node:http";
+import { connect } from "node:net";
+import { SystemClock } from "../../../../../src/lib/clock.ts";
+import { silentLog } from "../../../../../src/lib/log.ts";
+import { HttpEndpoint } from "../../../../../src/server/api/http/endpoint.ts";
+import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
+import { until } from "../fake-call.ts";
+
+describe("HTTP requests under a stream limit that has room for two", () => {
+  let endpoint: HttpEndpoint;
+  let port: number;
+  let waiting: ServerResponse[];
+  beforeEach(async () => {
+    const clock = new SystemClock();
+    waiting = [];
+    endpoint = new HttpEndpoint({
+      listener: (req, res) => void (req.url === "/wait" ? waiting.push(res) : res.end()),
+      ...{ address: { host: "127.0.0.1", port: 0 }, tls: undefined, bodyBytesMax: 0, clock, log: silentLog },
+      streamLimit: new StreamLimit(8, clock, silentLog),
+    });
+    port = await endpoint.listen();
+  });
+  afterEach(() => endpoint.close(0));
+
+  function send(...paths: string[]) {
+    const socket = connect(port, "127.0.0.1").on("error", () => {});
+    socket.write(paths.map((path) => `GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`).join(""));
+    return socket;
+  }
+
+  it("do not count once they are finished", async () => {
+    const socket = send();
+    for (let i = 0; i < 5; i++) {
+      socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+      assert.match(String(await once(socket, "data")), /^HTTP\/1.1 200/);
+    }
+  });
+
+  it("get 503 if their own connection holds the whole limit", async () => {
+    const socket = send("/wait", "/", "/");
+    await until(() => waiting.length === 1);
+    waiting[0]?.end();
+    const statuses = (await socket.toArray()).join("").match(/(?<=HTTP\/1.1 )\d+/g);
+    assert.deepEqual(statuses, ["200", "200", "503"]);
+  });
+
+  it("replace the oldest waiting request of another connection", async () => {
+    const oldest = send("/wait").resume();
+    await until(() => waiting.length === 1);
+    send("/wait");
+    await until(() => waiting.length === 2);
+    assert.equal((await fetch(`http://127.0.0.1:${port}/`)).status, 200);
+    await until(() => oldest.closed);
+    assert.equal(waiting[1]?.destroyed, false);
+  });
+});
