@@ -96,7 +96,7 @@ module.exports = {
     {
       name: "one-fs",
       severity: "error",
-      from: { path: "^src/(lib|tls|codec|server)/", pathNot: [`^src/lib/(fs|socket-path|${partsOfFs})\\.ts$`] },
+      from: { path: "^src/(lib|tls|codec|server)/", pathNot: [`^src/lib/(fs|log-file|socket-path|${partsOfFs})\\.ts$`] },
       to: { path: "^(node:)?fs(/promises)?$" },
     },
     {

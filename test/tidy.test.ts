@@ -318,6 +318,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/backup/etcd/auth.ts": "test/unit/server/backup/etcd/writer.test.ts",
   "src/server/auth/auth-change.ts": "test/unit/server/state/command-codec.test.ts",
   "src/server/auth/auth-records.ts": "test/unit/server/auth/auth-store.test.ts",
+  "src/server/api/audit-entry.ts": "test/unit/server/api/audit.test.ts",
   "src/server/api/http/gateway-call.ts": "test/unit/server/api/http/gateway.test.ts",
   "src/server/api/http/gateway-stream.ts": "test/unit/server/api/http/gateway.test.ts",
   "src/server/api/services/claims.ts": "test/unit/server/api/services/lock.test.ts",

@@ -68,6 +68,8 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
       isTerminal: process.stderr.isTTY === true,
     });
     leaveMarkingToHelpers(process.execArgv);
+    // Log rotation must not end a member that has not opened its audit log yet.
+    if (config.auditOutputs.length > 0) process.on("SIGHUP", () => {});
     const stopping = new AbortController();
     const stop = stopRequested().then(() => stopping.abort());
     const starting = startServer(config, stopping.signal, async (...asked) =>

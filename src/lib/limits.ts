@@ -44,6 +44,10 @@ export const limits = {
   authRecordsMax: 100_000,
   /** Maximum number of cached tokens, and of cached password comparisons. Any other is checked again. */
   tokensKnownMax: 100_000,
+  /** Maximum size of one line of the audit log, in bytes. */
+  auditLineBytesMax: 16_384,
+  /** Maximum size of the audit lines that wait for an output that accepts no data, in bytes. Further lines are dropped. */
+  auditBufferBytesMax: 4_194_304,
   /** Default storage quota, if it fits in memory (flag --quota-backend-bytes). */
   quotaBytes: 2_147_483_648,
   /** What an engine on disk keeps in memory by default, and at least (flag --storage-cache-bytes). */

@@ -1,4 +1,3 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { hostname } from "node:os";
 import type { Clock, Timer } from "../lib/clock.ts";
 import { descriptorsMax } from "../lib/descriptors.ts";
@@ -7,7 +6,8 @@ import type { Log } from "../lib/log.ts";
 import type { TlsSource } from "../tls/index.ts";
 import { HttpEndpoint, jsonBytesMax, keyOperationsOf, lateListener, loadHttpApp } from "./api/http/index.ts";
 import {
-  auditHttp,
+  AuditEntry,
+  type AuditSink,
   ConnectionRoom,
   ETCD_API_VERSION,
   type MethodTable,
@@ -27,7 +27,7 @@ export interface HttpDoorsOptions {
   readonly methods: MethodTable;
   readonly config: Config;
   /** Of --audit-log. */
-  readonly auditLog: Log | undefined;
+  readonly auditLog: AuditSink | undefined;
   readonly metrics: ServerMetrics;
   readonly tls: TlsSource | undefined;
   /** That all connections of clients share. */
@@ -98,14 +98,13 @@ export class HttpDoors {
 
   #app(surface: HttpSurface) {
     const { operations, methods, config, metrics, auditLog, clock, log } = this.#options;
-    const audit = auditLog && { credentials: operations.credentials, log: auditLog, clock };
     const isCertificateUser = (): boolean =>
       config.authentication.isCertificateUser && operations.node.access.users.isEnabled;
     const isKeys = surface === "keys";
     const hosts = isKeys ? [...config.keyApiHosts, hostname()] : config.hostWhitelist;
     const keys = {
       operations: keyOperationsOf(operations, clock),
-      audit: audit && ((req: IncomingMessage, res: ServerResponse) => auditHttp(req, res, audit)),
+      audit: auditLog && ((method: string, peer: string) => new AuditEntry(method, peer, auditLog, clock)),
       requestBytesMax: config.requestSizeBytesMax,
     };
     return {

@@ -26,7 +26,7 @@ import {
 import type { Config, ListenAddress } from "./config/index.ts";
 import { HttpDoors, type HttpDoorsOptions, type HttpSurface } from "./http-doors.ts";
 import { readAuthentication } from "./jwt-files.ts";
-import { createServerLog, type ServerLog } from "./log/index.ts";
+import { AuditLog } from "./log/index.ts";
 import type { ServerMetrics } from "./metrics/index.ts";
 import type { ServerNode } from "./node/index.ts";
 import type { Tracing } from "./tracing.ts";
@@ -81,8 +81,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const operations = new Operations(node, { electionTimeoutMs, txnOpsMax, authentication, clock, log });
   const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
   const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
-  const audit = openAuditLog(config, clock);
-  const auditLog = audit?.forModule("audit");
+  const auditLog = openAuditLog(options);
   const methods = createMethodTable(operations, {
     ...{ txnOpsMax, auditLog, tracer, clock, log },
     requestBytesMax: config.requestSizeBytesMax,
@@ -104,7 +103,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
       ...separate.map((each) => each.endpoint.close(graceMs, writesAnswered)),
     ]);
     operations.credentials.close();
-    audit?.close();
+    auditLog?.close();
   };
   try {
     for (const each of separate) if (each.surface === "metrics") each.port = await each.endpoint.listen();
@@ -141,10 +140,12 @@ function addressesInUse(
   };
 }
 
-/** Undefined where nobody asked for it. */
-function openAuditLog({ auditOutputs: outputs }: Config, clock: Clock): ServerLog | undefined {
-  if (outputs.length === 0) return undefined;
-  return createServerLog({ outputs, level: "info", format: "json", clock });
+/** Returns undefined if `--audit-log` is not set. */
+function openAuditLog({ config, metrics, clock, log }: ListenersOptions): AuditLog | undefined {
+  if (config.auditOutputs.length === 0) return undefined;
+  const auditLog = new AuditLog(config.auditOutputs, clock, log);
+  metrics.observeAudit(auditLog);
+  return auditLog;
 }
 
 /** gRPC. `beside`: serves the connections on its port that speak HTTP/1.1; undefined: they are closed. */

@@ -1,6 +1,6 @@
 /** The services of the etcd API, and the transports that carry them. */
 
-export { auditHttp } from "./audit.ts";
+export { AuditEntry, type AuditSink } from "./audit-entry.ts";
 export { ConnectionRoom, clientConnectionsMax, metricsConnectionsMax } from "./connection-room.ts";
 export type { AuthenticationSettings } from "./credentials/credentials.ts";
 export { EarlyPort } from "./early-port.ts";

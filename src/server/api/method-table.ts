@@ -1,7 +1,7 @@
 import { AssertionError, assert } from "../../lib/assert.ts";
-import type { Log } from "../../lib/log.ts";
 import type { Caller } from "../auth/index.ts";
 import { audited } from "./audit.ts";
+import type { AuditSink } from "./audit-entry.ts";
 import { type CallObserver, observedCall } from "./observed-call.ts";
 import type { Operations } from "./operations.ts";
 import { type RpcRow, rpcTable } from "./rpc-table.ts";
@@ -22,7 +22,7 @@ export type MethodTableOptions = Pick<
   "clock" | "log" | "requestBytesMax" | "txnOpsMax" | "backupSpace"
 > & {
   /** Where each call is written down (--audit-log). */
-  readonly auditLog?: Log | undefined;
+  readonly auditLog?: AuditSink | undefined;
   /** Makes the observer of the calls of a path (--enable-distributed-tracing). */
   readonly tracer?: ((path: string) => CallObserver) | undefined;
 };
@@ -52,11 +52,10 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     ...under("grpc.health.v1.Health", createHealthService()),
   ]);
   const { auditLog, tracer } = options;
-  const audit = auditLog && { credentials: operations.credentials, clock: options.clock, log: auditLog };
   const methods = new Map(
     rpcTable.map((row) => {
       const handler = guarded(row, handlerFor(row, served.get(row.path)), operations);
-      const told = audit === undefined ? handler : audited(row.path, handler, audit);
+      const told = auditLog === undefined ? handler : audited(row.path, handler, auditLog, options.clock);
       return [row.path, tracer === undefined ? told : observedCall(told, tracer(row.path))];
     }),
   );

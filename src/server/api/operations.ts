@@ -83,6 +83,7 @@ export class Operations {
 
   /** `read` answers from the local store, once that may be done. */
   range<T>(request: RangeRequest, call: CallContext, read: () => Eventual<T>): Eventual<T> {
+    call.audit?.setRequest(request);
     this.guard.admit(call, request.serializable);
     assertValidRange(request);
     const permitted = () => this.read(request, call, read);
@@ -102,6 +103,7 @@ export class Operations {
   }
 
   put(request: PutRequest, call: CallContext): Answer<PutResponse> {
+    call.audit?.setRequest(request);
     this.guard.admit(call, false);
     const command = { kind: "put", request } as const;
     const refusal = this.guard.refuseByQuota(putCost(request), () => this.#assertCommand(command, call));
@@ -111,6 +113,7 @@ export class Operations {
   }
 
   deleteRange(request: DeleteRangeRequest, call: CallContext): Answer<DeleteRangeResponse> {
+    call.audit?.setRequest(request);
     this.guard.admit(call, false);
     assertValidDeleteRange(request);
     return this.ask<"deleteRange">({ kind: "deleteRange", request }, call);
@@ -123,6 +126,7 @@ export class Operations {
     read: () => Eventual<T>,
     answer: (response: TxnResponse) => Eventual<T>,
   ): Pending<Eventual<T>> | Eventual<T> {
+    call.audit?.setRequest(request);
     this.guard.admit(call, false);
     const command = { kind: "txn", request } as const;
     const refusal = this.guard.refuseByQuota(txnCost(request), () => this.#assertCommand(command, call));
@@ -134,7 +138,14 @@ export class Operations {
     }
     const { access } = this.node;
     const permitted = () =>
-      this.credentials.admit(call, (caller) => access.assertReadTxn(request, caller), read);
+      this.credentials.admit(
+        call,
+        (caller) => access.assertReadTxn(request, caller),
+        () => {
+          call.audit?.setExecuted();
+          return read();
+        },
+      );
     return isSerializableTxn(request) ? this.#readHere(permitted) : this.node.readBarrier().then(permitted);
   }
 
@@ -147,7 +158,8 @@ export class Operations {
     const { access } = this.node;
     if (!access.users.isEnabled) {
       assertPossible();
-      return this.node.ask<K>(command, undefined, call);
+      const proposal = this.node.ask<K>(command, undefined, call);
+      return call.audit?.track(proposal) ?? proposal;
     }
     // Here to spare the log what it would refuse; what counts is what it says itself.
     return this.credentials.admit(
@@ -155,7 +167,8 @@ export class Operations {
       (caller) => access.assertCommand(command, caller),
       (caller): Eventual<ApplyResults[K]> => {
         assertPossible();
-        return this.node.ask<K>(command, caller, call).promise();
+        const proposal = this.node.ask<K>(command, caller, call);
+        return call.audit?.track(proposal) ?? proposal.promise();
       },
     ) as Answer<ApplyResults[K]>;
   }
@@ -171,16 +184,22 @@ export class Operations {
 
   /** Throws leaseTtlTooLarge and noSpace before anything is proposed. */
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
+    call.audit?.setRequest({ id, ttl });
     this.guard.admit(call, false);
     const check = (caller: Caller | undefined): void => this.node.access.assertKnown(caller);
     await this.guard.refuseByQuota(leaseCostBytes, () =>
       this.credentials.admit(call, check, () => undefined),
     );
     if (ttl > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
-    return await this.credentials.admit(call, check, (caller) => this.node.leaseGrant(id, ttl, caller, call));
+    const lease = await this.credentials.admit(call, check, (caller) =>
+      this.node.leaseGrant(id, ttl, caller, call),
+    );
+    if (call.audit !== undefined) call.audit.result = { id: String(lease.id) };
+    return lease;
   }
 
   leaseRevoke(request: LeaseRevokeRequest, call: CallContext): Answer<LeaseRevokeResponse> {
+    call.audit?.setRequest(request);
     this.guard.admit(call, false);
     return this.ask<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
   }
@@ -189,6 +208,7 @@ export class Operations {
     { id, keys }: LeaseTimeToLiveRequest,
     call: CallContext,
   ): Promise<LeaseTimeToLiveResponse> {
+    call.audit?.setRequest({ id, keys });
     this.guard.admit(call, false);
     const response = await this.node.leaseTimeToLive(id, keys);
     // The answer may have come from the leader, with keys that this member has not seen yet.
@@ -222,24 +242,28 @@ export class Operations {
 
   /** As the whole cluster's: of a caller who is root. */
   async memberAdd({ peerUrls, isLearner }: MemberAddRequest, call: CallContext): Promise<MemberAdded> {
+    call.audit?.setRequest({ peerUrls, isLearner });
     this.guard.admit(call, false);
     const urls = parsePeerUrls(peerUrls);
     return await this.asRoot(call, () => this.node.memberAdd(urls, isLearner, call));
   }
 
   async memberRemove(id: bigint, call: CallContext): Promise<Member[]> {
+    call.audit?.setRequest({ id });
     this.guard.admit(call, false);
     return await this.asRoot(call, () => this.node.memberRemove(id, call));
   }
 
   /** etcd takes any text for a URL here, and is then unable to reach the member. */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
+    call.audit?.setRequest({ id, peerUrls });
     this.guard.admit(call, false);
     const urls = parsePeerUrls(peerUrls);
     return await this.asRoot(call, () => this.node.memberUpdate(id, urls, call));
   }
 
   async memberPromote(id: bigint, call: CallContext): Promise<Member[]> {
+    call.audit?.setRequest({ id });
     this.guard.admit(call, false);
     return await this.asRoot(call, () => this.node.memberPromote(id, call));
   }

@@ -5,6 +5,7 @@ import type { Eventual } from "../../lib/eventual.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Pending } from "../../lib/pending.ts";
 import type { TlsSource } from "../../tls/index.ts";
+import type { AuditEntry } from "./audit-entry.ts";
 import type { ConnectionRoom } from "./connection-room.ts";
 import type { EarlyPort } from "./early-port.ts";
 import type { ShownHead } from "./header-debug.ts";
@@ -24,6 +25,8 @@ export interface CallContext {
   readonly peer: string;
   /** The common name in the certificate that the caller has shown and a trusted authority has signed; undefined: there is none. */
   readonly commonName?: string | undefined;
+  /** The audit record of the call, if `--audit-log` is set. */
+  audit?: AuditEntry | undefined;
   /** Runs `fn` once when the caller cancels, its deadline passes or its connection is lost. */
   onCancel(fn: () => void): void;
   readonly isCancelled: boolean;

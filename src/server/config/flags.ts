@@ -579,7 +579,7 @@ const securityFlags: readonly FlagSpec[] = [
     "audit-log",
     "list",
     "",
-    "Files that get a JSON line for every call: who, from where, what and which keys, and how it ended. Never values.",
+    "Files that get a JSON line per request: user, address, request and result, but no values. Mode 0600; reopened on SIGHUP.",
   ),
   served(
     "etcd",

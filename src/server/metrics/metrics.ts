@@ -77,6 +77,21 @@ export class ServerMetrics implements MetricsPage {
     return registerPeerMetrics(this.#registry, memberId);
   }
 
+  /** Adds the failure counters of the audit log. Call once. */
+  observeAudit(audit: { readonly writeErrors: number; readonly linesDropped: number }): void {
+    this.#registry.pulledCounter(
+      {
+        name: "metastore_audit_write_errors_total",
+        help: "Failed attempts to write or reopen the audit log.",
+      },
+      () => audit.writeErrors,
+    );
+    this.#registry.pulledCounter(
+      { name: "metastore_audit_lines_dropped_total", help: "Audit log lines that were lost." },
+      () => audit.linesDropped,
+    );
+  }
+
   /** Adds what is pulled from the running node. Call once. */
   attach(sources: MetricsSources): void {
     registerNodeMetrics(this.#registry, sources, this.#versions);

@@ -59,7 +59,16 @@ export class Credentials {
    * authTokenInvalid; where the token may be one that this member has yet to hear of, after a read barrier, and with what that
    * rejects with.
    */
-  callerOf(call: Pick<CallContext, "metadata" | "commonName">): Eventual<Caller | undefined> {
+  callerOf(call: Pick<CallContext, "metadata" | "commonName" | "audit">): Eventual<Caller | undefined> {
+    const { audit } = call;
+    if (audit === undefined) return this.#identify(call);
+    return andThen(this.#identify(call), (caller) => {
+      audit.user = caller?.user ?? "";
+      return caller;
+    });
+  }
+
+  #identify(call: Pick<CallContext, "metadata" | "commonName">): Eventual<Caller | undefined> {
     const { node, tokens, isCertificateUser } = this.#options;
     if (!node.access.users.isEnabled) return undefined;
     const token = tokenOf(call.metadata);

@@ -1,22 +1,24 @@
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../../lib/clock.ts";
 import { andThen, type Eventual } from "../../../lib/eventual.ts";
+import type { AuditEntry } from "../audit-entry.ts";
 import type { Operations } from "../operations.ts";
 import type { CallContext } from "../transport.ts";
 import { hasClientLeft } from "./gateway-call.ts";
 import { createKeyOperations, type KeyOperations } from "./key-operations.ts";
 
 /** The operations for who sends the request. Rejects as Credentials.authenticate for a wrong password. */
-export type KeyOperationsOf = (request: IncomingMessage) => Eventual<KeyOperations>;
+export type KeyOperationsOf = (request: IncomingMessage, audit?: AuditEntry) => Eventual<KeyOperations>;
 
 /** Tells callers by their Authorization: a token of the etcd API, or the name and password of a user (Basic). */
 export function keyOperationsOf(operations: Operations, clock: Clock): KeyOperationsOf {
   const { node, credentials } = operations;
-  return (request) => {
+  return (request, audit) => {
     const { authorization } = request.headers;
     const startMs = clock.nowMs();
     const elapsedMs = (): number => clock.nowMs() - startMs;
-    const call = (token?: string) => createKeyOperations(operations, callWith(token, request, elapsedMs));
+    const call = (token?: string) =>
+      createKeyOperations(operations, callWith(token, request, elapsedMs, audit));
     if (authorization === undefined || !node.access.users.isEnabled) return call();
     const basic = /^Basic +(.+)$/i.exec(authorization)?.[1];
     if (basic === undefined) return call(authorization);
@@ -31,10 +33,12 @@ function callWith(
   token: string | undefined,
   { socket }: IncomingMessage,
   elapsedMs: () => number,
+  audit?: AuditEntry,
 ): CallContext {
   return {
     metadata: new Map(token === undefined ? [] : [["token", token]]),
     timeoutMs: undefined,
+    audit,
     peer: `${socket.remoteAddress}:${socket.remotePort}`,
     get isAbandoned() {
       return hasClientLeft(socket, elapsedMs());

@@ -12,8 +12,10 @@ import {
 } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { silentLog } from "../../../lib/log.ts";
+import type { AuditEntry } from "../audit-entry.ts";
 import { readBody } from "./body.ts";
-import { acceptsJson, badRequest, HttpError, sendBody, sendPlainError } from "./errors.ts";
+import { acceptsJson, badRequest, HttpError, sendBody, sendPlainError, toHttpError } from "./errors.ts";
 import type { KeyOperationsOf } from "./key-callers.ts";
 import { sendList } from "./key-list.ts";
 import type { KeyOperations } from "./key-operations.ts";
@@ -46,8 +48,8 @@ export interface PlainKeyOptions {
   readonly operations: KeyOperationsOf;
   /** Largest command (--max-request-bytes); values fit in it together with their key (value-limit.ts). */
   readonly requestBytesMax: number;
-  /** Hears of every request. */
-  readonly audit?: ((req: Request, res: Response) => void) | undefined;
+  /** Creates the audit record of a request, if `--audit-log` is set. */
+  readonly audit?: ((method: string, peer: string) => AuditEntry) | undefined;
 }
 
 /** Web pages that may change members: those that --cors names. */
@@ -70,9 +72,7 @@ export interface PageOrigins {
 export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Router {
   const { requestBytesMax, corsOrigins } = options;
   const router = express.Router({ caseSensitive: true, strict: true });
-  router.use(async (req, res) => {
-    options.audit?.(req, res);
-    const operations = await options.operations(req);
+  const serve = async (operations: KeyOperations, req: Request, res: Response): Promise<void> => {
     switch (req.method) {
       case "GET":
       case "HEAD":
@@ -87,6 +87,18 @@ export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Ro
         return methodNotAllowed(res);
       default:
         return methodNotAllowed(res);
+    }
+  };
+  router.use(async (req, res) => {
+    const { remoteAddress, remotePort } = req.socket;
+    const audit = options.audit?.(`${req.method} ${req.url}`, `${remoteAddress}:${remotePort}`);
+    // The record is written when the operation ends, whether or not the client is still connected.
+    try {
+      await serve(await options.operations(req, audit), req, res);
+      audit?.finish({ status: res.statusCode });
+    } catch (error) {
+      audit?.finish({ status: toHttpError(error, silentLog).status });
+      throw error;
     }
   });
   return router;

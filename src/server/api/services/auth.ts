@@ -21,6 +21,7 @@ import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Eventual } from "../../../lib/eventual.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
+import { recorded } from "../audit.ts";
 import { enabling } from "../credentials/credentials.ts";
 import { completeHeader, headerAt } from "../response-header.ts";
 import type { CallContext, MethodHandler, UnaryHandler } from "../transport.ts";
@@ -44,11 +45,11 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
   const { users } = access;
   const header = () => headerAt(node.kv.currentRevision, node);
   const answered =
-    (answer: (request: Buffer, caller: Caller | undefined) => Buffer): UnaryHandler =>
+    (answer: (request: Buffer, caller: Caller | undefined, call: CallContext) => Buffer): UnaryHandler =>
     async (bytes, call) => {
       guard.admit(call, false);
       await node.readBarrier();
-      return answer(bytes, await credentials.callerOf(call));
+      return answer(bytes, await credentials.callerOf(call), call);
     };
   return {
     AuthStatus: async (_bytes, call) => {
@@ -60,21 +61,22 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
     // Not an async function, which would keep the request's bytes in memory while the login waits for its turn.
     Authenticate: (bytes, call) => {
       const { name, password } = authenticateRequest.decode(bytes);
+      call.audit?.setRequest({ name });
       guard.admit(call, false);
       return credentials
         .authenticate(name, password, call)
         .then((token) => authenticateResponse.encode({ header: header(), token }));
     },
-    UserGet: answered((bytes, caller) => {
-      const { name } = nameRequest.decode(bytes);
+    UserGet: answered((bytes, caller, call) => {
+      const { name } = recorded(nameRequest.decode(bytes), call);
       if (name !== caller?.user) access.assertRoot(caller);
       const user = users.user(name);
       if (user === undefined) throw new RequestError("userNotFound");
       return rolesResponse.encode({ header: header(), roles: [...user.roles] });
     }),
     UserList: answered(() => userListResponse.encode({ header: header(), users: users.userNames() })),
-    RoleGet: answered((bytes, caller) => {
-      const { role: name } = roleRequest.decode(bytes);
+    RoleGet: answered((bytes, caller, call) => {
+      const { role: name } = recorded(roleRequest.decode(bytes), call);
       const isOwn = users.user(caller?.user ?? "")?.roles.includes(name) === true;
       if (!isOwn) access.assertRoot(caller);
       const role = users.role(name);
@@ -92,10 +94,10 @@ function changes(context: ServiceContext): Record<string, UnaryHandler> {
     (change: (bytes: Buffer, call: CallContext) => Eventual<AuthChange>): UnaryHandler =>
     async (bytes, call) => {
       guard.admit(call, false);
-      const response = await operations.ask<"auth">(
-        { kind: "auth", change: await change(bytes, call) },
-        call,
-      );
+      const command = { kind: "auth", change: await change(bytes, call) } as const;
+      const { name, role, permission, hasNoPassword } = command.change;
+      call.audit?.setRequest({ name, role, permission, hasNoPassword });
+      const response = await operations.ask<"auth">(command, call);
       return encodeHeaderOnlyResponse(completeHeader(response, node));
     };
   return {

@@ -13,6 +13,7 @@ import {
 import { type ByteString, EMPTY, prefixEnd } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import type { Caller } from "../../auth/index.ts";
+import { recorded } from "../audit.ts";
 import { completeHeader, headerAt } from "../response-header.ts";
 import type { MethodHandler, ServerStream, UnaryHandler } from "../transport.ts";
 import { type Claim, Claims, oldestOf, prefixOf } from "./claims.ts";
@@ -28,7 +29,7 @@ export function createElectionService(context: ServiceContext): Record<string, M
   const claims = new Claims(context);
 
   const campaign: UnaryHandler = async (bytes, call) => {
-    const { name, lease, value } = decodeCampaignRequest(bytes);
+    const { name, lease, value } = recorded(decodeCampaignRequest(bytes), call);
     const claim = await claims.acquire(
       { name, lease, value, expiredMessage: "election: session is expired" },
       call,
@@ -39,13 +40,13 @@ export function createElectionService(context: ServiceContext): Record<string, M
 
   const proclaim: UnaryHandler = async (bytes, call) => {
     context.guard.admit(call, false);
-    const { leader, value } = decodeProclaimRequest(bytes);
+    const { leader, value } = recorded(decodeProclaimRequest(bytes), call);
     const response = await claims.setValue(claimOf(leader), value, call);
     return encodeHeaderOnlyResponse({ header: response.header });
   };
 
   const leader: UnaryHandler = async (bytes, call) => {
-    const request = oldestOf(decodeLeaderRequest(bytes).name);
+    const request = oldestOf(recorded(decodeLeaderRequest(bytes), call).name);
     const { node, operations } = context;
     const { header, kvs } = completeHeader(
       await operations.range(request, call, () => node.kv.range(request)),
@@ -57,13 +58,18 @@ export function createElectionService(context: ServiceContext): Record<string, M
 
   const resign: UnaryHandler = async (bytes, call) => {
     context.guard.admit(call, false);
-    const { header } = await claims.withdraw(claimOf(decodeResignRequest(bytes).leader), call);
+    const { header } = await claims.withdraw(
+      claimOf(recorded(decodeResignRequest(bytes), call).leader),
+      call,
+    );
     return encodeHeaderOnlyResponse({ header });
   };
 
   const observe = (bytes: Buffer, stream: ServerStream): void => {
     const observer = new Observer(stream, claims, context);
-    observer.run(decodeLeaderRequest(bytes).name).catch((error: Error) => stream.end(error));
+    observer
+      .run(recorded(decodeLeaderRequest(bytes), stream.context).name)
+      .catch((error: Error) => stream.end(error));
   };
 
   return {

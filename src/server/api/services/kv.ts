@@ -8,6 +8,7 @@ import {
   encodePutResponse,
   type PutResponse,
 } from "../../../codec/index.ts";
+import { recorded } from "../audit.ts";
 import { converted } from "../operations.ts";
 import { completeHeader } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport.ts";
@@ -50,7 +51,7 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
   };
 
   const compact: UnaryHandler = async (bytes, call) => {
-    const request = decodeCompactionRequest(bytes);
+    const request = recorded(decodeCompactionRequest(bytes), call);
     guard.admit(call, false);
     try {
       const response = await operations.ask<"compaction">({ kind: "compaction", request }, call);

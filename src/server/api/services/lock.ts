@@ -5,6 +5,7 @@ import {
   encodeLockResponse,
 } from "../../../codec/index.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
+import { recorded } from "../audit.ts";
 import { completeHeader } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport.ts";
 import { Claims } from "./claims.ts";
@@ -16,14 +17,14 @@ export function createLockService(context: ServiceContext): Record<string, Metho
   const claims = new Claims(context);
 
   const lock: UnaryHandler = async (bytes, call) => {
-    const { name, lease } = decodeLockRequest(bytes);
+    const { name, lease } = recorded(decodeLockRequest(bytes), call);
     const request = { name, lease, value: undefined, expiredMessage: "mutex: session is expired" };
     const { header, key } = await claims.acquire(request, call);
     return encodeLockResponse({ header, key });
   };
 
   const unlock: UnaryHandler = async (bytes, call) => {
-    const { key } = decodeUnlockRequest(bytes);
+    const { key } = recorded(decodeUnlockRequest(bytes), call);
     const response = await operations.deleteRange({ key, rangeEnd: EMPTY, prevKv: false }, call);
     return encodeHeaderOnlyResponse({ header: completeHeader(response, node).header });
   };

@@ -22,6 +22,7 @@ import {
 import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../lib/errors.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
+import { recorded } from "../audit.ts";
 import { converted } from "../operations.ts";
 import { headerAt } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport.ts";
@@ -38,7 +39,7 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   const currentHeader = () => headerAt(node.kv.currentRevision, node);
 
   const alarm: UnaryHandler = (bytes, call) => {
-    const request = decodeAlarmRequest(bytes);
+    const request = recorded(decodeAlarmRequest(bytes), call);
     guard.admit(call, false);
     const assertPossible = (): void => {
       if (request.action === alarmAction.activate) assertRaisable(request, node);
@@ -70,7 +71,7 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   };
 
   const hashKv: UnaryHandler = (bytes, call) => {
-    const request = decodeHashKvRequest(bytes);
+    const request = recorded(decodeHashKvRequest(bytes), call);
     guard.admit(call, false);
     return node.kv
       .hashKv(request.revision)
@@ -79,14 +80,14 @@ export function createMaintenanceService(context: ServiceContext): Record<string
 
   /** Whoever is not the leader cannot hand leadership over, not even by asking it. */
   const moveLeader: UnaryHandler = (bytes, call) => {
-    const request = decodeMoveLeaderRequest(bytes);
+    const request = recorded(decodeMoveLeaderRequest(bytes), call);
     guard.admit(call, false);
     if (node.leaderId !== node.memberId) throw new RequestError("notLeader");
     return node.moveLeader(request.targetId).then(() => encodeHeaderOnlyResponse({ header: undefined }));
   };
 
   const downgrade: UnaryHandler = (bytes, call) => {
-    const request = decodeDowngradeRequest(bytes);
+    const request = recorded(decodeDowngradeRequest(bytes), call);
     guard.admit(call, false);
     return encodeDowngradeResponse(downgraded(request, node));
   };

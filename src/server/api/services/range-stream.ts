@@ -8,6 +8,7 @@ import { assert } from "../../../lib/assert.ts";
 import { keyAfter } from "../../../lib/bytes.ts";
 import type { Eventual } from "../../../lib/eventual.ts";
 import { assertValidRangeStream } from "../../mvcc/index.ts";
+import { recorded } from "../audit.ts";
 import { completeHeader } from "../response-header.ts";
 import type { MethodHandler, ServerStream } from "../transport.ts";
 import { unreadAnswers } from "../unread-answers.ts";
@@ -26,7 +27,7 @@ export function createRangeStream(context: ServiceContext, rangeAnswers: RangeAn
   const { node, guard, operations } = context;
 
   const serve = async (bytes: Buffer, stream: ServerStream): Promise<void> => {
-    const request = decodeRangeRequest(bytes);
+    const request = recorded(decodeRangeRequest(bytes), stream.context);
     guard.admit(stream.context, false);
     assertValidRangeStream(request);
     if (!request.serializable) await node.readBarrier();

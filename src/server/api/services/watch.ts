@@ -71,6 +71,14 @@ class WatchCall implements WatchSink, PermittedCall {
   }
 
   send(delivery: WatchDelivery): boolean {
+    if (delivery.created) {
+      const reason = delivery.cancelReason || undefined;
+      this.#stream.context.audit?.finish({ code: delivery.canceled ? "InvalidArgument" : "OK", reason });
+    }
+    return this.#deliver(delivery);
+  }
+
+  #deliver(delivery: WatchDelivery): boolean {
     if (this.#output.send(delivery)) return true;
     this.#isOutputFull = true;
     return false;
@@ -110,6 +118,8 @@ class WatchCall implements WatchSink, PermittedCall {
 
   #create(request: WatchCreateRequest, watchers: WatchStream): void {
     const { node, credentials } = this.#context;
+    this.#stream.context.audit?.restart();
+    this.#stream.context.audit?.setRequest(request);
     if (!node.access.users.isEnabled) {
       watchers.create(request);
       return;
@@ -146,7 +156,8 @@ class WatchCall implements WatchSink, PermittedCall {
     }
     const { currentRevision: revision } = this.#context.node.kv;
     const answer = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
-    this.send({ ...answer, revision, compactRevision: 0, events: [], fragment: false });
+    this.#stream.context.audit?.finish({ code: codeNameOf(error.grpc) });
+    this.#deliver({ ...answer, revision, compactRevision: 0, events: [], fragment: false });
   }
 
   async review(): Promise<void> {

@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { skipIf } from "../../../harness/skip.ts";
+import { ServerWorld } from "../server-world.ts";
+
+describe("--audit-log", () => {
+  let world: ServerWorld;
+  beforeEach(() => {
+    world = new ServerWorld();
+  });
+  afterEach(() => world.end());
+
+  it("creates a file of mode 0600 and reopens it on SIGHUP", async () => {
+    const path = join(world.folder, "audit.log");
+    const client = world.connect(await world.start({ "audit-log": path }));
+    const keysIn = (file: string): unknown[] =>
+      readFileSync(file, "utf8")
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line).request?.key);
+    await client.kv.put("before", "1");
+    assert.equal(statSync(path).mode & 0o777, 0o600);
+    renameSync(path, `${path}.1`);
+    process.emit("SIGHUP", "SIGHUP");
+    await client.kv.put("after", "1");
+    assert.deepEqual([keysIn(`${path}.1`), keysIn(path)], [["before"], ["after"]]);
+  });
+
+  it("does not name the user of a wrong Basic password, and records the real status", async () => {
+    const path = join(world.folder, "audit.log");
+    const { addresses } = await world.start({ "audit-log": path, port: 0, "bcrypt-cost": 4 });
+    for (const [method, body] of Object.entries({
+      "user/add": { name: "root", password: "right" },
+      "user/grant": { user: "root", role: "root" },
+      enable: {},
+    }))
+      await fetch(`http://${addresses.client[0]}/v3/auth/${method}`, {
+        method: "POST",
+        body: JSON.stringify(body),
+      });
+    const statuses: number[] = [];
+    for (const password of ["wrong", "right"]) {
+      const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
+      statuses.push((await fetch(`http://${addresses.keys}/k%31`, { method: "PUT", headers })).status);
+    }
+    assert.ok(statuses[0]! >= 400);
+    const lines = readFileSync(path, "utf8").trim().split("\n").slice(-2);
+    assert.deepEqual(
+      lines.map((line) => JSON.parse(line)).map(({ user, request, status }) => [user, request, status]),
+      [
+        ["", undefined, statuses[0]],
+        ["root", { key: "k1" }, 204],
+      ],
+    );
+  });
+
+  it("stops the start if the file cannot be opened", async () => {
+    writeFileSync(join(world.folder, "file"), "");
+    const start = world.start({ "audit-log": join(world.folder, "file", "audit.log") });
+    await assert.rejects(start, /cannot open the audit log/);
+  });
+
+  it("reports a full disk by log and metric, keeps serving, and does not block shutdown", async function () {
+    skipIf(this, !existsSync("/dev/full") && "this system has no /dev/full");
+    const server = await world.start({ "audit-log": "/dev/full" });
+    await world.connect(server).kv.put("a", "1");
+    const metrics = await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
+    assert.match(metrics, /^metastore_audit_write_errors_total [1-9]/m);
+    await server.close();
+    assert.deepEqual(
+      new Set(world.logged().filter((message) => message.includes("audit"))),
+      new Set([
+        "failed to write the audit log; requests are still served",
+        "dropped audit log lines that could not be written",
+      ]),
+    );
+  });
+});
