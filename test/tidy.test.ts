@@ -378,8 +378,6 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/raft/state.ts": `${raftTests}/raft.test.ts`,
   "src/server/raft/status.ts": `${raftTests}/raft.test.ts`,
   "src/server/raft/tracker.ts": `${raftTests}/membership.test.ts`,
-  // A connection is seen through the stream that makes it.
-  "src/server/peer/outgoing-connection.ts": "test/unit/server/peer/outgoing-stream.test.ts",
   // The layouts of a log, as one: what is written is what is read, and nothing else is taken for it.
   "src/server/storage/wal/frame-builder.ts": "test/unit/server/storage/wal/frame.test.ts",
   "src/server/storage/wal/read.ts": "test/unit/server/wal-dump.test.ts",

@@ -59,47 +59,6 @@ export async function decideClusterStart(options: {
     : join(initial, othersUrls, fetchMembers);
 }
 
-/**
- * Asks each of the others again, for a first member that waits for them: after a power cut all come up at the same moment, and
- * nobody may have answered at its start. Throws UsageError as decideClusterStart does.
- */
-export async function refuseLate(
-  identity: MemberIdentity,
-  initial: InitialMembers,
-  fetchMembers: FetchMembers,
-): Promise<void> {
-  const ask = async (url: string): Promise<void> => {
-    const remote = await fetchMembers([url]).catch(() => undefined);
-    if (remote !== undefined) refuseSecondBootstrap(remote, identity, initial);
-  };
-  await Promise.all(urlsOfOthers(initial).map(ask));
-}
-
-/**
- * A service that starts by the first flags begins a cluster of its own in a directory that was emptied for the member's return, and
- * with later flags it would go on serving that. Throws UsageError where the others wait for a new member at its address.
- * `onDisk`: the members by the data directory.
- */
-export async function refuseOwnCluster(
-  dataDir: string,
-  { memberId }: MemberIdentity,
-  onDisk: readonly Member[],
-  initial: InitialMembers,
-  fetchMembers: FetchMembers,
-): Promise<void> {
-  const othersUrls = urlsOfOthers(initial);
-  if (onDisk.length !== 1 || othersUrls.length === 0) return;
-  // All at once: hosts that are off would each be waited for.
-  const remote = await Promise.any(othersUrls.map((url) => fetchMembers([url]))).catch(() => undefined);
-  const place = remote?.members.find((member) => haveSameUrls(member, initial.self));
-  if (remote === undefined || place === undefined || place.id === memberId || hasStarted(place)) return;
-  throw new UsageError(
-    `the cluster ${hex(remote.clusterId)} waits for this member, and ${dataDir} holds a cluster of its own`,
-    "Move that directory away, and start again with the same flags. If it is the one to keep, the place there is a mistake: " +
-      `metastore member remove ${hex(place.id)} with that cluster's --endpoints.`,
-  );
-}
-
 function urlsOfOthers({ members, self }: InitialMembers): string[] {
   return members
     .filter((member) => member !== self)

@@ -3,7 +3,7 @@ import { pastForgotten } from "./node/index.ts";
 import type { MemberPaths } from "./storage/index.ts";
 
 /**
- * A member that is alone has been told that it lost its disk (peer/introductions.ts), and ends. A service starts it again and
+ * A member that is alone has been told that it lost its disk (peer/admission.ts), and ends. A service starts it again and
  * again, also while the others are away: it would serve an empty cluster until they come. So the directory is marked, and a later
  * start serves it only where somebody says so.
  */

@@ -2,7 +2,6 @@ import type { Member } from "../codec/index.ts";
 import type { Log } from "../lib/log.ts";
 import { ETCD_API_VERSION } from "./api/index.ts";
 import { newClusterOf } from "./cluster-bootstrap.ts";
-import type { Config } from "./config/index.ts";
 import type { OpenedMember } from "./first-start.ts";
 import type { RecoveredLog } from "./forced-cluster.ts";
 import { markForgottenPast } from "./forgotten-past.ts";
@@ -28,15 +27,11 @@ export function openNetwork(
     ...{ identity, clock, prng, log: log.forModule("peer"), tls: tls.peer },
     listen: config.peers.listeners,
     isBegunByFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
-    markForgotten: () =>
+    markSuperseded: () =>
       markForgottenPast(fs, paths).catch((error: unknown) =>
         log.warn("could not mark the data directory as begun after its member's data was lost", { error }),
       ),
-    flaggedUrl: (id) =>
-      flaggedUrlOf(
-        config,
-        members().find((member) => member.id === id),
-      ),
+    ownUrls: config.peers.self.peerUrls,
     serverVersion: ETCD_API_VERSION,
     versionKnown: clusterVersionKnown,
     status: () => ({
@@ -45,6 +40,7 @@ export function openNetwork(
       clusterVersion: state.clusterVersion,
       past: node()?.past ?? unknownPast,
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
+      hasLeaderContact: node()?.hasLeaderContact ?? false,
     }),
     observer: metrics.observePeers(identity.memberId),
   });
@@ -110,10 +106,4 @@ export function createNode(
     operations: () => store.operations,
   });
   return node;
-}
-
-/** By the name that the member has told; before that nobody has reached it anywhere. */
-function flaggedUrlOf({ peers }: Config, member: Member | undefined): string | undefined {
-  if (member === undefined || member.name === "") return undefined;
-  return peers.members.find(({ name }) => name === member.name)?.peerUrls[0];
 }

@@ -1,6 +1,7 @@
 import { UsageError } from "../lib/errors.ts";
 import { refuseOtherMembers, takeOver } from "./backup/index.ts";
-import { type ClusterStart, refuseLate, refuseOwnCluster } from "./cluster-bootstrap.ts";
+import { BootstrapCheck } from "./bootstrap-check.ts";
+import type { ClusterStart } from "./cluster-bootstrap.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
 import { forceNewCluster, type RecoveredLog } from "./forced-cluster.ts";
 import { refuseForgottenPast } from "./forgotten-past.ts";
@@ -8,7 +9,6 @@ import { refuseWrongDirectory } from "./member-directory.ts";
 import { assertEngineAvailable, createMemberState } from "./member-state.ts";
 import { type MemberStorage, openMemberStorage } from "./member-storage.ts";
 import type { StoreObserver } from "./mvcc/index.ts";
-import { OldCluster } from "./old-cluster.ts";
 import type { StartContext } from "./start-context.ts";
 import { pastInLog } from "./state/index.ts";
 import { DataDir, type MemberIdentity, wasTakenOver } from "./storage/index.ts";
@@ -27,7 +27,7 @@ const TWIN_TIMEOUT_MS = 1_000;
 export async function openMember(
   { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
   onFailure: (failure: Error) => void,
-): Promise<OpenedMember & { readonly oldCluster: OldCluster }> {
+): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
   const { engine, dataDir, cacheSizeBytes, compactionPace } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
@@ -64,12 +64,12 @@ export async function openMember(
       capacity: config.memory,
       onSync: metrics.timings.walSynced,
     });
-  const oldCluster = new OldCluster(config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));
+  const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));
   const decide = (): Promise<ClusterStart> => {
     if (config.isForcedAlone) throw nothingToForce(dataDir);
-    return oldCluster.decide();
+    return bootstrapCheck.decide();
   };
-  return { ...(await openByFlags(open, decide)), oldCluster };
+  return { ...(await openByFlags(open, decide)), bootstrapCheck };
 }
 
 /**
@@ -99,17 +99,11 @@ export async function recoverLog(
     { ...config.peers.self, id: identity.memberId },
     config.isForcedAlone,
   );
-  await refuseOwnCluster(config.dataDir, identity, past.members, config.peers, ask);
   // Who is refused is as before: the others are not gone from its log.
   return await forceNewCluster({
     ...{ isForced: config.isForcedAlone, storage, clock, log: log.forModule("storage") },
     ...{ fetchMembers, failure },
   });
-}
-
-/** While a new member waits for the others: throws UsageError once they are a cluster that it has no place in. */
-export function lookAgain({ config, askMembers }: StartContext, identity: MemberIdentity): Promise<void> {
-  return refuseLate(identity, config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));
 }
 
 /** A new cluster in place of the data that somebody wants to save would be the opposite of that. */

@@ -17,7 +17,7 @@ import {
 } from "./listeners.ts";
 import { createServerLog, type ServerLog } from "./log/index.ts";
 import { createNode, openNetwork } from "./member-assembly.ts";
-import { lookAgain, openMember, recoverLog } from "./member-opening.ts";
+import { openMember, recoverLog } from "./member-opening.ts";
 import type { MemberStorage } from "./member-storage.ts";
 import type { MemberTls } from "./member-tls.ts";
 import type { ServerMetrics } from "./metrics/index.ts";
@@ -41,8 +41,6 @@ export interface RunningServer {
 const STOP_GRACE_MS = 1_000;
 /** A leader that goes waits this long for another to lead. */
 const HAND_OVER_TIMEOUT_MS = 500;
-/** A first election is over by then. */
-const LOOK_AGAIN_MS = 3_000;
 
 /**
  * Starts one member: opens its data, replays its log, speaks with the other members, and serves clients once it
@@ -118,7 +116,7 @@ async function start(
     tls.watch();
     const recovered = await recoverLog(context, member.storage, fatal.promise);
     parts.network = await openNetwork(context, member.storage, () => node);
-    await member.oldCluster.outwait(context, signal);
+    await member.bootstrapCheck.outwait(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);
     parts.node = node;
     signal?.addEventListener("abort", onAbort);
@@ -152,15 +150,16 @@ async function serve(
   context: StartContext,
   parts: Parts,
   node: MemberNode,
-  { storage, begin }: OpenedMember,
+  { storage, begin, bootstrapCheck }: Awaited<ReturnType<typeof openMember>>,
   earlyPorts: EarlyPorts,
   startedMs: number,
 ): Promise<ServerAddresses> {
   const { config, metrics, tls, tracing, fs, clock, log } = context;
-  const { markVersion, paths, identity } = storage;
+  const { markVersion, paths } = storage;
   const versions = new VersionKeeper(node, { clock, log: log.forModule("node"), markData: markVersion });
   const beforeClients = async (): Promise<void> => {
-    await (begin?.kind === "join" ? node.start() : startBesideOthers(context, node, identity));
+    const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
+    await node.start().finally(() => recheck?.cancel());
     sayOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
     parts.versions = versions;
     versions.start();
@@ -238,26 +237,6 @@ function sayReady(
     ...{ name, memberId: memberId.toString(16), clusterId: clusterId.toString(16) },
     ...{ client, keys, metrics },
   });
-}
-
-/** While a new member waits for the others it looks, now and then, whether they are a cluster that it has no place in. */
-async function startBesideOthers(
-  context: StartContext,
-  node: MemberNode,
-  identity: MemberIdentity,
-): Promise<void> {
-  const isWaiting = (): boolean => node.hasPromisedNothing && node.leaderId === 0n;
-  const looking = context.clock.every(LOOK_AGAIN_MS, () => {
-    if (!isWaiting()) return;
-    lookAgain(context, identity).catch((error: Error) => {
-      if (isWaiting()) node.fail(error);
-    });
-  });
-  try {
-    await node.start();
-  } finally {
-    looking.cancel();
-  }
 }
 
 /** Where clients are told to come: with the ports that the system chose, unless the operator named URLs. */

@@ -44,11 +44,7 @@ class Receiver implements PeerHandler {
   async answer(_from: bigint, _method: string, body: Uint8Array): Promise<Uint8Array> {
     return body;
   }
-  removed(): void {}
-  startedBefore(): void {}
-  pastForgotten(): void {}
-  otherCluster(): void {}
-  runsTwice(): void {}
+  mustStop(): void {}
 }
 
 async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler: Receiver }> {
@@ -56,6 +52,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
     identity: { memberId: id, clusterId: 1n },
     listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
     isBegunByFlags: true,
+    ownUrls: [],
     tls: undefined,
     clock: new SystemClock(),
     prng: createPrng(1),
@@ -64,7 +61,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
     versionKnown: 1,
     status: () => ({
       ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-      ...{ past: unknownPast, isHealthy: true },
+      ...{ past: unknownPast, isHealthy: true, hasLeaderContact: true },
     }),
     observer,
   });

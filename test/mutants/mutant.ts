@@ -1,5 +1,5 @@
 /** The folders below src/server whose rules are broken one at a time. */
-export const areas = ["raft", "storage", "mvcc", "watch", "lease", "state", "node", "api"] as const;
+export const areas = ["raft", "storage", "mvcc", "watch", "lease", "state", "node", "peer", "api"] as const;
 export type Area = (typeof areas)[number];
 
 /** One broken rule: `from`, which stands in the file exactly once, is replaced by `to`. */

@@ -3,6 +3,7 @@ import { leaseMutants } from "./lease-mutants.ts";
 import type { Area, Mutant } from "./mutant.ts";
 import { mvccMutants } from "./mvcc-mutants.ts";
 import { nodeMutants } from "./node-mutants.ts";
+import { peerMutants } from "./peer-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
 import { stateMutants } from "./state-mutants.ts";
 import { storageMutants } from "./storage-mutants.ts";
@@ -16,5 +17,6 @@ export const mutantsOf: Readonly<Record<Area, readonly Mutant[]>> = {
   lease: leaseMutants,
   state: stateMutants,
   node: nodeMutants,
+  peer: peerMutants,
   api: apiMutants,
 };

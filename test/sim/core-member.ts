@@ -229,17 +229,9 @@ export class CoreMember implements PeerHandler {
   }
 
   /** It was removed: the world takes it away. */
-  removed(): void {
+  mustStop(): void {
     this.#events.removed(this.id);
   }
-
-  startedBefore(): void {}
-
-  pastForgotten(): void {}
-
-  otherCluster(): void {}
-
-  runsTwice(): void {}
 
   pump(): void {
     while (this.raw.hasReady()) {

@@ -1,5 +1,6 @@
 import type { Member } from "../../src/codec/index.ts";
 import { type PeerHandler, type PeerPast, unknownPast } from "../../src/server/node/peers.ts";
+import type { Admission } from "../../src/server/peer/admission.ts";
 import { type Message, messageType } from "../../src/server/raft/index.ts";
 import type { FaultCounts } from "./fault-counts.ts";
 import type { SimProcess } from "./process.ts";
@@ -26,11 +27,7 @@ export interface Endpoint {
   readonly id: bigint;
   readonly process: SimProcess;
   readonly handler: PeerHandler;
-  /** "guest": a member that this one was not told of, but others name; it is heard and answered from now on. */
-  readonly welcome: (id: bigint) => "known" | "guest" | "stranger";
-  /** Whether it is among the members that this one would name. */
-  readonly knows: (id: bigint) => boolean;
-  /** Members that this one knows to be removed: it tells them so in place of hearing them. */
+  readonly admission: Admission;
   readonly isRemoved: (id: bigint) => boolean;
   readonly build: Build;
   readonly voice: Voice;
@@ -43,10 +40,17 @@ export interface Voice {
   readonly clusterId: bigint;
   readonly members: () => readonly Member[];
   readonly past: () => PeerPast;
+  readonly hasLeaderContact: () => boolean;
 }
 
 /** Of raft alone, without a past. */
-export const namelessVoice: Voice = { url: "", clusterId: 1n, members: () => [], past: () => unknownPast };
+export const namelessVoice: Voice = {
+  url: "",
+  clusterId: 1n,
+  members: () => [],
+  past: () => unknownPast,
+  hasLeaderContact: () => false,
+};
 
 /** Which build a process runs: what it knows of cluster versions, and the one that its state is at. */
 export interface Build {
@@ -66,11 +70,11 @@ export interface Link {
   heldUntilMs: number;
   isBlocked: boolean;
   connectedSinceMs: number;
-  /** What came of the last time that the one dialled the other. */
-  call?: Introduction;
+  /** The latest attempt of the link's source to dial its target. */
+  dial?: Dial | undefined;
 }
 
-export interface Introduction {
+export interface Dial {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly atMs: number;

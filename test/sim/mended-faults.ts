@@ -241,4 +241,11 @@ export const mendedFaults: readonly MendedFault[] = [
     faults: ["memory revert"],
     storage: "memory",
   },
+  {
+    name: "a new member rejects its leader after replaying a membership that does not contain the leader",
+    mutants: [701],
+    broken: /every member follows the leader/,
+    faults: ["rolling replacement"],
+    storage: "memory",
+  },
 ];

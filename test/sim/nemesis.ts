@@ -11,6 +11,7 @@ import type { FaultKind } from "./world-settings.ts";
 
 const CHANGE_TIMEOUT_MS = 9_000;
 const CHANGE_MS = 3_000;
+const REPLACEMENT_STEP_MS = 1_000;
 const MISTAKE_MS = 1_500;
 const MEMBERS_MAX = 7;
 /** More than the log keeps for those that are a little behind. */
@@ -45,6 +46,7 @@ export class Nemesis {
     };
     next();
     if (faults.includes("membership")) this.#nowAndThen("membership", CHANGE_MS);
+    if (faults.includes("rolling replacement")) this.#nowAndThen("rolling replacement", REPLACEMENT_STEP_MS);
     if (faults.includes("operator mistake")) this.#nowAndThen("operator mistake", MISTAKE_MS);
     if (lateness !== undefined) this.#holdNowAndThen(lateness.holdMs);
     // The first moments of a cluster are a time of their own: nothing is known yet but what was just written.
@@ -110,6 +112,9 @@ export class Nemesis {
         return;
       case "membership":
         this.#changeMembership(member);
+        return;
+      case "rolling replacement":
+        this.#continueReplacement(member);
         return;
       case "left behind": {
         if (this.#bursts >= BURSTS_MAX || running.length < 3) return;
@@ -261,6 +266,32 @@ export class Nemesis {
     } else if (draw === 3 && learners.length > 0) {
       const { id } = random.pick(learners);
       void this.#ask(member, "members removed", (node) => node.memberRemove(id));
+    }
+  }
+
+  /** Takes the next step of a rolling replacement: the newest member takes over leadership, the oldest leaves, one joins. */
+  #continueReplacement(member: WorldMember): void {
+    const { operator, cluster, settings } = this.#world;
+    const members = member.node?.members() ?? [];
+    const isServing = (id: bigint): boolean => cluster.place(id)?.member?.client !== undefined;
+    const [oldest, newest] = [members[0], members.at(-1)];
+    if (operator.isBusy || operator.changesUnderWay > 0 || oldest === undefined || newest === undefined)
+      return;
+    if (!members.every(({ id }) => isServing(id))) return;
+    if (newest.isLearner) {
+      void this.#ask(member, "learners promoted", (node) => node.memberPromote(newest.id));
+    } else if (member.node?.leaderId !== newest.id) {
+      const leader = cluster.place(member.node?.leaderId ?? 0n)?.member ?? member;
+      void this.#ask(leader, "leader moves", (node) => node.moveLeader(newest.id));
+    } else if (members.length > settings.members) {
+      void this.#ask(member, "members removed", (node) => node.memberRemove(oldest.id));
+    } else {
+      void this.#ask(member, "members added", async (node) => {
+        const id = cluster.takeId();
+        const added = await node.memberAdd([peerUrlOf(id)], true);
+        const ids = added.members.map((each) => each.id);
+        if (!this.#world.isAtPeace) cluster.add(flagsOf(id, ids, "existing"));
+      });
     }
   }
 

@@ -1,6 +1,7 @@
 import type { Timer } from "../../src/lib/clock.ts";
 import { RequestError } from "../../src/lib/errors.ts";
 import type { Peer, PeerHandler, PeerNetwork } from "../../src/server/node/peers.ts";
+import type { Admission } from "../../src/server/peer/admission.ts";
 import type { ClusterMembers } from "../../src/server/peer/index.ts";
 import { type Entry, type Message, messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
@@ -18,7 +19,7 @@ import {
   type Voice,
 } from "./endpoint.ts";
 import { FaultCounts } from "./fault-counts.ts";
-import { admits } from "./introductions.ts";
+import { createAdmission, shakeHands } from "./handshake.ts";
 import { lateByMs } from "./lateness.ts";
 import type { SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
@@ -48,6 +49,7 @@ export class SimNetwork {
   onSend: ((from: bigint, message: Message) => void) | undefined;
   /** Off while the world is to be at peace: nothing is lost, doubled, late or out of order. */
   isDisturbed = true;
+  processesStarted = 0;
 
   constructor(time: VirtualTime, random: Random, settings: NetworkSettings, counts = new FaultCounts()) {
     this.#time = time;
@@ -140,22 +142,45 @@ export class SimNetwork {
     if (target === undefined || this.link(from, to).isBlocked) return false;
     const source = this.endpoint(from);
     if (source === undefined) return true;
-    return getOn(source.build, target.build) && this.#areIntroduced(source, target);
+    return getOn(source.build, target.build) && (this.#dial(source, target) || this.#dial(target, source));
   }
 
-  /** Each connection begins with what both tell of the past; who was refused dials again after a while. */
-  #areIntroduced(from: Endpoint, to: Endpoint): boolean {
+  /** Returns whether `from` has a connection to `to` that it dialled. It dials if it has none and the backoff is over. */
+  #dial(from: Endpoint, to: Endpoint): boolean {
+    if (this.#hasDialled(from, to)) return true;
     const nowMs = this.#time.nowMs;
     const link = this.link(from.id, to.id);
-    const { call } = link;
-    const isSame = call !== undefined && call.from === from && call.to === to;
-    if (isSame && (call.isAdmitted ? call.atMs >= link.connectedSinceMs : nowMs < call.atMs + REDIAL_MS)) {
-      return call.isAdmitted;
-    }
-    const isAdmitted = admits(to, from);
-    link.call = { from, to, atMs: nowMs, isAdmitted };
+    const { dial } = link;
+    const isBackingOff =
+      dial?.from === from && dial.to === to && !dial.isAdmitted && nowMs < dial.atMs + REDIAL_MS;
+    if (isBackingOff || link.isBlocked || !from.admission.isKnown(to.id)) return false;
+    const isAdmitted = shakeHands(from, to, (member, reason) =>
+      member.process.post(0, `must stop ${member.id} ${reason.kind}`, () => member.handler.mustStop(reason)),
+    );
+    link.dial = { from, to, atMs: nowMs, isAdmitted };
     if (!isAdmitted) this.counts.add("connections refused");
+    else if (!to.admission.isKnown(from.id)) this.counts.add("provisional peers");
     return isAdmitted;
+  }
+
+  #hasDialled(from: Endpoint, to: Endpoint): boolean {
+    const { dial, isBlocked, connectedSinceMs } = this.link(from.id, to.id);
+    return (
+      dial?.from === from && dial.to === to && dial.isAdmitted && !isBlocked && dial.atMs >= connectedSinceMs
+    );
+  }
+
+  /** Returns whether a connection between the running processes of the two members is open. It never dials. */
+  isConnected(left: bigint, right: bigint): boolean {
+    const [one, other] = [this.endpoint(left), this.endpoint(right)];
+    if (one === undefined || other === undefined) return false;
+    return this.#hasDialled(one, other) || this.#hasDialled(other, one);
+  }
+
+  /** Closes the connections between the two members. */
+  disconnect(left: bigint, right: bigint): void {
+    this.link(left, right).dial = undefined;
+    this.link(right, left).dial = undefined;
   }
 
   /** GET /members, as whoever starts asks at a URL before it takes part. Rejects when nobody answers there in time. */
@@ -178,8 +203,7 @@ export class SimNetwork {
           const { clusterId, members, past } = target.voice;
           const answer = {
             ...{ clusterId, memberId: target.id, members: members() },
-            ...{ clusterMark: past().clusterMark || undefined, lastIndex: past().lastIndex },
-            isLed: false,
+            ...{ clusterMark: past().clusterMark },
           };
           process.post(latencyMs, `members of ${url}`, () => {
             timer.cancel();
@@ -251,7 +275,8 @@ export class SimNetwork {
         this.counts.add("messages cut off", messages.length);
         return;
       }
-      if (this.refuses(arrived, from)) return;
+      // The receiver has closed its connections to a member that it knows to be removed.
+      if (arrived.isRemoved(from.id)) return;
       const socket = this.settings.isOrdered ? `peer ${from.id}` : undefined;
       arrived.process.arrive(socket, () => {
         // Between processes that have not introduced themselves: only who has kept its disk is the same member.
@@ -271,31 +296,12 @@ export class SimNetwork {
     );
   }
 
-  /** A member connects again for as long as it runs, though it has nothing to say, and may hear that it was removed. */
-  dial(from: Endpoint, peers: Iterable<bigint>): void {
-    for (const to of peers) {
-      // A connection is made although nobody has anything to say, and tells each of the other's past.
-      const target = this.isReachable(from.id, to) ? this.endpoint(to) : undefined;
-      if (target?.isRemoved(from.id)) this.refuses(target, from);
+  /** A member keeps dialling its peers even if it has nothing to send, and may learn that it must stop. */
+  dialAll(from: Endpoint): void {
+    for (const id of this.#endpoints.keys()) {
+      const to = this.endpoint(id);
+      if (to !== undefined && to !== from && getOn(from.build, to.build)) this.#dial(from, to);
     }
-  }
-
-  /**
-   * A member that was removed is told so in place of being heard, and a stranger is heard when another member names it
-   * (peer/DESIGN.md, I7).
-   */
-  refuses(target: Endpoint, from: Endpoint): boolean {
-    if (!target.isRemoved(from.id)) {
-      const welcome = target.welcome(from.id);
-      if (welcome !== "known") this.counts.add(welcome === "guest" ? "guests" : "strangers refused");
-      return welcome === "stranger";
-    }
-    this.#time.after(this.settings.latencyMs, `removed ${from.id}`, () =>
-      from.process.run(() => {
-        if (this.endpoint(from.id)?.process === from.process) from.handler.removed();
-      }),
-    );
-    return true;
   }
 
   #reportUnreachable(from: Endpoint, to: bigint): void {
@@ -362,9 +368,7 @@ class SimPeerNetwork implements PeerNetwork {
   readonly #process: SimProcess;
   #endpoint: Endpoint | undefined;
   #redials: Timer | undefined;
-  #peers = new Set<bigint>();
-  /** Members that were heard of by their messages alone. */
-  readonly #guests = new Set<bigint>();
+  readonly #admission: Admission;
   readonly #isRemoved: (id: bigint) => boolean;
   readonly #build: Build;
   readonly #voice: Voice;
@@ -383,35 +387,39 @@ class SimPeerNetwork implements PeerNetwork {
     this.#network = network;
     this.#id = id;
     this.#process = process;
+    this.#admission = createAdmission({
+      ...{
+        id,
+        process: `${id}-${network.processesStarted++}`,
+        clock: process.clock,
+        versionKnown: build.versionKnown,
+      },
+      ...{ clusterId: voice.clusterId, isConnected: (peer) => network.isConnected(id, peer) },
+      status: () => ({
+        ...{ members: voice.members, isRemoved, clusterVersion: build.clusterVersion(), past: voice.past() },
+        ...{ isHealthy: voice.hasLeaderContact(), hasLeaderContact: voice.hasLeaderContact() },
+      }),
+    });
   }
 
   start(handler: PeerHandler): void {
     this.#endpoint = {
       ...{ id: this.#id, process: this.#process, handler, isRemoved: this.#isRemoved },
-      ...{ build: this.#build, voice: this.#voice },
-      welcome: (id) => {
-        if (this.#peers.has(id) || this.#guests.has(id)) return "known";
-        if (!this.#isNamed(id)) return "stranger";
-        this.#guests.add(id);
-        return "guest";
-      },
-      knows: (id) => this.#peers.has(id),
+      ...{ build: this.#build, voice: this.#voice, admission: this.#admission },
     };
     this.#network.register(this.#endpoint);
     const endpoint = this.#endpoint;
-    this.#redials = this.#process.clock.every(REDIAL_MS, () => this.#network.dial(endpoint, this.#peers));
-  }
-
-  /** By a member that this one knows and reaches; where there is none, by the stranger's own list, which names this one. */
-  #isNamed(stranger: bigint): boolean {
-    const network = this.#network;
-    const others = [...this.#peers].filter((id) => network.isReachable(this.#id, id));
-    if (others.length > 0) return others.some((id) => network.endpoint(id)?.knows(stranger) === true);
-    return this.#peers.size > 0 && network.endpoint(stranger)?.knows(this.#id) === true;
+    this.#redials = this.#process.clock.every(REDIAL_MS, () => this.#network.dialAll(endpoint));
   }
 
   setPeers(peers: readonly Peer[]): void {
-    this.#peers = new Set(peers.map((peer) => peer.id));
+    for (const id of this.#admission.setPeers(peers.map((peer) => peer.id)))
+      this.#network.disconnect(this.#id, id);
+  }
+
+  /** Returns whether the peer is a known member or a connected provisional peer. */
+  #hasLink(peer: bigint): boolean {
+    return this.#admission.isKnown(peer) || this.#network.isConnected(this.#id, peer);
   }
 
   send(messages: readonly Message[]): void {
@@ -420,7 +428,7 @@ class SimPeerNetwork implements PeerNetwork {
     const byPeer = new Map<bigint, Message[]>();
     for (const message of messages) {
       this.#network.onSend?.(this.#id, message);
-      if (!this.#peers.has(message.to) && !this.#guests.has(message.to)) {
+      if (!this.#hasLink(message.to)) {
         this.#network.counts.add("messages to nobody");
         continue;
       }
@@ -435,7 +443,7 @@ class SimPeerNetwork implements PeerNetwork {
     this.#network.onSend?.(this.#id, message);
     const target = this.#network.endpoint(message.to);
     const endpoint = this.#endpoint;
-    if (endpoint !== undefined && (target === undefined || getOn(this.#build, target.build))) {
+    if (endpoint !== undefined && (target === undefined || this.#network.isReachable(this.#id, message.to))) {
       this.#network.carrySnapshot(endpoint, message, state);
       return;
     }
@@ -445,15 +453,14 @@ class SimPeerNetwork implements PeerNetwork {
 
   call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const endpoint = this.#endpoint;
-    if (endpoint === undefined || !this.#peers.has(peer))
+    if (endpoint === undefined || !this.#hasLink(peer))
       return Promise.reject(new RequestError("timeoutConnectionLost"));
     return this.#network.call(endpoint, peer, method, body, timeoutMs);
   }
 
   connectedSinceMs(peer: bigint): number | undefined {
-    if (!this.#peers.has(peer) || !this.#network.isReachable(this.#id, peer)) return undefined;
+    if (!this.#hasLink(peer) || !this.#network.isReachable(this.#id, peer)) return undefined;
     if (!this.#network.isReachable(peer, this.#id)) return undefined;
-    if (this.#network.endpoint(peer)?.isRemoved(this.#id) === true) return undefined;
     const there = this.#network.link(this.#id, peer);
     const back = this.#network.link(peer, this.#id);
     return this.#process.localOf(Math.max(there.connectedSinceMs, back.connectedSinceMs));

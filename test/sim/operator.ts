@@ -70,7 +70,7 @@ export class Operator implements Caretaker {
     if (place === undefined || other === undefined) return;
     switch (mistake) {
       case "disks lost":
-        // By flags that name it alone it would be a cluster of its own until another member comes to it (peer/introductions.ts).
+        // By flags that name it alone it would be a cluster of its own until another member comes to it (peer/admission.ts).
         if (place.flags.members.length === 1) return;
         this.#begin(mistake, [place]);
         this.#loseDisk(place);

@@ -10,7 +10,7 @@ import {
   type PeerHandler,
   type PeerNetwork,
 } from "../../src/server/node/index.ts";
-import { objectionOf, pastHeaders } from "../../src/server/peer/headers.ts";
+import type { Admission } from "../../src/server/peer/admission.ts";
 import { confChangeType, type Message } from "../../src/server/raft/index.ts";
 import {
   clusterVersionKnown,
@@ -21,6 +21,7 @@ import {
 import { SimClock } from "./clock.ts";
 import { type CrashMode, SimFs } from "./disk.ts";
 import { SimDiskDatabase } from "./disk-database.ts";
+import { createAdmission, shakeHands } from "./handshake.ts";
 import { memberStateOver } from "./member.ts";
 
 const CLUSTER_ID = 0xc1n;
@@ -40,6 +41,8 @@ export class ScriptedMember {
   fs: SimFs;
   database: SimDiskDatabase | undefined;
   handler: PeerHandler | undefined;
+  /** Of its current process. */
+  admission!: Admission;
   failures: Error[] = [];
   /** What each thing that its disk is asked for waits for. */
   diskDelay: () => Promise<void> = () => Promise.resolve();
@@ -302,11 +305,12 @@ export class ScriptedCluster {
 
   #networkOf(from: ScriptedMember, run: number): PeerNetwork {
     const isLive = (): boolean => from.run === run;
+    from.admission = this.#admissionOf(from);
     return {
       start: (handler) => {
         from.handler = handler;
       },
-      setPeers() {},
+      setPeers: (peers) => void from.admission.setPeers(peers.map(({ id }) => id)),
       send: (messages) => {
         if (!isLive()) return;
         for (const message of messages) {
@@ -327,7 +331,10 @@ export class ScriptedCluster {
         }),
       connectedSinceMs: (to) => {
         const peer = this.members.find((each) => each.id === to && each.run > 0);
-        return peer === undefined || this.#estranged.has(pairOf(from, peer)) ? undefined : 0;
+        return peer === undefined ||
+          (this.#estranged.has(pairOf(from, peer)) && !this.#introduced.has(pairOf(from, peer)))
+          ? undefined
+          : 0;
       },
       versionKnown: () => clusterVersionKnown,
       close: async () => {},
@@ -345,16 +352,36 @@ export class ScriptedCluster {
   #areIntroduced(from: ScriptedMember, to: ScriptedMember): boolean {
     const pair = pairOf(from, to);
     if (!from.isRunning || this.#introduced.has(pair)) return true;
-    const told = (speaker: ScriptedMember, listener: ScriptedMember): boolean => {
-      const objection = objectionOf(pastHeaders(speaker.node.past, listener.id), listener.node.past);
-      if (objection === "startedBefore") listener.handler?.startedBefore();
-      if (objection === "otherCluster") listener.handler?.otherCluster(speaker.id);
-      return objection === undefined;
-    };
-    const [isHeard, isAnswered] = [told(from, to), told(to, from)];
-    if (isHeard && isAnswered) this.#introduced.add(pair);
-    else this.#estranged.add(pair).add(pairOf(to, from));
-    return isHeard && isAnswered;
+    if (to.handler === undefined) return false;
+    const isAdmitted = shakeHands(from, to, ({ handler }, reason) => handler?.mustStop(reason));
+    for (const each of [pair, pairOf(to, from)]) (isAdmitted ? this.#introduced : this.#estranged).add(each);
+    return isAdmitted;
+  }
+
+  #admissionOf(member: ScriptedMember): Admission {
+    const { id, run } = member;
+    return createAdmission({
+      ...{
+        id,
+        clusterId: CLUSTER_ID,
+        process: `${id}-${run}`,
+        clock: this.clock,
+        versionKnown: clusterVersionKnown,
+      },
+      isConnected: (peer) =>
+        this.members.some((each) => each.id === peer && this.#introduced.has(pairOf(member, each))),
+      status: () => {
+        const { node } = member;
+        return {
+          ...{ members: () => node.members(), isRemoved: (peer) => node.isRemoved(peer), past: node.past },
+          ...{
+            clusterVersion: node.clusterVersion,
+            isHealthy: true,
+            hasLeaderContact: node.hasLeaderContact,
+          },
+        };
+      },
+    });
   }
 
   async #carry(from: ScriptedMember, message: Message, state: StateSnapshot): Promise<void> {

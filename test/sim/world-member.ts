@@ -236,6 +236,7 @@ export class WorldMember {
         clusterId: identity.clusterId,
         members: () => node?.members() ?? [],
         past,
+        hasLeaderContact: () => node?.hasLeaderContact ?? false,
       },
     );
     node = new MemberNode({
@@ -249,6 +250,7 @@ export class WorldMember {
       isPreVote: settings.isPreVote,
       isElectionTickAdvanced: settings.isElectionTickAdvanced,
       catchUpEntries: settings.catchUpEntries,
+      appendBytesMax: settings.appendBytesMax,
       clock,
       log,
       prng: random,

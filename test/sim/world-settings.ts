@@ -20,6 +20,7 @@ export const faultKinds = [
   "greedy client",
   "crowd",
   "memory revert",
+  "rolling replacement",
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
@@ -33,6 +34,8 @@ export interface WorldSettings {
   readonly isStrictReconfiguration: boolean;
   readonly learnersMax: number;
   readonly catchUpEntries: number;
+  /** A small value makes a new member replay the log in many pieces, and so pass through past memberships. */
+  readonly appendBytesMax: number;
   readonly snapshotEntriesMin: number;
   readonly snapshotLogBytesMin: number;
   readonly segmentBytes: number;
@@ -65,6 +68,7 @@ const STRANGER_SHARE = 0.2;
 const GREEDY_SHARE = 0.2;
 const CROWD_SHARE = 0.2;
 const MEMORY_REVERT_SHARE = 0.2;
+const REPLACEMENT_SHARE = 0.2;
 const COMPARED_SHARE = 0.4;
 
 export function drawWorldSettings(
@@ -76,7 +80,13 @@ export function drawWorldSettings(
 ): WorldSettings {
   const heartbeatMs = random.pick([50, 100]);
   // These and comparisons are drawn behind all else: seeds that documents name keep their course.
-  const late: readonly FaultKind[] = ["stranger", "greedy client", "crowd", "memory revert"];
+  const late: readonly FaultKind[] = [
+    "stranger",
+    "greedy client",
+    "crowd",
+    "memory revert",
+    "rolling replacement",
+  ];
   const others = faultKinds.filter((kind) => !late.includes(kind));
   const enabled = random.shuffled(others).slice(0, random.between(2, others.length));
   const settings = {
@@ -133,5 +143,11 @@ export function drawWorldSettings(
   if (hasGreedyClient) more.push("greedy client");
   if (hasCrowd) more.push("crowd");
   if (faults === undefined && random.chance(MEMORY_REVERT_SHARE)) more.push("memory revert");
-  return { ...{ ...settings, network, lateness, isCompared }, faults: [...settings.faults, ...more] };
+  if (faults === undefined && random.chance(REPLACEMENT_SHARE)) more.push("rolling replacement");
+  const all = [...settings.faults, ...more];
+  const drawn = { ...settings, network, lateness, isCompared, faults: all, appendBytesMax: 1_048_576 };
+  // New members then catch up from the log. A snapshot would skip the past memberships.
+  return all.includes("rolling replacement")
+    ? { ...drawn, appendBytesMax: 4_096, catchUpEntries: 5_000 }
+    : drawn;
 }

@@ -299,6 +299,7 @@ export class World {
     if (this.operator.isBusy) {
       this.tripwire.fail("mistakes can be mended", `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`);
     }
+    await this.#untilAllServe();
     await this.#changeMembersAtOnce();
     await this.#askHttp();
     await this.#try();
@@ -349,6 +350,17 @@ export class World {
       this.#attend(tryOnce());
       await this.runUntil(this.time.nowMs + 1_000, () => isWritten);
     }
+  }
+
+  /** Runs before leadership is moved, because a new leader would hide a member that rejects the present one. */
+  async #untilAllServe(): Promise<void> {
+    const allServe = (): boolean => this.cluster.namedMembers().every(({ client }) => client !== undefined);
+    await this.runUntil(this.time.nowMs + RECOVER_MS, allServe);
+    if (!allServe())
+      this.tripwire.fail(
+        "every member follows the leader",
+        `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
+      );
   }
 
   /** Raft makes one change at a time: who asks for another meanwhile is told so, and does not wait in vain. */

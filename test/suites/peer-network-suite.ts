@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { RequestError } from "../../src/lib/errors.ts";
-import type { Peer, PeerHandler, PeerNetwork } from "../../src/server/node/index.ts";
+import type { Peer, PeerHandler, PeerNetwork, StopReason } from "../../src/server/node/index.ts";
 import {
   type Entry,
   emptyConfState,
@@ -65,15 +65,9 @@ class SuiteHandler implements PeerHandler {
   answer(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
     return this.onCall(from, method, body);
   }
-  removed(): void {
-    this.removals++;
+  mustStop({ kind }: StopReason): void {
+    if (kind === "removed") this.removals++;
   }
-
-  startedBefore(): void {}
-  pastForgotten(): void {}
-
-  otherCluster(): void {}
-  runsTwice(): void {}
 }
 
 const nothing = Buffer.alloc(0);
@@ -264,6 +258,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
 
       it("of a peer that left are no longer taken", async () => {
         const [a, b] = await pair();
+        fixture.markRemoved(2n, 1n);
         b.network.setPeers([]);
         await fixture.until(() => !isConnected(a, 2n), "the connection closed");
         for (let i = 0; i < 20; i++) {
@@ -341,7 +336,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         await fixture.until(() => !isConnected(a, 2n), "the loss noticed");
       });
 
-      it("carry calls and snapshots too while only the other side can dial, many at a time", async () => {
+      it("carry calls too while only the other side can dial, many at a time", async () => {
         const [a, b] = [await create(1n), await create(2n)];
         a.network.setPeers([fixture.movedPeer(2n)]);
         b.network.setPeers([fixture.peer(1n)]);
@@ -365,20 +360,6 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         };
         await Promise.all(Array.from({ length: 20 }, (_, i) => ask(i * 1_000)));
         assert.deepEqual(answers.sort(), Array.from({ length: 20 }, (_, i) => `1 ask ${i * 1_000}`).sort());
-        const chunks = Array.from({ length: 20 }, (_, i) => Buffer.alloc(1 + i * 20_000, i));
-        const received: Buffer[] = [];
-        b.handler.onSnapshot = async (_message, stream) => {
-          received.length = 0;
-          for await (const chunk of stream) received.push(Buffer.from(chunk));
-        };
-        // Raft tries again, too, when there was no way.
-        while (!a.handler.sent.some(({ succeeded }) => succeeded)) {
-          const { length } = a.handler.sent;
-          a.network.sendSnapshot(snapshotOf(1n, 2n), new CountedState(chunks));
-          await fixture.until(() => a.handler.sent.length > length, "the end told");
-          await fixture.pass(50);
-        }
-        assert.deepEqual(received, chunks);
       });
 
       it("are not said of peers that are unknown", async () => {
@@ -596,6 +577,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         const [a, b] = await pair();
         assert.equal(await codeOf(ask(a, 99n)), "timeoutConnectionLost");
         await b.network.close();
+        await fixture.until(() => !isConnected(a, 2n), "the loss noticed");
         assert.equal(await codeOf(ask(a, 2n)), "timeoutConnectionLost");
       });
 

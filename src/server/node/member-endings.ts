@@ -1,5 +1,6 @@
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import type { StopReason } from "./peers.ts";
 
 /** Why a member must not go on, as its operator reads it, and what to type. */
 
@@ -8,6 +9,22 @@ interface StartedMember {
   /** Empty: it is not known. */
   readonly name: string;
   readonly peerUrls: readonly string[];
+}
+
+/** Returns the error with which `member` exits for the given reason. */
+export function stopError(reason: StopReason, member: StartedMember): UsageError {
+  switch (reason.kind) {
+    case "removed":
+      return removedFromCluster();
+    case "dataLost":
+      return startedBefore(member);
+    case "superseded":
+      return pastForgotten(member);
+    case "otherCluster":
+      return leftFromOtherCluster(reason.members);
+    case "duplicateProcess":
+      return runsTwice(member.id, reason.peer);
+  }
 }
 
 export function removedFromCluster(): UsageError {
@@ -60,7 +77,7 @@ export function leftFromOtherCluster(others: readonly Member[]): UsageError {
 }
 
 /** The data directory is a copy, or was copied and the copy has gone on. */
-export function runsTwice(memberId: bigint, peer: bigint): UsageError {
+function runsTwice(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
     `another process runs as this member, ${hex(memberId)}: the member ${hex(peer)} is connected with it`,
     "A member runs once. What the other one has acknowledged is not in this data directory: delete it, and for a further " +

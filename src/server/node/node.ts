@@ -27,13 +27,7 @@ import type { DurableState } from "./durable-state.ts";
 import { ForwardedProposals, RUNS_AHEAD_MAX } from "./forwarded-proposals.ts";
 import { LeaderLoss } from "./leader-loss.ts";
 import { Leadership } from "./leadership.ts";
-import {
-  leftFromOtherCluster,
-  pastForgotten,
-  removedFromCluster,
-  runsTwice,
-  startedBefore,
-} from "./member-endings.ts";
+import { removedFromCluster, stopError } from "./member-endings.ts";
 import { Past } from "./past.ts";
 import { noPeers, type Peer, type PeerHandler, type PeerNetwork } from "./peers.ts";
 import { Proposals } from "./proposals.ts";
@@ -98,6 +92,8 @@ export interface NodeOptions {
   /** Entries between snapshots, at least (flag --snapshot-count), and bytes of their commands, at least. */
   readonly snapshotEntriesMin: number;
   readonly snapshotLogBytesMin: number;
+  /** Maximum size of the entries in one append message, in bytes. The default is 1 MiB. */
+  readonly appendBytesMax?: number;
   /** limits.appliedLogBytesMax when left out. */
   readonly appliedLogBytesMax?: number;
   /** The limits that follow from the available memory (`config/memory-budget.ts`). Memory is unlimited if left out. */
@@ -212,7 +208,7 @@ export class MemberNode implements ServerNode {
     if (recovered.snapshot !== undefined) stable.reset(recovered.snapshot.index, recovered.snapshot.term);
     stable.append(recovered.entries);
     const isConnected = (peer: bigint): boolean => this.#network.connectedSinceMs(peer) !== undefined;
-    this.past = new Past({ memberId, clock, state, log: stable, recovered, isConnected });
+    this.past = new Past({ memberId, state, log: stable, recovered });
     this.#raw = this.#newRaft(stable, recovered.hardState);
     this.#diskStall = new DiskStall(this.#raw, this.#electionTicks);
     this.#proposals = new Proposals(clock, {
@@ -259,7 +255,7 @@ export class MemberNode implements ServerNode {
       applied: appliedIndex,
       applyBytesMax: APPLY_BYTES_MAX,
       uncommittedBytesMax: limits.proposalBytesInFlightMax,
-      maxSizePerMessage: APPEND_BYTES_MAX,
+      maxSizePerMessage: this.#options.appendBytesMax ?? APPEND_BYTES_MAX,
       inflightBytesMax: INFLIGHT_BYTES_MAX,
       preVote: isPreVote,
       checkQuorum: true,
@@ -581,6 +577,11 @@ export class MemberNode implements ServerNode {
     return voters.length === 1 && votersOutgoing.length === 0 && voters[0] === this.memberId;
   }
 
+  /** Whether this member leads, or has heard from its leader within the election timeout. */
+  get hasLeaderContact(): boolean {
+    return this.#raw.isInLease;
+  }
+
   /** See isWithoutPromise. */
   get hasPromisedNothing(): boolean {
     return isWithoutPromise(this.#isRestored, this.#raw.term);
@@ -807,21 +808,9 @@ export class MemberNode implements ServerNode {
         this.#consensus.wake();
       },
       answer: (_from, method, body) => answerCall(work, method, body),
-      removed: () => {
-        if (!this.#isWithLeader) this.#removed();
-      },
-      startedBefore: () => {
-        if (!this.#isEnded) this.fail(startedBefore(itself()));
-      },
-      pastForgotten: () => {
-        if (!this.#isEnded) this.fail(pastForgotten(itself()));
-      },
-      otherCluster: (peer) => {
-        const others = this.past.majorityWithout(peer);
-        if (others !== undefined && !this.#isEnded) this.fail(leftFromOtherCluster(others));
-      },
-      runsTwice: (peer) => {
-        if (this.past.isTwinAlive(peer) && !this.#isEnded) this.fail(runsTwice(this.memberId, peer));
+      mustStop: (reason) => {
+        const isRefuted = reason.kind === "removed" && this.#isWithLeader;
+        if (!isRefuted && !this.#isEnded) this.fail(stopError(reason, itself()));
       },
     };
   }

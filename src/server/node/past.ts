@@ -1,19 +1,17 @@
 import type { Member } from "../../codec/index.ts";
-import type { Clock } from "../../lib/clock.ts";
 import type { Entry, MemoryLog } from "../raft/index.ts";
-import { firstMarkIn, hasStarted, membershipInLog, pastInLog, type StateMachine } from "../state/index.ts";
+import {
+  firstMarkIn,
+  hasStarted,
+  type Membership,
+  membershipInLog,
+  pastInLog,
+  type StateMachine,
+} from "../state/index.ts";
 import type { PeerPast } from "./peers.ts";
-
-/** A peer is dialled much more often, and found to be of another cluster each time as long as it is. */
-const STRANGER_MS = 30_000;
-/** A connection of the run before, whose host has lost its power, is given up within half of that. */
-const TWIN_MS = 10_000;
-/** Who is turned away comes again sooner. */
-const TWIN_PAUSE_MS = 3_000;
 
 export interface PastOptions {
   readonly memberId: bigint;
-  readonly clock: Pick<Clock, "nowMs">;
   readonly state: StateMachine;
   /** The durable log. */
   readonly log: Pick<MemoryLog, "firstIndex" | "lastIndex" | "entries">;
@@ -22,13 +20,9 @@ export interface PastOptions {
     readonly entries: readonly Entry[];
     readonly snapshot: { readonly index: number } | undefined;
   };
-  readonly isConnected: (peer: bigint) => boolean;
 }
 
-/**
- * What this member tells others of the past when they connect, and what it makes of what they tell. Whoever has lost its data,
- * or has that of another cluster with the same ids, is found out before it votes or takes an entry.
- */
+/** Supplies what peer admission needs to know about this member's log and state (`peer/admission.ts`). */
 export class Past implements PeerPast {
   readonly #options: Omit<PastOptions, "recovered">;
   readonly #snapshotIndex: number;
@@ -40,11 +34,6 @@ export class Past implements PeerPast {
    * for where they were before a move.
    */
   readonly #commitFound: number;
-  /** When peers were last found, at their addresses, in another cluster with the same ids. */
-  readonly #strangers = new Map<bigint, number>();
-
-  /** Since when each peer has been connected with another process of this member, and when it said so last. */
-  readonly #twins = new Map<bigint, { readonly sinceMs: number; readonly toldMs: number }>();
 
   constructor({ recovered, ...options }: PastOptions) {
     this.#options = options;
@@ -87,30 +76,28 @@ export class Past implements PeerPast {
     return isNamed(membershipInLog(state, log.entries(from, last + 1, Number.POSITIVE_INFINITY)).get(peer));
   }
 
-  /**
-   * The peer is of another cluster. Answers those that are, once they are most of the voters: the others are to go on then,
-   * and not this member. One alone, or a few, end nobody, nor do several one after the other: each may have its right data by
-   * then, and be away. Where one is all the voters there are, it may have lost its disk, and this learner has the only copy.
-   */
-  majorityWithout(peer: bigint): readonly Member[] | undefined {
-    const { state, clock, isConnected } = this.#options;
-    if (state.appliedIndex < this.#commitFound) return undefined;
-    const nowMs = clock.nowMs();
-    this.#strangers.set(peer, nowMs);
-    const isStranger = (id: bigint): boolean =>
-      nowMs - (this.#strangers.get(id) ?? Number.NEGATIVE_INFINITY) < STRANGER_MS && !isConnected(id);
-    const voters = state.membership.list().filter(({ isLearner }) => !isLearner);
-    const others = voters.filter(({ id }) => isStranger(id));
-    return others.length > 1 && 2 * others.length > voters.length ? others : undefined;
+  get isReplayed(): boolean {
+    return this.#options.state.appliedIndex >= this.#commitFound;
   }
 
-  /** The peer is connected with another process of this member. True when that is sure to live. */
-  isTwinAlive(peer: bigint): boolean {
-    const nowMs = this.#options.clock.nowMs();
-    const before = this.#twins.get(peer);
-    const isAgain = before !== undefined && nowMs - before.toldMs <= TWIN_PAUSE_MS;
-    const sinceMs = isAgain ? before.sinceMs : nowMs;
-    this.#twins.set(peer, { sinceMs, toldMs: nowMs });
-    return nowMs - sinceMs >= TWIN_MS;
+  get hasRemovedMembers(): boolean {
+    return this.#membershipInLog().state().removed.length > 0;
+  }
+
+  isOnlyVoterWithout(peer: bigint): boolean {
+    const { state, log, memberId } = this.#options;
+    // While a snapshot is installed, the state is older than the start of the log.
+    if (state.appliedIndex + 1 < log.firstIndex()) return false;
+    const membership = this.#membershipInLog();
+    const { voters } = membership.confState();
+    const isOnlyVoter = voters.length === 1 && voters[0] === memberId;
+    return isOnlyVoter && membership.get(peer) === undefined && !membership.isRemoved(peer);
+  }
+
+  /** Returns the membership as it will be when the whole log is applied. */
+  #membershipInLog(): Membership {
+    const { state, log } = this.#options;
+    const [from, last] = [state.appliedIndex + 1, log.lastIndex()];
+    return membershipInLog(state, from > last ? [] : log.entries(from, last + 1, Number.POSITIVE_INFINITY));
   }
 }

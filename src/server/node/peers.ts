@@ -1,3 +1,4 @@
+import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Message } from "../raft/index.ts";
 import type { StateSnapshot } from "../state/index.ts";
@@ -15,7 +16,7 @@ export interface Peer {
 export interface PeerNetwork {
   /** Begins to deliver; nothing is delivered before. */
   start(handler: PeerHandler): void;
-  /** The members to reach from now on, without this one, in place of those before. Connections to others close. */
+  /** Sets the other members. Connections to a member that is no longer listed close only if it was removed. */
   setPeers(peers: readonly Peer[]): void;
   /**
    * Queues messages, each to its `to`, order kept per peer. A message that finds no connection or no room is
@@ -65,17 +66,22 @@ export interface PeerHandler {
   snapshotSent(peer: bigint, succeeded: boolean): void;
   /** The answer to another member's `call`. Rejections with RequestError travel back to it. */
   answer(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
-  /** A peer says that this member was removed from the cluster. Told again and again. */
-  removed(): void;
-  /** A peer says that this member has served, and it is at its beginning: its data is lost. */
-  startedBefore(): void;
-  /** The members of a cluster say that this one, which is alone, has served there. Its data directory is marked already. */
-  pastForgotten(): void;
-  /** The peer was found, where it is said to be, in another cluster that has the same ids. */
-  otherCluster(peer: bigint): void;
-  /** The peer does not speak with this process: it is connected with another one of the same member. Told again and again. */
-  runsTwice(peer: bigint): void;
+  /** A handshake has shown that this member must stop. It may be called repeatedly. */
+  mustStop(reason: StopReason): void;
 }
+
+/** Why a member must stop. The rules are in `peer/DESIGN.md`. */
+export type StopReason =
+  /** A peer reports that this member was removed. */
+  | { readonly kind: "removed" }
+  /** A peer knows that this member has served, but its data directory is new. */
+  | { readonly kind: "dataLost" }
+  /** This member is the only voter by its own data, but its cluster has grown. The data directory is already marked. */
+  | { readonly kind: "superseded" }
+  /** These members, a majority of the voters, belong to a different cluster with the same ids. */
+  | { readonly kind: "otherCluster"; readonly members: readonly Member[] }
+  /** The peer is connected to another live process with this member's id. */
+  | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /** What members tell each other of the past before they speak, asked anew each time. */
 export interface PeerPast {
@@ -92,12 +98,25 @@ export interface PeerPast {
   readonly lastIndex: number;
   /** Whether the peer has served, as far as is known here. */
   hasStarted(peer: bigint): boolean;
+  /** Whether everything that was known to be committed at startup has been applied. */
+  readonly isReplayed: boolean;
+  readonly hasRemovedMembers: boolean;
+  /** Returns whether the whole log makes this member the only voter, and has never contained `peer`. */
+  isOnlyVoterWithout(peer: bigint): boolean;
 }
 
 /** Of a member that has not read its log yet. */
 export const unknownPast: PeerPast = {
-  ...{ clusterMark: "", markHeld: "", isRestored: false, lastIndex: 0 },
+  ...{
+    clusterMark: "",
+    markHeld: "",
+    isRestored: false,
+    lastIndex: 0,
+    isReplayed: false,
+    hasRemovedMembers: false,
+  },
   hasStarted: () => false,
+  isOnlyVoterWithout: () => false,
 };
 
 /** The network of a member that is alone. */

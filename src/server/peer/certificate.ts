@@ -1,10 +1,35 @@
 import type { PeerCertificate } from "node:tls";
-import { objectionToHost } from "../../tls/index.ts";
+import { objectionToHost, type TlsSource } from "../../tls/index.ts";
+import type { Credential } from "./admission.ts";
+
+const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
 
 /** What a certificate of a member may be made out to. */
 export interface CertificateOwner {
   readonly name: string;
   readonly peerUrls: readonly string[];
+}
+
+/**
+ * Classifies the certificate of an incoming connection whose chain the TLS listener has already verified.
+ *
+ * @param certificate undefined on a plain-text listener, where the operator has chosen to trust every sender.
+ * @param claimed the member that the sender claims to be.
+ */
+export function credentialOf(
+  tls: TlsSource | undefined,
+  certificate: PeerCertificate | undefined,
+  claimed: CertificateOwner,
+): Credential {
+  if (tls?.rules.isClientCertRequired !== true || tls.rules.isAnyNameTaken === true) return "member";
+  if (certificate === undefined || isCertificateOf(certificate, claimed)) return "member";
+  const { allowedNames = [], allowedHosts = [] } = tls.rules;
+  // The listener accepts only the certificates on these lists, and the operator has named members there.
+  if (allowedNames.length + allowedHosts.length > 0) return "host";
+  const namesHost = /(^|, )(DNS|IP Address):/.test(certificate.subjectaltname ?? "");
+  const canServe = certificate.ext_key_usage?.includes(SERVER_AUTH_OID) ?? true;
+  // With --peer-client-cert-file, members themselves present certificates that are for client authentication only.
+  return namesHost && (canServe || tls.material.dialling !== undefined) ? "host" : "client";
 }
 
 /**

@@ -1,27 +1,21 @@
 import {
   type ClientRequest,
-  Agent as HttpAgent,
   request as httpRequest,
   type IncomingMessage,
   type OutgoingHttpHeaders,
 } from "node:http";
-import { type AgentOptions, Agent as HttpsAgent, request as httpsRequest } from "node:https";
+import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { connectTls, type TlsSource } from "../../tls/index.ts";
 import { HostLookup } from "./host-lookup.ts";
-import type { PeerLimits } from "./limits.ts";
-
-/** A peer URL (scheme, host and port, or a unix socket) to dial, or a connection that the peer has lent for one request (loans.ts). */
-export type Way = string | Socket;
 
 export interface DialRequest {
-  readonly way: Way;
+  /** A peer URL: scheme, host and port, or a Unix socket. */
+  readonly url: string;
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly headers: OutgoingHttpHeaders;
-  /** Use a connection that an earlier request left open; otherwise the request has its own. */
-  readonly isShared?: boolean;
 }
 
 const REFUSAL_BYTES_MAX = 1_024;
@@ -31,44 +25,25 @@ const TEXT_PATTERN = /[^\x20-\x7e]+/g;
 export class Dialer {
   readonly #tls: TlsSource | undefined;
   readonly #hosts = new HostLookup();
-  readonly #http: HttpAgent;
-  readonly #https: HttpsAgent;
 
-  constructor(tls: TlsSource | undefined, limits: PeerLimits) {
+  constructor(tls: TlsSource | undefined) {
     this.#tls = tls;
-    const options = {
-      keepAlive: true,
-      timeout: limits.callIdleMs,
-      maxSockets: limits.callConnectionsMax,
-      maxFreeSockets: limits.callConnectionsMax,
-    };
-    this.#http = new HttpAgent(options);
-    this.#https = tlsAgent(tls, options);
   }
 
   /** Throws Error when the URL cannot be dialled. The caller handles "error", ends the request and limits its time. */
   request(options: DialRequest): ClientRequest {
-    const { way, method, path, headers } = options;
-    if (typeof way !== "string") {
-      return httpRequest({ host: "peer", method, path, headers, createConnection: () => way });
-    }
-    const target = parsePeerUrl(way);
+    const { url, method, path, headers } = options;
+    const target = parsePeerUrl(url);
     const common = { ...target.address, method, path, headers, lookup: this.#hosts.lookup };
-    if (!target.isTls) {
-      return httpRequest({ ...common, agent: options.isShared === true ? this.#http : false });
-    }
-    return httpsRequest({ ...common, agent: options.isShared === true ? this.#https : tlsAgent(this.#tls) });
-  }
-
-  close(): void {
-    this.#http.destroy();
-    this.#https.destroy();
+    return target.isTls
+      ? httpsRequest({ ...common, agent: tlsAgent(this.#tls) })
+      : httpRequest({ ...common, agent: false });
   }
 }
 
-function tlsAgent(tls: TlsSource | undefined, options: AgentOptions = {}): HttpsAgent {
+function tlsAgent(tls: TlsSource | undefined): HttpsAgent {
   const createConnection = (target: ConnectionOptions): Socket => connectTls(tls, target);
-  return Object.assign(new HttpsAgent(options), { createConnection });
+  return Object.assign(new HttpsAgent(), { createConnection });
 }
 
 /** Throws Error: MemberUpdate takes any text for a URL. */

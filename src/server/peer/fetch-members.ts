@@ -3,17 +3,8 @@ import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { DecodeError, UsageError } from "../../lib/errors.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import { hasStarted } from "../state/index.ts";
 import { Dialer } from "./dialer.ts";
-import {
-  CLUSTER_HEADER,
-  FROM_HEADER,
-  LAST_INDEX_HEADER,
-  LED_HEADER,
-  MARK_HEADER,
-  parseHexId,
-  readCount,
-} from "./headers.ts";
+import { decodeHandshake } from "./headers.ts";
 import { peerLimits } from "./limits.ts";
 import { decodeMembers } from "./members-json.ts";
 import type { PeerIdentity } from "./types.ts";
@@ -21,13 +12,9 @@ import type { PeerIdentity } from "./types.ts";
 export interface ClusterMembers {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
-  /** Who answered, and the mark of its cluster; undefined of older builds, and of a cluster that has none. */
-  readonly memberId: bigint | undefined;
-  readonly clusterMark: string | undefined;
-  /** Of its log; 0 of older builds. */
-  readonly lastIndex: number;
-  /** It knows of a leader, so the cluster serves. */
-  readonly isLed: boolean;
+  /** The member that responded, and its cluster fingerprint ("" if it has none yet). */
+  readonly memberId: bigint;
+  readonly clusterMark: string;
 }
 
 /**
@@ -40,18 +27,14 @@ export async function fetchMembers(
   timeoutMs: number,
   clock: Clock,
 ): Promise<ClusterMembers> {
-  const dialer = new Dialer(tls, peerLimits);
+  const dialer = new Dialer(tls);
   const failures: string[] = [];
-  try {
-    for (const url of peerUrls) {
-      try {
-        return await fetchFrom(dialer, url, timeoutMs, clock);
-      } catch (error) {
-        failures.push(`${url}: ${error instanceof Error ? error.message : String(error)}`);
-      }
+  for (const url of peerUrls) {
+    try {
+      return await fetchFrom(dialer, url, timeoutMs, clock);
+    } catch (error) {
+      failures.push(`${url}: ${error instanceof Error ? error.message : String(error)}`);
     }
-  } finally {
-    dialer.close();
   }
   throw new UsageError(
     `no member of the cluster could be asked for its members (${failures.join("; ")})`,
@@ -86,26 +69,10 @@ export async function findTwin(
   return ownUrls[answers.indexOf(true)];
 }
 
-/** The member as the cluster that was found knows it, if it has served there: one with the same ids, and not that of the mark. */
-export function ownFormerSelf(
-  { clusterId, members, clusterMark }: ClusterMembers,
-  own: PeerIdentity,
-  ownMark: string,
-): Member | undefined {
-  const isOther = clusterMark !== undefined && clusterMark !== "" && clusterMark !== ownMark;
-  if (clusterId !== own.clusterId || !isOther) return undefined;
-  return members.find((member) => member.id === own.memberId && hasStarted(member));
-}
-
 /** What the member at one URL says. Rejects when it does not. */
-export function fetchFrom(
-  dialer: Dialer,
-  url: string,
-  timeoutMs: number,
-  clock: Clock,
-): Promise<ClusterMembers> {
+function fetchFrom(dialer: Dialer, url: string, timeoutMs: number, clock: Clock): Promise<ClusterMembers> {
   return new Promise((resolve, reject) => {
-    const request = dialer.request({ way: url, method: "GET", path: "/members", headers: {} });
+    const request = dialer.request({ url, method: "GET", path: "/members", headers: {} });
     const timer = clock.after(timeoutMs, () =>
       request.destroy(new Error(`no answer within ${timeoutMs} ms`)),
     );
@@ -126,7 +93,7 @@ export function fetchFrom(
 }
 
 async function readAnswer(response: IncomingMessage): Promise<ClusterMembers> {
-  const clusterId = parseHexId(response.headers[CLUSTER_HEADER]);
+  const { clusterId, from, fingerprint } = decodeHandshake(response.headers);
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
@@ -135,14 +102,7 @@ async function readAnswer(response: IncomingMessage): Promise<ClusterMembers> {
     parts.push(chunk);
   }
   if (response.statusCode !== 200) throw new DecodeError(`answered ${response.statusCode}`);
-  if (clusterId === undefined) throw new DecodeError("the answer names no cluster");
-  const mark = response.headers[MARK_HEADER];
-  return {
-    clusterId,
-    members: decodeMembers(Buffer.concat(parts).toString("utf8")),
-    memberId: parseHexId(response.headers[FROM_HEADER]),
-    clusterMark: typeof mark === "string" ? mark : undefined,
-    lastIndex: readCount(response.headers, LAST_INDEX_HEADER),
-    isLed: response.headers[LED_HEADER] === "true",
-  };
+  if (clusterId === 0n) throw new DecodeError("the answer names no cluster");
+  const members = decodeMembers(Buffer.concat(parts).toString("utf8"));
+  return { clusterId, members, memberId: from, clusterMark: fingerprint };
 }

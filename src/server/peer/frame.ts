@@ -13,6 +13,16 @@ export interface Frame {
   /** A number to be given back; 0 when there is none. */
   readonly ping: number;
   readonly pong: number;
+  readonly call?: CallFrame;
+}
+
+/** metastorepb.PeerCall: a request if `method` is set, and otherwise the response to the request with the same id. */
+export interface CallFrame {
+  readonly id: number;
+  readonly method: string;
+  readonly body: Uint8Array;
+  /** The name of a row of `errorTable`, or "" for success. */
+  readonly error: string;
 }
 
 const writer = new Writer();
@@ -30,6 +40,7 @@ export function encodeFramed(write: (writer: Writer) => void): Buffer {
 
 export function encodeFrame(frame: Frame): Buffer {
   return encodeFramed((target) => {
+    target.message(0x22, frame.call, writeCall);
     target.int64(0x18, frame.pong);
     target.int64(0x10, frame.ping);
     target.messages(0x0a, frame.messages, writeMessage);
@@ -46,6 +57,7 @@ export function decodeFrame(
   const messages: Message[] = [];
   let ping = 0;
   let pong = 0;
+  let call: CallFrame | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     switch (tag) {
@@ -61,9 +73,32 @@ export function decodeFrame(
       case 0x18:
         pong = reader.uint64();
         break;
+      case 0x22:
+        call = reader.message(readCall);
+        break;
       default:
         reader.skip(tag);
     }
   }
-  return { messages, ping, pong };
+  return call === undefined ? { messages, ping, pong } : { messages, ping, pong, call };
+}
+
+function writeCall(target: Writer, { id, method, body, error }: CallFrame): void {
+  target.text(0x22, error);
+  target.rawBytes(0x1a, body);
+  target.text(0x12, method);
+  target.int64(0x08, id);
+}
+
+function readCall(reader: Reader): CallFrame {
+  const call = { id: 0, method: "", body: new Uint8Array(0) as Uint8Array, error: "" };
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 0x08) call.id = reader.uint64();
+    else if (tag === 0x12) call.method = reader.text();
+    else if (tag === 0x1a) call.body = reader.view();
+    else if (tag === 0x22) call.error = reader.text();
+    else reader.skip(tag);
+  }
+  return call;
 }

@@ -4,7 +4,6 @@ export {
   type ClusterMembers,
   fetchMembers,
   findTwin,
-  ownFormerSelf,
 } from "./fetch-members.ts";
 export { type PeerLimits, peerLimits } from "./limits.ts";
 export { createPeerNetwork, type SocketPeerNetwork } from "./network.ts";

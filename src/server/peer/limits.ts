@@ -25,10 +25,15 @@ export const peerLimits = {
   /** Pauses between attempts to connect: the first, and what doubling ends at. Each is halved to whole by chance. */
   redialMsMin: 50,
   redialMsMax: 1_000,
-  /** Whether a new process of a member may speak is asked of the others, who have this long to answer ... */
-  processQuestionMs: 1_000,
-  /** ... and then it has this long to connect. */
-  processClaimMs: 2_500,
+  /** If an attempt has had no result for this long, the peer's next URL is dialled concurrently. */
+  dialStaggerMs: 500,
+  /** Maximum number of URLs from a peer's handshake that are dialled. */
+  announcedUrlsMax: 4,
+  /** A member stops once a peer has reported a duplicate of it for this long, with no gap longer than the second value. */
+  duplicateReportMsMin: 10_000,
+  duplicateReportGapMsMax: 3_000,
+  /** How long a peer's response with a different cluster fingerprint counts towards a majority. */
+  foreignReportMsMax: 30_000,
   /** A connected process that has been silent for this long, in which it was to show that it lives, gives way to another. */
   processSilenceMs: 2_000,
   /** Connections to all listeners together. */
@@ -36,25 +41,17 @@ export const peerLimits = {
   headerBytesMax: 16_384,
   headersTimeoutMs: 10_000,
   keepAliveTimeoutMs: 60_000,
-  /** An idle connection for calls is given up by the caller well before the other side gives it up. */
-  callIdleMs: 15_000,
   /** The body of a call, and that of its answer. */
   callBytesMax: 1_048_576,
-  /** Time for the body of a call to arrive. */
-  callBodyTimeoutMs: 10_000,
-  /** Calls of one peer that are being answered; connections for calls to one peer. */
+  /** Maximum number of calls in flight on one connection, in each direction. Further calls wait at the caller. */
   callsInFlightMax: 256,
-  callConnectionsMax: 16,
-  /** Connections at hand that a peer has lent, which this member cannot dial. */
-  loansMax: 8,
+  /** No call or response is sent while a connection has this many unsent bytes. */
+  callQueueBytesMax: 33_554_432,
   /** Snapshots on their way out, to different peers, and on their way in. */
   snapshotSendsMax: 2,
   snapshotReceptionsMax: 2,
-  /** Members that are heard though this one has not been told of them yet. */
-  guestsMax: 8,
-  /** Members are asked about strangers this often at most, and have this long to answer. */
-  introductionIntervalMs: 200,
-  introductionTimeoutMs: 1_000,
+  /** Maximum number of connected peers that are not in this member's membership yet. */
+  provisionalPeersMax: 8,
   /** No byte of a snapshot moved for this long: given up, on both sides. */
   snapshotStallMs: 30_000,
   /** From the last byte to the answer: the receiver makes the state durable meanwhile. */
@@ -82,4 +79,3 @@ assert(
   peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2 + 2 * peerLimits.frameBytesTarget,
   "the largest entry that --max-request-bytes allows fits in a frame",
 );
-assert(peerLimits.callIdleMs < peerLimits.keepAliveTimeoutMs, "the caller lets go of a connection first");

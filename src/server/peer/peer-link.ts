@@ -1,264 +1,264 @@
-import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import type { Clock } from "../../lib/clock.ts";
-import type { Log } from "../../lib/log.ts";
+import { RequestError } from "../../lib/errors.ts";
+import type { Log, LogFields } from "../../lib/log.ts";
 import type { Prng } from "../../lib/prng.ts";
-import type { Peer } from "../node/index.ts";
+import type { PeerHandler } from "../node/index.ts";
 import { type Message, messageType } from "../raft/index.ts";
+import type { Admission } from "./admission.ts";
+import { NOT_EXECUTED } from "./calls.ts";
+import { Connection, type UpgradedSocket } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
-import { hexId, UNSETTLED_TEXT } from "./headers.ts";
-import type { IncomingStream } from "./incoming-stream.ts";
+import { encodeHandshake, type Handshake, hexId } from "./headers.ts";
 import type { PeerLimits } from "./limits.ts";
-import { OutgoingStream } from "./outgoing-stream.ts";
+import { StreamDialer } from "./stream-dialer.ts";
 import { type Channel, channels, type PeerObserver } from "./types.ts";
 
+/** Minimum interval between log lines about a peer's protocol violations. */
+const VIOLATION_LOG_MS = 10_000;
+/** Maximum number of distinct connection errors that are logged between two successful connections. */
+const ERRORS_LOGGED_MAX = 16;
+
 export interface PeerLinkOptions {
-  readonly peer: Peer;
+  readonly peer: bigint;
   readonly self: bigint;
-  readonly flaggedUrl: () => string | undefined;
+  readonly admission: Admission;
   readonly dialer: Dialer;
-  readonly headers: () => OutgoingHttpHeaders;
-  readonly clusterVersion: () => number;
-  readonly objectionTo: (headers: IncomingHttpHeaders, isAdvertised: boolean) => string | undefined;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly limits: PeerLimits;
   readonly log: Log;
   readonly observer: PeerObserver;
-  /** Never called from within `send`: what is told may send again. */
-  readonly onUnreachable: () => void;
-  /** There was no connection, and there is one. */
+  /** Returns the member's handler. It is undefined until the network has started, and no connection exists before that. */
+  readonly handler: () => PeerHandler | undefined;
+  /** Called when both channels have become available. */
   readonly onConnected: () => void;
-  /** A stream has begun or ended. */
-  readonly onStreams: () => void;
-  readonly onMessages: (messages: readonly Message[]) => void;
-  readonly onGone: () => void;
-  readonly onRemoved: () => void;
 }
 
 /**
- * The way to one peer: two streams, what is said of them in the log and in metrics, and who is told of losses. While a
- * stream has no connection, its messages go on the one of the same kind that the peer has dialled, if that takes them:
- * an address that has changed, or a wall between, may let connections through in one direction only.
+ * The connections to one peer: for each channel, one that this member dialled and one that the peer dialled.
+ *
+ * Traffic uses the first if it is open and otherwise the second, because an address change or a firewall may allow
+ * connections in one direction only.
  */
 export class PeerLink {
-  readonly id: bigint;
   readonly #options: PeerLinkOptions;
-  readonly #streams: Readonly<Record<Channel, OutgoingStream>>;
-  /** Those that the peer has dialled and takes messages on. */
-  readonly #dialledHere = new Map<Channel, IncomingStream>();
-  #advertised: readonly string[];
+  readonly #dialled = new Map<Channel, Connection>();
+  readonly #accepted = new Map<Channel, Connection>();
+  readonly #dialers = new Map<Channel, StreamDialer>();
+  readonly #errorsLogged = new Set<string>();
+  #memberUrls: readonly string[] = [];
+  /** The URL of the latest successful dial. The membership is often updated before the member actually moves. */
+  #reachedUrls: readonly string[] = [];
+  /** Where the peer said that it listens while this member could not reach it. */
+  #announcedUrls: readonly string[] = [];
   #isConnected = false;
   #isClosed = false;
-  /** Failures that the log has heard of since the last connection. */
-  readonly #said = new Set<string>();
   #isUnreachableDue = false;
-  #unreachableToldMs = Number.NEGATIVE_INFINITY;
+  #unreachableReportedMs = Number.NEGATIVE_INFINITY;
+  #violationLoggedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
-    this.id = options.peer.id;
-    this.#advertised = options.peer.peerUrls;
-    this.#streams = { urgent: this.#createStream("urgent"), bulk: this.#createStream("bulk") };
   }
 
-  /** Where the peer may be found: where it is reached now comes first. */
+  /** The URLs that are known to be the peer's, not counting what it has only announced. */
+  get verifiedUrls(): readonly string[] {
+    return [...this.#reachedUrls, ...this.#memberUrls];
+  }
+
+  /** The URLs to dial, the most promising first. */
   get urls(): readonly string[] {
-    const { connectedUrl, urls } = this.#streams.urgent;
-    return connectedUrl === undefined ? urls : [connectedUrl, ...urls.filter((url) => url !== connectedUrl)];
+    return [...new Set([...this.verifiedUrls, ...this.#announcedUrls])];
   }
 
-  /** Since when messages of both kinds have had a way without a break. */
+  /** Since when both channels have been available without interruption. */
   get connectedSinceMs(): number | undefined {
-    const urgent = this.#sinceMs("urgent");
-    const bulk = this.#sinceMs("bulk");
-    return urgent === undefined || bulk === undefined ? undefined : Math.max(urgent, bulk);
-  }
-
-  /** When the peer was heard last on connections that this member has dialled. */
-  get heardMs(): number {
-    return Math.max(...channels.map((channel) => this.#streams[channel].heardMs ?? Number.NEGATIVE_INFINITY));
-  }
-
-  /** For how many kinds of messages there is a way. */
-  get streamCount(): number {
-    return channels.filter((channel) => this.#sinceMs(channel) !== undefined).length;
-  }
-
-  #sinceMs(channel: Channel): number | undefined {
-    const ways = [this.#streams[channel].connectedSinceMs, this.#dialledHere.get(channel)?.sinceMs];
-    const since = ways.filter((sinceMs) => sinceMs !== undefined);
-    return since.length === 0 ? undefined : Math.min(...since);
-  }
-
-  /** PeerNetwork.versionKnown. After a restart of the peer the streams may end at different processes for a while. */
-  get versionKnown(): number | undefined {
-    const [urgent, bulk] = channels.map(
-      (channel) => this.#streams[channel].versionKnown ?? this.#dialledHere.get(channel)?.versionKnown,
+    const sinceMs = (connection: Connection | undefined): number => connection?.sinceMs ?? Infinity;
+    const latestMs = Math.max(
+      ...channels.map((each) =>
+        Math.min(sinceMs(this.#dialled.get(each)), sinceMs(this.#accepted.get(each))),
+      ),
     );
-    return urgent === undefined || bulk === undefined ? undefined : Math.min(urgent, bulk);
+    return latestMs === Infinity ? undefined : latestMs;
   }
 
-  /** Where this member reached the peer; undefined while it does not. */
-  get dialledUrl(): string | undefined {
-    return this.#streams.urgent.connectedUrl;
+  /** The time since data last arrived, or undefined if no connection is open. */
+  get silenceMs(): number | undefined {
+    const heardMs = this.#connections.map((connection) => connection.heardMs);
+    return heardMs.length === 0 ? undefined : this.#options.clock.nowMs() - Math.max(...heardMs);
   }
 
-  /** Whether nothing waits to leave for the peer. */
-  get isIdle(): boolean {
-    return channels.every((channel) => this.#streams[channel].isIdle);
+  /** See `PeerNetwork.versionKnown`. */
+  get versionKnown(): number | undefined {
+    return this.#isConnected ? this.#connectionFor("bulk")?.versionKnown : undefined;
   }
 
+  get #connections(): Connection[] {
+    return [...this.#dialled.values(), ...this.#accepted.values()];
+  }
+
+  #connectionFor(channel: Channel): Connection | undefined {
+    return this.#dialled.get(channel) ?? this.#accepted.get(channel);
+  }
+
+  /** Sets the peer's URLs according to the membership. Open connections are kept. */
+  setUrls(urls: readonly string[]): void {
+    if (urls.join() !== this.#memberUrls.join()) this.#errorsLogged.clear();
+    this.#memberUrls = urls;
+  }
+
+  /** Adds URLs from the peer's handshake, which are dialled until a dial succeeds. */
+  announce(urls: readonly string[]): void {
+    if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
+  }
+
+  /** Starts to dial the peer, unless that has already begun. */
   start(): void {
-    for (const channel of channels) this.#streams[channel].start();
+    if (this.#dialers.size > 0) return;
+    const { peer, admission, dialer, clock, prng, limits, handler } = this.#options;
+    for (const channel of channels) {
+      const streamDialer = new StreamDialer({
+        ...{ channel, dialer, clock, prng, limits, urls: () => this.urls },
+        headers: () => encodeHandshake(admission.handshakeFor(peer)),
+        checkResponse: (url, handshake, status) => this.#checkResponse(url, handshake, status),
+        onConnected: (upgraded) => this.attach(upgraded),
+        onFailed: (url, reason) => this.#logFailure(channel, url, reason),
+        // A peer that is still connected is not gone, whatever its addresses suggest.
+        onGone: () => this.#accepted.size === 0 && handler()?.gone(peer),
+      });
+      this.#dialers.set(channel, streamDialer);
+      streamDialer.start();
+    }
   }
 
   send(message: Message): void {
-    const channel = channelOf(message);
-    const own = this.#streams[channel];
-    const way = own.connectedSinceMs === undefined ? this.#dialledHere.get(channel) : own;
-    if (way?.send(message) === true) return;
-    if (message.type === messageType.heartbeat) this.#options.observer.heartbeatFailed(this.id);
-    this.dropped();
+    if (this.#connectionFor(channelOf(message))?.send(message) === true) return;
+    const { observer, peer } = this.#options;
+    if (message.type === messageType.heartbeat) observer.heartbeatFailed(peer);
+    observer.sendFailed(peer);
+    this.#reportUnreachable();
   }
 
-  /** The peer has dialled a stream on which it takes messages. */
-  attach(channel: Channel, stream: IncomingStream): void {
-    this.#dialledHere.set(channel, stream);
-    this.#connectionChanged(() =>
-      this.#options.log.info("connected to peer", { peer: hexId(this.id), stream: channel, by: "the peer" }),
-    );
+  call(method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+    const calls = this.#connectionFor("urgent")?.calls;
+    return calls?.call(method, body, timeoutMs) ?? Promise.reject(new RequestError(NOT_EXECUTED));
   }
 
-  /** That stream is over. */
-  detach(channel: Channel, stream: IncomingStream): void {
-    if (this.#dialledHere.get(channel) !== stream) return;
-    this.#dialledHere.delete(channel);
-    if (this.#streams[channel].connectedSinceMs !== undefined) return;
-    const fields = { peer: hexId(this.id), stream: channel, by: "the peer" };
-    this.#connectionChanged(() => this.#options.log.warn("lost the connection to peer", fields));
-    if (!this.#isClosed) this.#unreachable();
-  }
-
-  /** A message that fits in no frame was dropped. */
-  oversized(channel: Channel, message: Message): void {
-    this.#options.log.error("a message is too large for any frame and was dropped", {
-      peer: hexId(this.id),
+  /** Takes over an admitted socket. It replaces an earlier one of the same channel and direction. */
+  attach(upgraded: UpgradedSocket): void {
+    const { peer, self, clock, limits, log, observer, handler } = this.#options;
+    const { channel, url } = upgraded;
+    const connections = url === undefined ? this.#accepted : this.#dialled;
+    const fields = {
+      peer: hexId(peer),
       stream: channel,
-      type: message.type,
-      entries: message.entries.length,
-    });
-    this.dropped();
-  }
-
-  setUrls(urls: readonly string[]): void {
-    const known = this.#advertised;
-    if (urls.length === known.length && urls.every((url, i) => url === known[i])) return;
-    this.#advertised = urls;
-    this.#said.clear();
-    for (const channel of channels) this.#streams[channel].setUrls(urls);
-  }
-
-  /** Lets what is queued leave; `close` does the rest. */
-  end(): void {
-    this.#isClosed = true;
-    for (const channel of channels) this.#streams[channel].end();
-  }
-
-  /** Ends the connections that this member has dialled; it dials again. */
-  reset(reason: string): void {
-    for (const channel of channels) this.#streams[channel].reset(reason);
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#dialledHere.clear();
-    for (const channel of channels) this.#streams[channel].destroy();
-    this.#connectionChanged(() => {});
-  }
-
-  #createStream(channel: Channel): OutgoingStream {
-    const { peer, self, flaggedUrl, dialer, headers, clusterVersion, objectionTo } = this.#options;
-    const { clock, prng, limits } = this.#options;
-    const { log, observer, onMessages, onGone, onRemoved } = this.#options;
-    const fields = { peer: hexId(peer.id), stream: channel };
-    return new OutgoingStream({
-      channel,
-      peer: peer.id,
-      self,
-      urls: peer.peerUrls,
-      flaggedUrl,
-      dialer,
-      headers,
-      clusterVersion,
-      objectionTo,
-      clock,
-      prng,
-      limits,
-      sink: {
-        connected: (url) => this.#connectionChanged(() => log.info("connected to peer", { ...fields, url })),
-        lost: (url, reason) => {
-          this.#connectionChanged(() => log.warn("lost the connection to peer", { ...fields, url, reason }));
-          if (!this.#isClosed) this.#unreachable();
-        },
-        refused: (url, reason) => this.#sayOnce(`${url} ${reason}`, { ...fields, url, reason }),
-        gone: () => {
-          if (!this.#isClosed) onGone();
-        },
-        removed: onRemoved,
-        sent: (bytes) => observer.sent(peer.id, bytes),
-        received: (messages, bytes) => {
-          observer.received(peer.id, bytes);
-          if (!this.#isClosed) onMessages(messages);
-        },
-        violated: () => observer.receiveFailed(peer.id),
-        oversized: (message) => this.oversized(channel, message),
-        // Behind entries, the answer would tell how long those take.
-        roundTrip: (durationMs) => {
-          if (channel === "urgent") observer.roundTrip(peer.id, durationMs);
-        },
+      ...(url === undefined ? { by: "the peer" } : { url }),
+    };
+    const connection: Connection = new Connection({
+      ...{ ...upgraded, peer, self, clock, limits, log, observer, handler: handler() as PeerHandler },
+      onOversized: ({ type, entries }) => {
+        log.error("a message is too large for any frame and was dropped", {
+          ...fields,
+          type,
+          entries: entries.length,
+        });
+        observer.sendFailed(peer);
+        this.#reportUnreachable();
+      },
+      onClosed: (reason, isViolation) => {
+        const wasInUse = this.#connectionFor(channel) === connection;
+        if (connections.get(channel) === connection) connections.delete(channel);
+        if (isViolation) this.#reportViolation(reason);
+        this.#connectionsChanged({ ...fields, reason });
+        if (wasInUse) this.#reportUnreachable();
+        if (url !== undefined) this.#dialers.get(channel)?.restart(connection.hasWorked);
       },
     });
+    const previous = connections.get(channel);
+    connections.set(channel, connection);
+    previous?.close("the peer has connected again");
+    if (url !== undefined) [this.#reachedUrls, this.#announcedUrls] = [[url], []];
+    this.#connectionsChanged(fields);
+    connection.start();
   }
 
-  #connectionChanged(say: () => void): void {
-    const { observer, onConnected, onStreams } = this.#options;
-    onStreams();
+  /** Closes all connections. Dialling continues unless the link has ended. */
+  disconnect(reason: string): void {
+    for (const connection of this.#connections) connection.close(reason);
+  }
+
+  /** Stops dialling, and lets the connections send what is queued. */
+  end(): void {
+    this.#stopDialling();
+    for (const connection of this.#connections) connection.end();
+  }
+
+  /** Stops dialling, and closes the connections immediately. */
+  close(reason: string): void {
+    this.#stopDialling();
+    this.disconnect(reason);
+  }
+
+  #stopDialling(): void {
+    this.#isClosed = true;
+    for (const dialer of this.#dialers.values()) dialer.stop();
+    this.#dialers.clear();
+  }
+
+  #checkResponse(url: string, handshake: Handshake, status: number): string | undefined {
+    const { peer, admission, handler } = this.#options;
+    const verdict = admission.checkResponse(peer, handshake, status, this.#memberUrls.includes(url));
+    if (verdict?.isAdmitted === true) {
+      if (verdict.replacesProcess) this.disconnect("a new process has replaced the peer");
+      return undefined;
+    }
+    if (verdict?.stop !== undefined) handler()?.mustStop(verdict.stop);
+    return verdict?.message;
+  }
+
+  #connectionsChanged(fields: LogFields): void {
+    const { peer, log, observer, onConnected } = this.#options;
     const isConnected = this.connectedSinceMs !== undefined;
-    this.#unreachableToldMs = Number.NEGATIVE_INFINITY;
+    this.#unreachableReportedMs = Number.NEGATIVE_INFINITY;
     if (isConnected === this.#isConnected) return;
     this.#isConnected = isConnected;
     if (isConnected) {
-      this.#said.clear();
-      observer.connected(this.id);
+      this.#errorsLogged.clear();
+      observer.connected(peer);
+      log.info("connected to peer", fields);
       onConnected();
-    } else observer.disconnected(this.id);
-    if (!this.#isClosed) say();
+    } else {
+      observer.disconnected(peer);
+      if (!this.#isClosed) log.warn("lost the connection to peer", fields);
+    }
   }
 
-  /** Retries are many, reasons are few. */
-  #sayOnce(reason: string, fields: Readonly<Record<string, unknown>>): void {
-    // That is over in a moment, at each start of a peer.
-    if (reason.endsWith(UNSETTLED_TEXT)) return;
-    if (this.#said.size >= 16 || this.#said.has(reason)) return;
-    this.#said.add(reason);
-    this.#options.log.warn("cannot connect to peer; trying again", fields);
+  #logFailure(stream: Channel, url: string, reason: string): void {
+    const { log, peer } = this.#options;
+    const key = `${url} ${reason}`;
+    if (this.#errorsLogged.size >= ERRORS_LOGGED_MAX || this.#errorsLogged.has(key)) return;
+    this.#errorsLogged.add(key);
+    log.warn("cannot connect to peer; trying again", { peer: hexId(peer), stream, url, reason });
   }
 
-  /** A message could not leave. */
-  dropped(): void {
-    this.#options.observer.sendFailed(this.id);
-    this.#unreachable();
+  #reportViolation(reason: string): void {
+    const { peer, log, observer, clock } = this.#options;
+    observer.receiveFailed(peer);
+    if (clock.nowMs() - this.#violationLoggedMs < VIOLATION_LOG_MS) return;
+    this.#violationLoggedMs = clock.nowMs();
+    log.error("closed a stream on which a peer sent what it may not", { peer: hexId(peer), reason });
   }
 
-  #unreachable(): void {
-    const { clock, limits, onUnreachable } = this.#options;
-    if (this.#isUnreachableDue) return;
-    if (clock.nowMs() - this.#unreachableToldMs < limits.unreachableIntervalMs) return;
+  /** The report is deferred because the handler may send again. */
+  #reportUnreachable(): void {
+    const { peer, clock, limits, handler } = this.#options;
+    if (this.#isUnreachableDue || this.#isClosed) return;
+    if (clock.nowMs() - this.#unreachableReportedMs < limits.unreachableIntervalMs) return;
     this.#isUnreachableDue = true;
     clock.defer(() => {
       this.#isUnreachableDue = false;
-      this.#unreachableToldMs = clock.nowMs();
-      if (!this.#isClosed) onUnreachable();
+      this.#unreachableReportedMs = clock.nowMs();
+      if (!this.#isClosed) handler()?.unreachable(peer);
     });
   }
 }

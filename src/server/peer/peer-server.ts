@@ -1,10 +1,4 @@
-import {
-  createServer,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-} from "node:http";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -14,74 +8,41 @@ import type { Log } from "../../lib/log.ts";
 import { freeSocketPath } from "../../lib/socket-path.ts";
 import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
 import { clusterVersionText } from "../state/index.ts";
+import type { UpgradedSocket } from "./connection.ts";
 import {
-  answerHeaders,
   CHANNEL_HEADER,
-  LAST_INDEX_HEADER,
-  LED_HEADER,
+  CLUSTER_HEADER,
+  decodeHandshake,
+  FINGERPRINT_HEADER,
+  FROM_HEADER,
+  hexId,
   paths,
-  readVersionKnown,
   STREAM_PROTOCOL,
-  TWO_WAY_HEADER,
-  VERSION_KNOWN_HEADER,
 } from "./headers.ts";
 import { HostLookup } from "./host-lookup.ts";
 import { type Answer, jsonAnswer, send, sendRaw, textAnswer } from "./http-answers.ts";
 import type { PeerLimits } from "./limits.ts";
 import { encodeMembers } from "./members-json.ts";
 import { PeerRoom } from "./peer-room.ts";
-import { HEARD_HEADER, type ProcessQuestion, readQuestion } from "./process-question.ts";
-import {
-  type Channel,
-  channels,
-  type PeerIdentity,
-  type PeerListenAddress,
-  type PeerStatus,
-} from "./types.ts";
+import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } from "./types.ts";
 
-/** Whether a request between members may come in; when not, it was answered in the log already. */
-export type Admission =
-  | { readonly from: bigint }
-  | {
-      readonly from: undefined;
-      /** Who it says it is; undefined where nobody has looked. */
-      readonly sender: bigint | undefined;
-      readonly status: number;
-      readonly text: string;
-    };
-
-/** A stream that a peer has dialled. */
-export interface DialledStream {
-  readonly channel: Channel;
-  /** The peer takes messages on it, too. */
-  readonly isTwoWay: boolean;
-  /** The cluster version that the peer knows. */
-  readonly versionKnown: number;
-  readonly socket: Socket;
-  /** What came with the request. */
-  readonly head: Buffer;
-}
+/** The admitted sender with the handshake headers for the response, or the response that rejects the request. */
+export type AdmissionResult =
+  | { readonly from: bigint; readonly headers: Readonly<Record<string, string>> }
+  | { readonly rejection: Answer };
 
 export interface PeerServerOptions {
   readonly identity: PeerIdentity;
   readonly tls: TlsSource | undefined;
   readonly serverVersion: string;
-  readonly versionKnown: number;
   readonly status: () => PeerStatus;
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly log: Log;
-  /** Processes.headersFor. */
-  readonly processHeaders: (to: bigint | undefined) => Record<string, string>;
-  /** Processes.heardBy; undefined for one that is no peer. */
-  readonly processHeard: (question: ProcessQuestion) => string | undefined;
-  readonly admit: (request: IncomingMessage) => Admission;
-  readonly onStream: (from: bigint, stream: DialledStream) => void;
-  /** A peer that this member cannot dial lends a connection. */
-  readonly onLoan: (from: bigint, socket: Socket) => void;
+  readonly admit: (request: IncomingMessage) => AdmissionResult;
+  readonly onStream: (from: bigint, upgraded: UpgradedSocket) => void;
   /** Answers by itself. Called before "100 Continue" was sent: the sender waits for it. */
   readonly onSnapshot: (from: bigint, request: IncomingMessage, response: ServerResponse) => void;
-  readonly onCall: (from: bigint, method: string, request: IncomingMessage, response: ServerResponse) => void;
 }
 
 /**
@@ -93,15 +54,11 @@ export class PeerServer {
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Duplex>();
   readonly #room: PeerRoom;
-  /** Listens nowhere. */
-  readonly #lent: Server;
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
     // Most descriptors are for others than strangers.
     this.#room = new PeerRoom(Math.min(options.limits.connectionsMax, Math.ceil(descriptorsMax() / 8)));
-    this.#lent = createServer({ maxHeaderSize: options.limits.headerBytesMax, noDelay: true });
-    this.#attach(this.#lent);
   }
 
   /** Binds all addresses; the ports in use. Rejects with the system's error (EADDRINUSE), with nothing left open. */
@@ -114,11 +71,6 @@ export class PeerServer {
       await this.close(0);
       throw error;
     }
-  }
-
-  /** Answers what a peer asks on a connection that this member has dialled. */
-  serve(socket: Socket): void {
-    this.#lent.emit("connection", socket);
   }
 
   /** Takes nothing new, lets requests that run end within `graceMs`, then closes their connections. */
@@ -164,7 +116,7 @@ export class PeerServer {
     const options = {
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: limits.headersTimeoutMs,
-      // Bodies have clocks of their own: a snapshot may take hours, the body of a call may not.
+      // A snapshot may take hours, and has its own timeout.
       requestTimeout: 0,
       connectionsCheckingInterval: Math.min(1_000, limits.headersTimeoutMs),
       keepAliveTimeout: limits.keepAliveTimeoutMs,
@@ -215,12 +167,8 @@ export class PeerServer {
     request.on("error", () => {});
     response.on("error", () => {});
     const path = request.url ?? "";
-    const isCall = path.startsWith(paths.call);
-    if (!isCall && path !== paths.snapshot) {
-      const answer =
-        path === paths.stream
-          ? upgradeRequired
-          : this.#plainAnswer(request.method ?? "", path, request.headers);
+    if (path !== paths.snapshot) {
+      const answer = path === paths.stream ? upgradeRequired : this.#plainAnswer(request.method ?? "", path);
       send(request, response, answer, clock);
       return;
     }
@@ -229,92 +177,59 @@ export class PeerServer {
       return;
     }
     const admission = this.#options.admit(request);
-    if (admission.from === undefined) {
-      send(request, response, this.#refusal(admission), clock);
+    if ("rejection" in admission) {
+      send(request, response, admission.rejection, clock);
       return;
     }
     this.#room.isMembers(request.socket);
-    if (isCall) this.#options.onCall(admission.from, path.slice(paths.call.length), request, response);
-    else this.#options.onSnapshot(admission.from, request, response);
+    this.#options.onSnapshot(admission.from, request, response);
   }
 
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const path = request.url ?? "";
-    const isLoan = path === paths.loan;
-    if (path !== paths.stream && !isLoan) {
+    if (path !== paths.stream) {
       // Some clients offer HTTP/2 that way; the offer is passed over.
-      sendRaw(socket, this.#plainAnswer(request.method ?? "", path, request.headers));
+      sendRaw(socket, this.#plainAnswer(request.method ?? "", path));
       return;
     }
-    const channel = isLoan ? "urgent" : channels.find((each) => each === request.headers[CHANNEL_HEADER]);
+    const channel = channels.find((each) => each === request.headers[CHANNEL_HEADER]);
     if (request.method !== "GET" || request.headers.upgrade !== STREAM_PROTOCOL || channel === undefined) {
       sendRaw(socket, upgradeRequired);
       return;
     }
     const admission = this.#options.admit(request);
-    if (admission.from === undefined) {
-      sendRaw(socket, this.#refusal(admission));
+    if ("rejection" in admission) {
+      sendRaw(socket, admission.rejection);
       return;
     }
     this.#room.isMembers(socket);
-    socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${STREAM_PROTOCOL}\r\n` +
-        `${VERSION_KNOWN_HEADER}: ${this.#options.versionKnown}\r\n${this.#answerLines(admission.from)}\r\n`,
-    );
-    if (isLoan) {
-      this.#options.onLoan(admission.from, socket as Socket);
-      return;
-    }
-    const isTwoWay = request.headers[TWO_WAY_HEADER] === "true";
-    const versionKnown = readVersionKnown(request.headers);
+    const headers = { Connection: "Upgrade", Upgrade: STREAM_PROTOCOL, ...admission.headers };
+    const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join("")}\r\n`);
+    const { versionKnown } = decodeHandshake(request.headers);
     this.#options.onStream(admission.from, {
-      channel,
-      isTwoWay,
-      versionKnown,
       socket: socket as Socket,
       head,
+      channel,
+      versionKnown,
+      url: undefined,
     });
   }
 
-  #answerLines(to: bigint): string {
-    const { identity, status, processHeaders } = this.#options;
-    const headers = Object.entries({
-      ...answerHeaders(identity, status().past, to),
-      ...processHeaders(to),
-    });
-    return headers.map(([name, value]) => `${name}: ${value}\r\n`).join("");
-  }
-
-  #refusal({ sender, status, text }: Extract<Admission, { from: undefined }>): Answer {
-    const { identity, status: statusNow, processHeaders } = this.#options;
-    return textAnswer(status, text, {
-      ...answerHeaders(identity, statusNow().past),
-      ...processHeaders(sender),
-    });
-  }
-
-  #plainAnswer(method: string, target: string, headers: IncomingHttpHeaders): Answer {
-    const { serverVersion, identity, processHeard } = this.#options;
+  #plainAnswer(method: string, target: string): Answer {
+    const { serverVersion, identity } = this.#options;
     const path = target.split("?", 1)[0] ?? "";
-    const question = readQuestion(path, headers, identity.clusterId);
-    if (question === undefined && path !== "/version" && path !== "/members" && path !== "/health")
-      return notFound;
+    if (path !== "/version" && path !== "/members" && path !== "/health") return notFound;
     if (method !== "GET" && method !== "HEAD") return methodNotAllowed;
     const status = this.#options.status();
-    if (question !== undefined) {
-      const heard = processHeard(question);
-      if (heard === undefined) return notFound;
-      return textAnswer(200, heard, { ...answerHeaders(identity, status.past), [HEARD_HEADER]: heard });
-    }
     if (path === "/version") {
       return jsonAnswer(200, versionsJson(serverVersion, clusterVersionText(status.clusterVersion)));
     }
     if (path === "/members") {
-      const headers = answerHeaders(identity, status.past);
       return jsonAnswer(200, encodeMembers(status.members()), {
-        ...headers,
-        [LAST_INDEX_HEADER]: String(status.past.lastIndex),
-        [LED_HEADER]: String(status.isHealthy),
+        [CLUSTER_HEADER]: hexId(identity.clusterId),
+        [FROM_HEADER]: hexId(identity.memberId),
+        [FINGERPRINT_HEADER]: status.past.clusterMark,
       });
     }
     return status.isHealthy

@@ -3,7 +3,7 @@ import { type Clock, type Timer, turnEnd } from "../../lib/clock.ts";
 import { createDigest } from "../../lib/digest.ts";
 import type { Message } from "../raft/index.ts";
 import type { StateSnapshot } from "../state/index.ts";
-import { type Dialer, readRefusal, type Way } from "./dialer.ts";
+import { type Dialer, readRefusal } from "./dialer.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 import { paths } from "./headers.ts";
 import type { PeerLimits } from "./limits.ts";
@@ -17,7 +17,7 @@ const UNABLE_STATUSES: readonly (number | undefined)[] = [500, 507];
 export interface SnapshotSenderOptions {
   readonly message: Message;
   readonly state: StateSnapshot;
-  readonly ways: readonly Way[];
+  readonly urls: readonly string[];
   readonly dialer: Dialer;
   readonly headers: OutgoingHttpHeaders;
   readonly clock: Clock;
@@ -34,7 +34,7 @@ export interface SnapshotOutcome {
   readonly isPeerUnable: boolean;
 }
 
-/** The next way may be tried: this one did not take anything. */
+/** The next URL may be tried: this one did not take anything. */
 class NotReached extends Error {}
 
 /**
@@ -77,28 +77,28 @@ export class SnapshotSender {
 
   async #run(): Promise<void> {
     let reached: Error = new Error("the peer has no URL");
-    for (const way of this.#options.ways) {
+    for (const url of this.#options.urls) {
       try {
-        await this.#connect(way);
+        await this.#connect(url);
         await this.#sendAll();
         return;
       } catch (error) {
         if (!(error instanceof NotReached) || this.#failure !== undefined) throw error;
-        reached = new Error(`${typeof way === "string" ? way : "a connection lent"}: ${error.message}`);
+        reached = new Error(`${url}: ${error.message}`);
       }
     }
     throw reached;
   }
 
   /** Resolves when the peer wants the body. */
-  async #connect(way: Way): Promise<void> {
+  async #connect(url: string): Promise<void> {
     this.#throwIfOver();
     const { dialer, headers, limits } = this.#options;
     let problem: Error | undefined;
     let request: ClientRequest;
     try {
       request = dialer.request({
-        way,
+        url,
         method: "POST",
         path: paths.snapshot,
         headers: { ...headers, Expect: "100-continue", "Content-Type": "application/octet-stream" },

@@ -3,7 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Log, LogFields } from "../../lib/log.ts";
 import type { Message } from "../raft/index.ts";
 import type { StateSnapshot } from "../state/index.ts";
-import type { Dialer, Way } from "./dialer.ts";
+import type { Dialer } from "./dialer.ts";
 import { hexId, SNAPSHOT_BYTES_HEADER } from "./headers.ts";
 import type { PeerLimits } from "./limits.ts";
 import { SnapshotPauses } from "./snapshot-pauses.ts";
@@ -34,26 +34,26 @@ export class SnapshotSends {
   }
 
   /**
-   * `contentBytes`: as for PeerNetwork.sendSnapshot. `ways`: asked once, when the snapshot goes; undefined: the receiver is no
+   * `contentBytes`: as for PeerNetwork.sendSnapshot. `urls` is undefined if the receiver is not a
    * peer. What cannot be sent now is closed and told as failed; to a peer that could not keep the last one, after a pause.
    */
   send(
     message: Message,
     state: StateSnapshot,
     contentBytes: number,
-    ways: (() => readonly Way[]) | undefined,
+    urls: readonly string[] | undefined,
   ): void {
     const { clock, limits, log, dialer, headersFor, observer, onEnd } = this.#options;
     const peer = message.to;
     const running = this.#underWay.get(peer);
     // One of an earlier term is refused by its receiver anyway.
     if (running !== undefined && running.message.term < message.term) running.abort("a newer one is waiting");
-    if (ways !== undefined && this.#pauses.join(peer, () => onEnd(peer, false))) {
+    if (urls !== undefined && this.#pauses.join(peer, () => onEnd(peer, false))) {
       state.close();
       return;
     }
     const isFull = running !== undefined || this.#underWay.size >= limits.snapshotSendsMax;
-    if (ways === undefined || isFull) {
+    if (urls === undefined || isFull) {
       state.close();
       clock.defer(() => onEnd(peer, false));
       return;
@@ -63,7 +63,7 @@ export class SnapshotSends {
     const sender = new SnapshotSender({
       message,
       state,
-      ways: ways(),
+      urls,
       dialer,
       headers: { ...headersFor(peer), [SNAPSHOT_BYTES_HEADER]: contentBytes },
       clock,

@@ -33,6 +33,8 @@ export interface PeerStatus {
   readonly past: PeerPast;
   /** GET /health. */
   readonly isHealthy: boolean;
+  /** This member leads, or has heard from its leader within the election timeout. */
+  readonly hasLeaderContact: boolean;
 }
 
 export interface PeerNetworkOptions {
@@ -44,13 +46,10 @@ export interface PeerNetworkOptions {
    * added to them since. A restore makes another id.
    */
   readonly isBegunByFlags: boolean;
-  /**
-   * Marks the data directory: it was begun empty after the disk of its member was lost, and no later start may serve it. The
-   * process may end a moment later. Never rejects.
-   */
-  readonly markForgotten?: () => Promise<void>;
-  /** Where this start's flags name a peer: it may be there still, though its URLs were changed ahead of a move. */
-  readonly flaggedUrl?: (peer: bigint) => string | undefined;
+  /** Marks the data directory so that no later start serves it (the rule "superseded" in DESIGN.md). Never rejects. */
+  readonly markSuperseded?: () => Promise<void>;
+  /** The value of --initial-advertise-peer-urls. It differs from the membership between a member update and the move. */
+  readonly ownUrls: readonly string[];
   /** Needed when a listener is TLS; without it, https peers are dialled with Node's own authorities. */
   readonly tls: TlsSource | undefined;
   readonly clock: Clock;

@@ -151,7 +151,7 @@ export class Raft {
     const { type, from, term } = message;
     const name = describeMessageType(type);
     const isVoteRequest = type === messageType.vote || type === messageType.preVote;
-    if (isVoteRequest && !isTransferVote(message) && this.#isInLease()) {
+    if (isVoteRequest && !isTransferVote(message) && this.isInLease()) {
       // It has a leader and heard of it lately: who asks was cut off, or was removed and does not know it.
       const { log, settings } = state;
       state.logger.info(
@@ -174,7 +174,7 @@ export class Raft {
     return true;
   }
 
-  #isInLease(): boolean {
+  isInLease(): boolean {
     const { settings, leader, electionElapsed } = this.state;
     return settings.checkQuorum && leader !== NONE && electionElapsed < settings.electionTicks;
   }

@@ -89,6 +89,11 @@ export class RawNode {
     return this.state.leader === this.state.id;
   }
 
+  /** Whether this member leads, or has heard from its leader within the election timeout. Requires `checkQuorum`. */
+  get isInLease(): boolean {
+    return this.#raft.isInLease();
+  }
+
   get committed(): number {
     return this.state.log.committed;
   }

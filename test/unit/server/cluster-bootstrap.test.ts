@@ -4,9 +4,7 @@ import type { Member } from "../../../src/codec/index.ts";
 import {
   decideClusterStart,
   type FetchMembers,
-  newClusterOf,
   type RemoteCluster,
-  refuseOwnCluster,
 } from "../../../src/server/cluster-bootstrap.ts";
 import type { InitialMember, InitialMembers } from "../../../src/server/config/members.ts";
 import { confChangeType, encodeConfChange } from "../../../src/server/raft/index.ts";
@@ -208,23 +206,6 @@ describe("How a member begins", () => {
       );
     }
     assert.equal((await start(identity.clusterId, [])).kind, "bootstrap", "the others begin just now");
-  });
-
-  it("does not go on alone in a directory that was begun anew, where the others wait for it as a new member", async () => {
-    const flags = initial(ports, 1, "existing");
-    const { identity } = newClusterOf(flags);
-    const start = (onDisk: readonly Member[], waiting: Member): Promise<void> =>
-      refuseOwnCluster("n1.metastore", identity, onDisk, flags, async () => ({
-        clusterId: 7n,
-        members: [waiting, remoteMember(8n, 24_381, "n2")],
-      }));
-    const alone = [remoteMember(identity.memberId, 24_380, "n1")];
-    await assert.rejects(
-      start(alone, remoteMember(6n, 24_380)),
-      saying(/waits for this member, and n1.metastore/),
-    );
-    await start(alone, remoteMember(identity.memberId, 24_380));
-    await start([...alone, remoteMember(8n, 24_381)], remoteMember(6n, 24_380));
   });
 
   it("does not start a new cluster where there is another one, and says so where there is only another's mistake yet", async () => {

@@ -318,14 +318,14 @@ describe("A member among others", () => {
   });
 
   it("goes on when one peer says that it was removed, for as long as it has a leader", async () => {
-    network.handler.removed();
+    network.handler.mustStop({ kind: "removed" });
     depose();
     await follow(200);
-    network.handler.removed();
+    network.handler.mustStop({ kind: "removed" });
     assert.equal(world.member.failures.length, 0);
     await world.pass(5_000);
     assert.equal(world.node.leaderId, 0n);
-    network.handler.removed();
+    network.handler.mustStop({ kind: "removed" });
     assert.match(world.member.failures[0]?.message ?? "", /permanently removed/);
   });
 

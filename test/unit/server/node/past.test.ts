@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
 import { Past } from "../../../../src/server/node/past.ts";
-import { MemoryLog } from "../../../../src/server/raft/index.ts";
+import { confChangeType, encodeConfChange, entryType, MemoryLog } from "../../../../src/server/raft/index.ts";
 import { clusterMarkOf } from "../../../../src/server/state/cluster-mark.ts";
-import { encodeCommand } from "../../../../src/server/state/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
+import { encodeCommand, encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../sim/member.ts";
 
 const id = { proposer: 1n, runId: 50, sequence: 1 };
@@ -16,29 +15,21 @@ const members = [1n, 2n, 3n].map(
 );
 const entry = (index: number, term: number) => ({ index, term, type: 0, data: new Uint8Array(0) }) as const;
 
-function pastOf(
-  options: {
-    readonly snapshotIndex?: number;
-    readonly connected?: readonly bigint[];
-    readonly commit?: number;
-  } = {},
-) {
-  const { snapshotIndex = 0, connected = [], commit = 0 } = options;
-  const clock = new SimClock();
+function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: number } = {}) {
+  const { snapshotIndex = 0, commit = 0 } = options;
   const state = createState();
   state.membership.restore({ members, removed: [], votersToBe: [] });
   const log = new MemoryLog();
   if (snapshotIndex > 0) log.reset(snapshotIndex, 4);
   const past = new Past({
-    ...{ memberId: 1n, state, log, clock },
+    ...{ memberId: 1n, state, log },
     recovered: {
       hardState: { commit },
       entries: [],
       snapshot: snapshotIndex === 0 ? undefined : { index: snapshotIndex },
     },
-    isConnected: (peer) => connected.includes(peer),
   });
-  return { past, state, log, clock };
+  return { past, state, log };
 }
 
 describe("The past of a member", () => {
@@ -84,56 +75,20 @@ describe("The past of a member", () => {
     assert.ok(!past.hasStarted(2n));
   });
 
-  it("ends this member for most of the voters, and not for one, for who is no voter, or for who is connected", () => {
-    const { past } = pastOf();
-    assert.equal(past.majorityWithout(2n), undefined);
-    assert.equal(past.majorityWithout(2n), undefined);
-    assert.equal(past.majorityWithout(9n), undefined);
-    assert.deepEqual(past.majorityWithout(3n), members.slice(1));
-    const { past: other } = pastOf({ connected: [2n] });
-    assert.equal(other.majorityWithout(2n), undefined);
-    assert.equal(other.majorityWithout(3n), undefined);
-  });
-
-  it("never ends a learner for the only voter, which may have lost its disk", () => {
-    const { past, state } = pastOf();
-    const [learner, voter] = members as [Member, Member];
-    state.membership.restore({
-      members: [{ ...learner, isLearner: true }, voter],
-      removed: [],
-      votersToBe: [],
-    });
-    for (let i = 0; i < 3; i++) assert.equal(past.majorityWithout(voter.id), undefined);
-  });
-
-  it("does not add up strangers of different times: the first was given its right data since, and is away now", () => {
-    const { past, clock } = pastOf();
-    assert.equal(past.majorityWithout(2n), undefined);
-    clock.advance(60_000);
-    assert.equal(past.majorityWithout(3n), undefined);
-    clock.advance(1_000);
-    assert.deepEqual(past.majorityWithout(2n), members.slice(1));
-  });
-
-  it("ends this member for nobody who is found where members were before a move that is not applied yet", () => {
+  it("is replayed once the commit index found at startup is applied", () => {
     const { past, state } = pastOf({ commit: 2 });
-    for (const peer of [2n, 3n, 2n, 3n]) assert.equal(past.majorityWithout(peer), undefined);
+    assert.ok(!past.isReplayed);
     state.enter({ index: 2, term: 2 });
-    assert.equal(past.majorityWithout(2n), undefined);
-    assert.deepEqual(past.majorityWithout(3n), members.slice(1));
+    assert.ok(past.isReplayed);
   });
 
-  it("takes another process of the member for a living one when a peer has spoken of it for ten seconds, and no sooner", () => {
-    const { past, clock } = pastOf();
-    const told = (): boolean => past.isTwinAlive(2n);
-    assert.ok(!told());
-    clock.advance(9_000);
-    assert.ok(!told(), "nobody spoke of it meanwhile: it begins anew");
-    for (let i = 0; i < 9; i++) {
-      clock.advance(1_000);
-      assert.ok(!told());
-    }
-    clock.advance(1_000);
-    assert.ok(told());
+  it("makes it the only voter without a peer only if no entry, applied or not, mentions that peer", () => {
+    const { past, state, log } = pastOf();
+    assert.ok(!past.isOnlyVoterWithout(9n) && !past.hasRemovedMembers);
+    state.membership.restore({ members: members.slice(0, 1), removed: [2n], votersToBe: [] });
+    assert.ok(past.isOnlyVoterWithout(9n) && !past.isOnlyVoterWithout(2n) && past.hasRemovedMembers);
+    const change = { type: confChangeType.addNode, nodeId: 4n, context: encodePeerUrls(["http://m4:2380"]) };
+    log.append([{ ...entry(1, 2), type: entryType.confChange, data: encodeConfChange(change) }]);
+    assert.ok(!past.isOnlyVoterWithout(4n) && !past.isOnlyVoterWithout(9n));
   });
 });

@@ -1,19 +1,12 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { connect, type PeerCertificate } from "node:tls";
-import { fileURLToPath } from "node:url";
-import { isCertificateOf } from "../../../../src/server/peer/certificate.ts";
-import type { TlsSource } from "../../../../src/tls/index.ts";
-import { certificate } from "../../tls/tls-world.ts";
-import { memberHeaders, PeerWorld, until } from "./peer-world.ts";
-
-const pem = (name: string): Buffer =>
-  readFileSync(fileURLToPath(new URL(`../../../suites/tls/${name}`, import.meta.url)));
-/** Made out to localhost and 127.0.0.1. */
-const cert = pem("localhost.cert.pem");
-const key = pem("localhost.key.pem");
-const mutual: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } };
+import { credentialOf, isCertificateOf } from "../../../../src/server/peer/certificate.ts";
+import type { CertifiedKey, TlsSource } from "../../../../src/tls/index.ts";
+import { authority, certificate } from "../../tls/tls-world.ts";
+import { introduce, PeerWorld, streamRequest, type TestMember, until } from "./peer-world.ts";
 
 describe("The certificate of a member", () => {
   const madeOutTo = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
@@ -53,29 +46,84 @@ describe("The certificate of a member", () => {
     );
   });
 
-  describe("where members must show one", () => {
+  it("can belong to a member only if it names a host and allows server authentication", async () => {
+    const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
+    const source = (rules: Partial<TlsSource["rules"]> = {}, dialling?: CertifiedKey): TlsSource => ({
+      rules: { isClientCertRequired: true, ...rules },
+      material: { cert: "", key: "", dialling },
+    });
+    const [client, host] = [await madeOutTo("alice"), await madeOutTo("m2", "b.example")];
+    const clientOnly = { ...host, ext_key_usage: ["1.3.6.1.5.5.7.3.2"] };
+    for (const [tls, shown, expected] of [
+      [source(), await madeOutTo("m1"), "member"],
+      [source(), host, "host"],
+      [source(), client, "client"],
+      [source(), clientOnly, "client"],
+      [source({}, await certificate("dialling")), clientOnly, "host"],
+      [source({ allowedNames: ["alice"] }), client, "host"],
+      [source({ isAnyNameTaken: true }), client, "member"],
+      [source({ isClientCertRequired: false }), client, "member"],
+    ] as const) {
+      assert.equal(credentialOf(tls, shown, claimed), expected, JSON.stringify([tls.rules, shown.subject]));
+    }
+  });
+
+  describe("on a listener that requires one", () => {
     const world = new PeerWorld();
     afterEach(() => world.close());
 
-    it("lets nobody speak for a member to whom it is not made out, unless any name is taken", async () => {
-      const ask = async (peerUrl: string, isAnyNameTaken: boolean): Promise<string> => {
-        const tls = { ...mutual, rules: { ...mutual.rules, isAnyNameTaken } };
-        const member = await world.member(1n, { tls, listen: [{ host: "127.0.0.1", port: 0, isTls: true }] });
-        member.network.setPeers([{ id: 2n, peerUrls: [peerUrl] }]);
-        member.network.start(member.handler);
-        const { port } = new URL(member.url);
-        const socket = connect({ port: Number(port), host: "127.0.0.1", ca: cert, cert, key });
-        let answer = "";
-        socket.on("error", () => {});
-        socket.on("data", (chunk) => (answer += chunk));
-        socket.write(`POST /raft/call/x HTTP/1.1\r\nContent-Length: 0\r\n${memberHeaders(2n, 1n)}\r\n`);
-        await until(() => answer.includes("\r\n\r\n"), "an answer");
-        socket.destroy();
-        return answer.split("\r\n", 1)[0] ?? "";
+    /** Returns the status of the response to a request that is sent with the given certificate. */
+    async function statusOf(member: TestMember, shown: CertifiedKey, request: string): Promise<string> {
+      const { cert, key } = shown;
+      const socket = connect({
+        port: member.network.ports[0] ?? 0,
+        host: "127.0.0.1",
+        rejectUnauthorized: false,
+        cert,
+        key,
+      });
+      let response = "";
+      socket.on("error", () => {});
+      socket.on("data", (chunk) => (response += chunk));
+      socket.write(request);
+      await until(() => response.includes("\r\n\r\n"), "a response");
+      socket.destroy();
+      return response.slice(9, 12);
+    }
+
+    it("does not let a client certificate of the same CA connect, stop the member or make it dial", async () => {
+      const ca = await authority("CA");
+      const material = { ...(await certificate("m1", { authority: ca })), ca: Buffer.from(ca.cert) };
+      let [marks, dials] = [0, 0];
+      const member = await world.member(1n, {
+        ...{
+          tls: { rules: { isClientCertRequired: true }, material },
+          markSuperseded: async () => void marks++,
+        },
+        listen: [{ host: "127.0.0.1", port: 0, isTls: true }],
+      });
+      member.past = { ...member.past, clusterMark: "x", markHeld: "x", isOnlyVoterWithout: () => true };
+      member.hasLeaderContact = false;
+      introduce(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
+      const bait = createServer(() => dials++).unref();
+      await once(bait.listen(0, "127.0.0.1"), "listening");
+      const claims = {
+        ...{
+          "X-Metastore-Cluster-Mark": "y",
+          "X-Metastore-Has-Started": "true",
+          "X-Metastore-Is-Led": "true",
+        },
+        "X-Peer-URLs": `http://127.0.0.1:${(bait.address() as AddressInfo).port}`,
       };
-      assert.equal(await ask("https://127.0.0.1:1", false), "HTTP/1.1 200 OK");
-      assert.equal(await ask("https://other.invalid:1", false), "HTTP/1.1 403 Forbidden");
-      assert.equal(await ask("https://other.invalid:1", true), "HTTP/1.1 200 OK");
+      const alice = await certificate("alice", { authority: ca, hosts: [] });
+      for (const from of [2n, 0x1234n]) {
+        for (const headers of [{}, claims])
+          assert.equal(await statusOf(member, alice, streamRequest(from, 1n, headers)), "403");
+      }
+      const added = await certificate("m3", { authority: ca });
+      assert.equal(await statusOf(member, added, streamRequest(3n, 1n)), "101");
+      bait.close();
+      assert.deepEqual([member.handler.stops, marks, dials], [[], 0, 0]);
     });
   });
 });

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { Dialer } from "../../../../src/server/peer/dialer.ts";
-import { fetchMembers, peerLimits } from "../../../../src/server/peer/index.ts";
+import { fetchMembers } from "../../../../src/server/peer/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import type { TlsSource } from "../../../../src/tls/index.ts";
 import {
@@ -28,7 +28,7 @@ const listen = [{ host: "127.0.0.1", port: 0, isTls: true }];
 
 describe("Dialling other members", () => {
   it("refuses URLs that are none: MemberUpdate takes any text", () => {
-    const dialer = new Dialer(undefined, peerLimits);
+    const dialer = new Dialer(undefined);
     for (const url of [
       "",
       "http://",
@@ -43,28 +43,22 @@ describe("Dialling other members", () => {
       "http://host:1\r\nX: y",
       `http://${"a".repeat(300)}:1`,
     ]) {
-      assert.throws(
-        () => dialer.request({ way: url, method: "GET", path: "/", headers: {} }),
-        /is no URL/,
-        url,
-      );
+      assert.throws(() => dialer.request({ url, method: "GET", path: "/", headers: {} }), /is no URL/, url);
     }
-    dialer.close();
   });
 
   it("reaches IPv4 and IPv6 addresses, names, and a slash at the end", () => {
-    const dialer = new Dialer(undefined, peerLimits);
+    const dialer = new Dialer(undefined);
     for (const url of [
       "http://127.0.0.1:1",
       "http://[::1]:1",
       "http://my-host_1.example:1",
       "http://localhost:1/",
     ]) {
-      const request = dialer.request({ way: url, method: "GET", path: "/", headers: {} });
+      const request = dialer.request({ url, method: "GET", path: "/", headers: {} });
       request.on("error", () => {});
       request.destroy();
     }
-    dialer.close();
   });
 
   describe("over TLS", () => {

@@ -8,13 +8,10 @@ describe("The limits between members", () => {
     assert.ok(peerLimits.bulkQueueBytesMax > peerLimits.frameBytesTarget);
   });
 
-  it("leave a process the time to connect once the others have answered for it", () => {
-    assert.ok(peerLimits.processClaimMs > peerLimits.processQuestionMs + peerLimits.redialMsMax);
-    const deadLinkMs = peerLimits.linkHeartbeatMs * peerLimits.linkSilenceHeartbeatsMax;
-    assert.ok(
-      deadLinkMs + peerLimits.processClaimMs + peerLimits.redialMsMax < 10_000,
-      "a restart is let in before it takes itself for a copy",
-    );
+  it("admit a restarted process before it takes itself for a duplicate", () => {
+    const { processSilenceMs, redialMsMax, duplicateReportMsMin, linkHeartbeatMs } = peerLimits;
+    assert.ok(processSilenceMs > linkHeartbeatMs, "an idle connection is not silent");
+    assert.ok(processSilenceMs + 2 * redialMsMax < duplicateReportMsMin);
   });
 
   it("notice a dead link within five seconds", () => {

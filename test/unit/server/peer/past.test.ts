@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
+import { unknownPast } from "../../../../src/server/node/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-world.ts";
 
@@ -8,11 +9,14 @@ const past = (
   started: readonly bigint[] = [],
   markHeld: string | undefined = clusterMark,
 ) => ({
-  ...{ clusterMark, markHeld, isRestored: false, lastIndex: 0 },
+  ...{ ...unknownPast, clusterMark, markHeld },
   hasStarted: (peer: bigint) => started.includes(peer),
 });
 
 const atBeginning = { ...past(""), markHeld: undefined };
+
+const hasSeenOtherCluster = ({ log }: TestMember): boolean =>
+  log.lines.some(({ fields }) => /the data of another cluster/.test(String(fields["reason"])));
 
 describe("What members tell each other of the past", () => {
   const world = new PeerWorld();
@@ -32,12 +36,12 @@ describe("What members tell each other of the past", () => {
       second.network.setPeers([{ id: first.id, peerUrls: [] }]);
       second.network.start(second.handler);
       introduce(first, [stale, empty]);
-      await until(() => empty.handler.losses > 0, "told");
+      await until(() => empty.handler.stops.length > 0, "told");
       stale.network.send([message(messageType.vote, 1n, 2n, { term: 9 })]);
       empty.network.send([message(messageType.vote, 2n, 1n, { term: 9 })]);
       await delay(50);
       assert.deepEqual([stale.handler.messages, empty.handler.messages], [[], []]);
-      assert.equal(stale.handler.losses, 0);
+      assert.equal(stale.handler.stops.length, 0);
     });
   }
 
@@ -46,8 +50,8 @@ describe("What members tell each other of the past", () => {
     members[0].past = past("x", [1n, 2n]);
     members[1].past = { ...atBeginning, isRestored: true };
     for (const member of members) introduce(member, members);
-    await until(() => members[1].handler.strangers.length > 0, "told");
-    assert.equal(members[1].handler.losses, 0);
+    await until(() => hasSeenOtherCluster(members[1]), "told");
+    assert.equal(members[1].handler.stops.length, 0);
     assert.ok(!isConnected(members[1], 1n));
   });
 
@@ -56,7 +60,7 @@ describe("What members tell each other of the past", () => {
     members[0].past = past("x", [1n, 2n]);
     members[1].past = past("", [], "y");
     for (const member of members) introduce(member, members);
-    await until(() => members[1].handler.strangers.length > 0, "told");
+    await until(() => hasSeenOtherCluster(members[1]), "told");
     assert.ok(!isConnected(members[1], 1n));
   });
 
@@ -74,7 +78,7 @@ describe("What members tell each other of the past", () => {
     for (const member of members) introduce(member, members);
     await until(() => isConnected(members[0], 2n) && isConnected(members[1], 1n), "connected");
     assert.deepEqual(
-      members.map(({ handler }) => handler.losses),
+      members.map(({ handler }) => handler.stops.length),
       [0, 0],
     );
   });
@@ -84,7 +88,7 @@ describe("What members tell each other of the past", () => {
     members[0].past = past("x");
     members[1].past = past("y");
     for (const member of members) introduce(member, members);
-    await until(() => members.every(({ handler }) => handler.strangers.length > 0), "told");
+    await until(() => members.every(hasSeenOtherCluster), "told");
     await delay(50);
     assert.ok(!isConnected(members[0], 2n) && !isConnected(members[1], 1n));
     for (const { log, id } of members) {
@@ -97,42 +101,28 @@ describe("What members tell each other of the past", () => {
     }
   });
 
-  it("counts nobody for a stranger whose old address belongs to a member of some other cluster by now", async () => {
+  it("stops a member for a majority with another fingerprint only at the URLs of the membership", async () => {
     const self = await world.member(1n);
-    const other = { memberId: 9n, clusterId: 0xbeefn };
-    const [elsewhere, third] = [await world.member(2n, { identity: other }), await world.member(3n)];
-    self.past = past("x");
-    for (const member of [elsewhere, third]) {
-      member.past = past("y");
-      member.network.start(member.handler);
+    const others = [await world.member(2n), await world.member(3n)];
+    self.members.push(...others.flatMap(({ members }) => members));
+    for (const other of others) introduce(other, [{ ...self, url: "http://127.0.0.1:1" }]);
+    introduce(self, others);
+    await until(() => isConnected(self, 2n) && isConnected(self, 3n), "connected");
+    // The membership moves both peers, and a new cluster takes over their addresses.
+    self.network.setPeers(others.map(({ id }) => ({ id, peerUrls: ["http://127.0.0.1:1"] })));
+    self.past = { ...past("x"), isReplayed: true };
+    for (const { id, network } of others) {
+      await network.close();
+      const listen = [{ host: "127.0.0.1", port: network.ports[0] ?? 0, isTls: false }];
+      const successor = await world.member(id, { listen });
+      successor.past = past("y");
+      introduce(successor, []);
+      await until(() => hasSeenOtherCluster(successor), "dialled at the former address");
     }
-    // Where member 2 was there is one of another cluster; where member 4 was, one that is not it.
-    self.network.setPeers([
-      { id: 2n, peerUrls: [elsewhere.url] },
-      { id: 4n, peerUrls: [third.url] },
-    ]);
-    self.network.start(self.handler);
-    const refusals = (): number => self.log.count("cannot connect to peer; trying again");
-    await until(() => refusals() >= 2, "both refused");
     await delay(50);
-    assert.deepEqual(self.handler.strangers, []);
-  });
-
-  it("does not take for the peer's cluster what was begun anew where the peer was before", async () => {
-    const successor = await world.member(2n);
-    const moved = await world.member(1n, { flaggedUrl: () => successor.url });
-    moved.past = past("x");
-    successor.past = past("y");
-    successor.network.start(successor.handler);
-    moved.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
-    moved.network.start(moved.handler);
-    const isRefused = (): boolean => moved.log.lines.some(({ fields }) => fields["url"] === successor.url);
-    await until(isRefused, "dialled");
-    await delay(50);
-    assert.deepEqual(moved.handler.strangers, []);
-    assert.ok(!isConnected(moved, 2n));
-    moved.network.setPeers([{ id: 2n, peerUrls: [successor.url] }]);
-    await until(() => moved.handler.strangers.length > 0, "told, as that is where the peer says that it is");
+    assert.equal(self.handler.stops.length, 0);
+    self.network.setPeers(others.map(({ id, url }) => ({ id, peerUrls: [url] })));
+    await until(() => self.handler.stops[0]?.kind === "otherCluster", "stopped");
   });
 
   it("does not hold members apart where one has no mark, as after an upgrade", async () => {

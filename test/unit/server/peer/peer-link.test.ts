@@ -7,6 +7,7 @@ import {
   message,
   PeerWorld,
   rawStream,
+  streamAcceptance,
   type TestMember,
   until,
 } from "./peer-world.ts";
@@ -92,15 +93,16 @@ describe("The link to a peer", () => {
   it("says once what is wrong, and says it when it is right again", async () => {
     const a = await world.member(1n);
     const b = await world.member(2n);
-    // b has known a once and no more, so it answers 404 at every attempt.
-    b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
-    b.network.setPeers([]);
+    // Member b has a leader and does not know a, so it responds with 404 to every attempt.
     introduce(a, [a, b]);
     b.network.start(b.handler);
     await until(() => a.log.count("cannot connect to peer; trying again") > 0, "said");
     await delay(200);
     assert.equal(a.log.count("cannot connect to peer; trying again"), 1);
-    assert.match(String(a.log.lines[0]?.fields["reason"]), /^answered 404: the sender 1 is no member/);
+    assert.match(
+      String(a.log.lines[0]?.fields["reason"]),
+      /^answered 404: the sender 1 is not a known member/,
+    );
     b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
     await until(() => isConnected(a, 2n), "connected");
     assert.equal(a.log.count("connected to peer"), 1);
@@ -156,9 +158,7 @@ describe("The link to a peer", () => {
     server.on("upgrade", (_request, socket) => {
       socket.on("error", () => {});
       socket.pause();
-      socket.write(
-        "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: metastore-raft\r\n\r\n",
-      );
+      socket.write(streamAcceptance(2n, 1n));
       sockets.push(socket);
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -172,12 +172,24 @@ describe("The link to a peer", () => {
     };
   }
 
-  it("is not kept up by the streams that the peer dials: each direction stands for itself", async () => {
-    const a = await world.member(1n);
+  it("dials up to announcedUrlsMax URLs that the peer announces while its member URLs do not respond", async () => {
+    const ownUrls: string[] = [];
+    const a = await world.member(1n, { limits: { announcedUrlsMax: 1 } });
+    const b = await world.member(2n, { ownUrls });
+    ownUrls.push(b.url, "http://127.0.0.1:2");
+    introduce(a, [{ ...b, url: "http://127.0.0.1:1" }]);
+    introduce(b, [a]);
+    await until(() => a.observer.count("roundTrip", 2n) > 0, "dialled where the peer listens");
+    assert.ok(!a.log.lines.some(({ fields }) => fields["url"] === ownUrls[1]));
+  });
+
+  it("is connected only while both channels have a connection", async () => {
+    const a = await world.member(1n, { limits: { linkHeartbeatMs: 60_000 } });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     a.network.start(a.handler);
     await rawStream(a, 2n);
-    await rawStream(a, 2n, "bulk");
     assert.ok(!isConnected(a, 2n));
+    await rawStream(a, 2n, "bulk");
+    assert.ok(isConnected(a, 2n));
   });
 });

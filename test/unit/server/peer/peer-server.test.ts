@@ -48,7 +48,7 @@ describe("The listener for peers", () => {
     const { url } = await world.member(1n, {
       status: () => ({
         ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-        ...{ past: unknownPast, isHealthy: false },
+        ...{ past: unknownPast, isHealthy: false, hasLeaderContact: false },
       }),
     });
     const health = await fetch(`${url}/health`);
@@ -74,7 +74,6 @@ describe("The listener for peers", () => {
     assert.equal(post.status, 405);
     assert.equal(post.headers.get("allow"), "GET");
     assert.equal((await fetch(`${url}/raft/snapshot`)).status, 405);
-    assert.equal((await fetch(`${url}/raft/call/x`)).status, 405);
     assert.equal((await fetch(`${url}/raft/stream`)).status, 426);
     const head = await fetch(`${url}/version`, { method: "HEAD" });
     assert.equal(head.status, 200);
@@ -111,10 +110,8 @@ describe("The listener for peers", () => {
     for (const [request, status] of answers) {
       assert.equal(statusOf(await rawRequest(url, request)), status, request);
     }
-    for (const path of ["/raft/snapshot", "/raft/call/x"]) {
-      const post = `POST ${path} HTTP/1.1\r\nContent-Length: 1\r\n${memberHeaders(3n, 1n)}\r\nx`;
-      assert.equal(statusOf(await rawRequest(url, post)), 404, path);
-    }
+    const post = `POST /raft/snapshot HTTP/1.1\r\nContent-Length: 1\r\n${memberHeaders(3n, 1n)}\r\nx`;
+    assert.equal(statusOf(await rawRequest(url, post)), 404);
   });
 
   it("logs each refusal once, not with each attempt", async () => {

@@ -9,6 +9,7 @@ import {
   type Peer,
   type PeerHandler,
   type PeerPast,
+  type StopReason,
   unknownPast,
 } from "../../../../src/server/node/index.ts";
 import {
@@ -33,6 +34,7 @@ export const quickLimits = {
   redialMsMin: 5,
   redialMsMax: 40,
   dialTimeoutMs: 500,
+  dialStaggerMs: 200,
   closeGraceMs: 100,
   makeRoomMsMax: 120,
 } as const;
@@ -84,12 +86,7 @@ export class RecordingHandler implements PeerHandler {
   readonly gonePeers: bigint[] = [];
   readonly snapshotsSent: { peer: bigint; succeeded: boolean }[] = [];
   readonly snapshots: { message: Message; chunks: Buffer[] }[] = [];
-  removals = 0;
-  /** How often it was told that its data is lost. */
-  losses = 0;
-  readonly strangers: bigint[] = [];
-  /** Who is connected with another process of the member. */
-  readonly twinned: bigint[] = [];
+  readonly stops: StopReason[] = [];
   /** What the two methods that answer do; tests put theirs in place. */
   onSnapshot: PeerHandler["receiveSnapshot"] = async (received, chunks) => {
     const all: Buffer[] = [];
@@ -123,24 +120,8 @@ export class RecordingHandler implements PeerHandler {
     return this.onCall(from, method, body);
   }
 
-  removed(): void {
-    this.removals++;
-  }
-
-  startedBefore(): void {
-    this.losses++;
-  }
-
-  pastForgotten(): void {
-    this.losses++;
-  }
-
-  otherCluster(peer: bigint): void {
-    this.strangers.push(peer);
-  }
-
-  runsTwice(peer: bigint): void {
-    this.twinned.push(peer);
+  mustStop(reason: StopReason): void {
+    this.stops.push(reason);
   }
 }
 
@@ -205,6 +186,7 @@ export interface TestMember {
   /** What its log says that all members know. */
   clusterVersion: number;
   past: PeerPast;
+  hasLeaderContact: boolean;
 }
 
 /** Members over real sockets on this computer; `close` ends them all. */
@@ -216,11 +198,12 @@ export class PeerWorld {
     const observer = new RecordingObserver();
     const removedIds = new Set<bigint>();
     const members: Member[] = [];
-    const member = { clusterVersion: 0, past: unknownPast };
+    const member = { clusterVersion: 0, past: unknownPast, hasLeaderContact: true };
     const network = await createPeerNetwork({
       identity: { memberId: id, clusterId: CLUSTER_ID },
       listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
       isBegunByFlags: true,
+      ownUrls: [],
       tls: undefined,
       clock: new SystemClock(),
       prng: createPrng(Number(id % 1_000n)),
@@ -233,6 +216,7 @@ export class PeerWorld {
         clusterVersion: member.clusterVersion,
         past: member.past,
         isHealthy: true,
+        hasLeaderContact: member.hasLeaderContact,
       }),
       observer,
       ...options,
@@ -340,6 +324,12 @@ export function streamRequest(
 ): string {
   const upgrade = { Connection: "Upgrade", Upgrade: "metastore-raft", "X-Raft-Stream": "urgent" };
   return `GET /raft/stream HTTP/1.1\r\n${memberHeaders(from, to, { ...upgrade, ...others })}\r\n`;
+}
+
+/** The response with which member `from` accepts a stream of member `to`. */
+export function streamAcceptance(from: bigint, to: bigint): string {
+  const upgrade = { Connection: "Upgrade", Upgrade: "metastore-raft" };
+  return `HTTP/1.1 101 Switching Protocols\r\n${memberHeaders(from, to, upgrade)}\r\n`;
 }
 
 /** A stream into `member` that says it comes from `from`, accepted. */

@@ -77,6 +77,7 @@ describe("Snapshots on their way to peers", () => {
     const state = stateOf(endless());
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), state);
     await until(() => held.begun === 1, "begun");
+    a!.removedIds.add(2n);
     a!.network.setPeers([]);
     await until(() => a!.handler.snapshotsSent.length === 1, "told");
     assert.equal(a!.handler.snapshotsSent[0]!.succeeded, false);

@@ -28,7 +28,7 @@ describe("Members of different builds", () => {
     const refused = "cannot connect to peer; trying again";
     await until(() => textsOf(old, refused).length > 0 && textsOf(fresh, refused).length > 0, "both say so");
     assert.match(textsOf(old, refused)[0]!, /answered 412: incompatible version: the cluster is at 3\.7\.0/);
-    assert.match(textsOf(fresh, refused)[0]!, /does not know the cluster version 3\.7\.0/);
+    assert.match(textsOf(fresh, refused)[0]!, /the cluster is at 3\.7\.0, which member 1 does not support/);
     fresh.network.send([message(messageType.app, 2n, 1n)]);
     let isClosed = false;
     const snapshot = message(messageType.snap, 2n, 1n);

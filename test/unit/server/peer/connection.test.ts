@@ -30,7 +30,7 @@ describe("A stream that a peer dialled", () => {
     new FrameReader(1_000, (payload) => pongs.push(decodeFrame(payload, noBounds).pong)).push(
       stream.received,
     );
-    assert.deepEqual(pongs, [41]);
+    assert.equal(pongs.at(-1), 41);
     stream.received = Buffer.alloc(0);
     const long = frameOf(
       message(messageType.app, 2n, 1n, {
@@ -141,9 +141,28 @@ describe("A stream that a peer dialled", () => {
     assert.equal(member.observer.count("receiveFailed", 2n), 0);
   });
 
+  it("drops responses beyond callQueueBytesMax for a peer that reads nothing", async () => {
+    const member = await listener({ linkHeartbeatMs: 60_000, callQueueBytesMax: 1_000_000 });
+    const stream = await rawStream(member, 2n);
+    stream.socket.pause();
+    let executed = 0;
+    member.handler.onCall = async () => {
+      executed++;
+      return Buffer.alloc(1_000_000);
+    };
+    for (let id = 1; id <= 60; id++) {
+      const call = { id, method: "ask", body: Buffer.alloc(0), error: "" };
+      stream.socket.write(encodeFrame({ messages: [], ping: 0, pong: 0, call }));
+    }
+    await until(() => executed === 60, "all calls are executed");
+    assert.ok(member.observer.count("sent", 2n) < 30_000_000);
+    stream.socket.destroy();
+  });
+
   it("ends when its peer leaves the cluster", async () => {
     const member = await listener();
     const stream = await rawStream(member, 2n);
+    member.removedIds.add(2n);
     member.network.setPeers([]);
     await until(() => stream.isClosed, "closed");
   });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { SystemClock, type Timer } from "../../../src/lib/clock.ts";
 import { silentLog } from "../../../src/lib/log.ts";
+import { BootstrapCheck } from "../../../src/server/bootstrap-check.ts";
 import { newClusterOf, type RemoteCluster } from "../../../src/server/cluster-bootstrap.ts";
 import { defaultClusterToken, type InitialMembers } from "../../../src/server/config/index.ts";
-import { OldCluster } from "../../../src/server/old-cluster.ts";
 
 const members = ["a", "b", "c"].map((name) => ({ name, peerUrls: [`http://${name}:2380`] }));
 const initial: InitialMembers = { self: members[0]!, members, state: "new", token: "anew" };
@@ -28,7 +28,7 @@ describe("A member without data that finds an old cluster", () => {
         return super.after(0, fn);
       }
     })();
-    const cluster = new OldCluster(flags, async ([url]) => {
+    const cluster = new BootstrapCheck(flags, async ([url]) => {
       const answer = looks[0]![url === "http://b:2380" ? 0 : 1];
       if (answer === undefined) throw new Error("connection refused");
       return answer;

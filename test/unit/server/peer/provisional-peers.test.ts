@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import { messageType } from "../../../../src/server/raft/index.ts";
+import {
+  introduce,
+  isConnected,
+  message,
+  PeerWorld,
+  peersOf,
+  snapshotMessage,
+  stateOf,
+  type TestMember,
+  until,
+} from "./peer-world.ts";
+
+describe("A member whose membership is out of date", () => {
+  const world = new PeerWorld();
+  afterEach(() => world.close());
+
+  /** Member 1 has no leader and knows no other member. Member 3 was added later and leads. */
+  async function behindAndLeader(): Promise<[TestMember, TestMember]> {
+    const [behind, leader] = [await world.member(1n), await world.member(3n)];
+    behind.hasLeaderContact = false;
+    introduce(behind, []);
+    introduce(leader, [behind]);
+    await until(() => isConnected(behind, 3n) && isConnected(leader, 1n), "connected");
+    behind.hasLeaderContact = true;
+    return [behind, leader];
+  }
+
+  it("exchanges messages, calls and a snapshot with an unknown leader without dialling it", async () => {
+    const [behind, leader] = await behindAndLeader();
+    leader.network.send([message(messageType.app, 3n, 1n)]);
+    leader.network.sendSnapshot(snapshotMessage(3n, 1n), stateOf([Buffer.from("x")]));
+    behind.network.send([message(messageType.appResp, 1n, 3n)]);
+    assert.equal(String(await behind.network.call(3n, "ask", Buffer.from("x"), 5_000)), "ask:x");
+    const counts = () =>
+      [behind.handler.messages, behind.handler.snapshots, leader.handler.messages].map(
+        ({ length }) => length,
+      );
+    await until(() => counts().join() === "1,1,1", "all have arrived");
+    assert.equal(behind.observer.count("roundTrip", 3n), 0);
+  });
+
+  it("stays connected to its leader while it replays a membership without the leader", async () => {
+    const [joiner, leader] = (await world.cluster(2)) as [TestMember, TestMember];
+    joiner.network.setPeers([]);
+    leader.network.send([message(messageType.app, 2n, 1n)]);
+    await until(() => joiner.handler.messages.length === 1, "the rest of the log");
+  });
+
+  it("dials a provisional peer once the log adds it", async () => {
+    const [behind, leader] = await behindAndLeader();
+    behind.network.setPeers(peersOf([leader], 1n));
+    await until(() => behind.observer.count("roundTrip", 3n) > 0, "dialled");
+  });
+
+  it("disconnects a provisional peer once the log removes it", async () => {
+    const [behind, leader] = await behindAndLeader();
+    behind.removedIds.add(3n);
+    behind.network.setPeers([]);
+    await until(
+      () => leader.handler.stops.some(({ kind }) => kind === "removed"),
+      "the peer learns of its removal",
+    );
+  });
+
+  it("marks its data directory and stops if it is the only voter and an added member connects", async () => {
+    let marks = 0;
+    const rolledBack = await world.member(1n, { markSuperseded: async () => void marks++ });
+    const added = await world.member(2n);
+    const past = { ...added.past, clusterMark: "x", markHeld: "x", hasStarted: () => true };
+    [rolledBack.past, added.past] = [{ ...past, isOnlyVoterWithout: () => true }, past];
+    introduce(rolledBack, []);
+    introduce(added, [rolledBack]);
+    await until(() => rolledBack.handler.stops.length > 1, "stopped");
+    assert.deepEqual(
+      [rolledBack.handler.stops[0], marks, added.handler.stops],
+      [{ kind: "superseded" }, 1, []],
+    );
+  });
+});
