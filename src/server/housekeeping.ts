@@ -1,3 +1,4 @@
+import { isDiskFull } from "../lib/errors.ts";
 import type { Log } from "../lib/log.ts";
 import type { MemberStorage } from "./member-storage.ts";
 import { AutoCompactor, CorruptionCheck, type MemberNode, QuotaKeeper } from "./node/index.ts";
@@ -42,6 +43,12 @@ export async function startHousekeeping(
 
 async function defragmentAtStart(node: MemberNode, bytesMin: number, log: Log): Promise<void> {
   const reclaimableBytes = Math.max(0, node.kv.storedBytes() - node.kv.stats().sizeBytes);
-  if (reclaimableBytes >= bytesMin) await node.defragment();
-  else log.info("Skipping defragmentation", { reclaimableBytes, bytesMin });
+  if (reclaimableBytes < bytesMin) {
+    log.info("Skipping defragmentation", { reclaimableBytes, bytesMin });
+    return;
+  }
+  await node.defragment().catch((error: Error) => {
+    if (!isDiskFull(error)) throw error;
+    log.warn(error.message);
+  });
 }

@@ -112,7 +112,7 @@ export async function openRocksDatabase(
     });
     await rocks.ready();
     await lowerCompactionPriority(fs);
-    const database = new RocksDatabase(rocks, fs, path, lock);
+    const database = new RocksDatabase(rocks, fs, options, lock);
     await database.measure();
     return database;
   } catch (error) {
@@ -181,6 +181,8 @@ async function removeLogs(fs: Fs, path: string): Promise<void> {
 class RocksDatabase implements DiskDatabase {
   readonly #rocks: Rocks;
   readonly #fs: Fs;
+  /** Disk space that a rewrite must leave free for the writes that continue during it. */
+  readonly #reserveBytes: number;
   readonly #path: string;
   readonly #lock: FsLock;
   #isClosed = false;
@@ -199,7 +201,9 @@ class RocksDatabase implements DiskDatabase {
   #sizeBytesSinceMeasured = 0;
   #measuring: Promise<void> | undefined;
 
-  constructor(rocks: Rocks, fs: Fs, path: string, lock: FsLock) {
+  constructor(rocks: Rocks, fs: Fs, { path, writeBufferSizeBytes }: DiskDatabaseOptions, lock: FsLock) {
+    // RocksDB preallocates its own log at the size of a write buffer, and a flush writes as much.
+    this.#reserveBytes = limits.snapshotSpareBytes + 2 * writeBufferSizeBytes;
     this.#fs = fs;
     this.#rocks = rocks;
     this.#path = path;
@@ -253,7 +257,7 @@ class RocksDatabase implements DiskDatabase {
     if (this.#failure !== undefined) throw this.#failure;
     await this.measure();
     // RocksDB deletes the old files only after it has written the new ones.
-    const neededBytes = this.sizeBytes() + limits.snapshotSpareBytes;
+    const neededBytes = this.sizeBytes() + this.#reserveBytes;
     const freeBytes = await this.#fs.freeBytes(this.#path);
     if (freeBytes < neededBytes)
       throw noSpaceToRewrite(`${neededBytes} bytes are needed and ${freeBytes} are free`);

@@ -121,7 +121,7 @@ describe("RocksDatabase", () => {
       const binding = new FakeBinding();
       binding.filesSizeBytes = 1_000_000;
       const fs = new NodeFs();
-      let freeBytes = limits.snapshotSpareBytes + binding.filesSizeBytes - 1;
+      let freeBytes = limits.snapshotSpareBytes + 2 * sizes.writeBufferSizeBytes + binding.filesSizeBytes - 1;
       fs.freeBytes = async () => freeBytes;
       const database = await openRocksDatabase({ path, ...sizes }, binding.load, fs);
       await assert.rejects(database.compact(start, end), isDiskFull);
