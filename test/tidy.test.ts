@@ -357,6 +357,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/http-doors.ts": "test/unit/server/listeners.test.ts",
   "src/server/housekeeping.ts": "test/unit/server/server.test.ts",
   "src/server/member-assembly.ts": "test/unit/server/server.test.ts",
+  "src/server/storage/disk/rocks-copy.ts": "test/unit/server/backup/stopped-member.test.ts",
   "src/server/member-opening.ts": "test/unit/server/server.test.ts",
   "src/server/start-context.ts": "test/unit/server/server.test.ts",
   // The rules of the Raft core, seen through a member that others send to, and through traces of several.

@@ -4,7 +4,7 @@ import type { MetaStoreError } from "../client/index.ts";
 export default class Defrag extends ConnectedCommand {
   static override summary = "Give the space that compaction freed back to the disk.";
   static override description =
-    "Each of the --endpoints does it, one after the other, and may answer slowly meanwhile; give a large --storage rocksdb time with --timeout. A member with --storage memory has nothing to give back. It does not lower what counts against the quota: delete and compact for that.";
+    "Each of the --endpoints does it, one after the other, and may answer slowly meanwhile; give a large --storage rocksdb time with --timeout. A member with --storage memory has nothing to give back. It does not lower what counts against the quota: delete and compact for that. With --storage rocksdb it is rejected unless the free disk space exceeds the size of the database by 96 MiB.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379 --timeout 5m",

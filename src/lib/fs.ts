@@ -6,7 +6,6 @@ import { assertUnlocked, lockFile } from "./file-lock.ts";
 
 export { errorCode } from "./errors.ts";
 export { DirectoryLocked } from "./file-lock.ts";
-export { returnToOwner } from "./owner.ts";
 
 /**
  * The file system as storage sees it; tests bring one that loses power (test/sim/disk.ts). All rejections are
@@ -290,6 +289,12 @@ class NodeFile implements FsFile {
   close(): Promise<void> {
     return closeDescriptor(this.#fd);
   }
+}
+
+/** Copies a file. If `isImmutable`, a symbolic link is made instead where the file system allows it. */
+export async function copyOrLink(from: string, to: string, isImmutable: boolean): Promise<void> {
+  const copy = (): Promise<void> => nodeFs.promises.copyFile(from, to);
+  await (isImmutable ? nodeFs.promises.symlink(from, to).catch(copy) : copy());
 }
 
 /** What this process may still write to the file system that `path` is on. */

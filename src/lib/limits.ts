@@ -62,11 +62,6 @@ export const limits = {
   /** Bytes of proposals not yet applied before more are refused. */
   proposalBytesInFlightMax: 268_435_456,
   /**
-   * Of a stopped member with its records on disk, what its log holds beyond the commit index, in bytes, when it is saved: it is
-   * applied in memory alone.
-   */
-  unsureLogBytesMax: 4_194_304,
-  /**
    * Commands that are applied already, in bytes: so much of them the log keeps in memory for members that are a little behind,
    * and with so much behind the last snapshot the next is due, however few entries that is.
    */

@@ -192,12 +192,12 @@ function walOptions(
 }
 
 /** Brings the state to where the log begins, with what the snapshot holds if the engine has not come so far. */
-async function recover(
+export async function recover(
   state: StateMachine,
   durable: DurableState | undefined,
   snapshots: FileSnapshotStore,
-  opened: OpenedWal,
-  { log, capacity }: MemberStorageOptions,
+  opened: Pick<OpenedWal, "entries" | "snapshotMark">,
+  { log, capacity }: Pick<MemberStorageOptions, "log" | "capacity">,
 ): Promise<void> {
   assertNotAhead(state, opened);
   const mark = opened.snapshotMark;
@@ -243,7 +243,10 @@ function assertEngine(
 }
 
 /** What an engine has applied was durable in the log before; a log that ends earlier is not the one it came from. */
-function assertNotAhead({ appliedIndex: index }: StateMachine, opened: OpenedWal): void {
+function assertNotAhead(
+  { appliedIndex: index }: StateMachine,
+  opened: Pick<OpenedWal, "entries" | "snapshotMark">,
+): void {
   const lastIndex = opened.entries.at(-1)?.index ?? opened.snapshotMark?.index ?? 0;
   if (index <= lastIndex) return;
   throw new StorageFailure(

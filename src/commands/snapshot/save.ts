@@ -1,3 +1,5 @@
+import { tmpdir } from "node:os";
+import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import {
   ConnectedCommand,
@@ -20,7 +22,7 @@ export default class SnapshotSave extends ConnectedCommand {
 
 - writes to stdout: end the pipe with a check, metastore snapshot status -. The first of the --endpoints that answers is asked. --timeout is the longest wait for the next bytes.
 
---data-dir saves from the directory of a member that does not run, such as the last one of a cluster that has lost its quorum. All that its log holds is in the backup, and the directory stays as it is.`;
+--data-dir saves from the directory of a member that does not run, such as the last one of a cluster that has lost its quorum. All that its log holds is in the backup, and the directory stays as it is. It may be a copy, or on a read-only file system. For RocksDB, temporary files are written next to FILE, or in TMPDIR if FILE is -.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup-$(date +%F).snap --endpoints 10.0.0.2:2379 -o json",
@@ -66,7 +68,8 @@ export default class SnapshotSave extends ConnectedCommand {
       const download = client.maintenance.snapshot({ timeoutMs, signal });
       source = { bytes: download, name: () => download.endpoint, progress: () => progressOf(download) };
     } else {
-      source = { bytes: server.backupOfStopped(fs, dataDir), name: () => dataDir, progress: () => undefined };
+      const bytes = server.backupOfStopped(fs, dataDir, isStdout ? tmpdir() : dirname(args.file));
+      source = { bytes, name: () => dataDir, progress: () => undefined };
     }
     const blocks = observed(source, out, isStdout, signal);
     if (isStdout) {

@@ -1,44 +1,50 @@
 import { type Clock, SystemClock, turnEnd } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type Fs, returnToOwner } from "../../lib/fs.ts";
+import type { Fs } from "../../lib/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLog } from "../../lib/log.ts";
 import { PRODUCT_VERSION } from "../api/index.ts";
 import { createMemberState } from "../member-state.ts";
-import { type MemberState, type MemberStorage, openMemberStorage } from "../member-storage.ts";
+import { type MemberState, recover } from "../member-storage.ts";
 import { replayLog } from "../node/index.ts";
-import type { Entry } from "../raft/index.ts";
 import { clusterVersionText } from "../state/index.ts";
-import type { EngineKind } from "../storage/index.ts";
+import {
+  DataDir,
+  type EngineKind,
+  FileSnapshotStore,
+  makeScratchCopy,
+  readWal,
+  usedByEtcd,
+} from "../storage/index.ts";
 import { encodeBackup } from "./etcd/index.ts";
 
-/** Of a log that is only read, and closed again. */
-const SEGMENT_BYTES = 16 * 1024 * 1024;
-
 /**
- * The bytes of a backup of a member that does not run: all that its log holds, what was not known to be committed too, for it
- * may have been acknowledged. The member is left as it was: what may yet turn out not to be committed stays out of its
- * database. Throws UsageError when there is no member, or a server uses it, StorageFailure when its data is damaged.
+ * Yields a backup of a stopped member. It includes the log entries that are not known to be committed, because they may have
+ * been acknowledged. The data directory is neither changed nor locked. If a server starts on it meanwhile, the backup is
+ * either consistent or fails.
+ *
+ * @throws {@link UsageError} if there is no member or a server is using it, StorageFailure if its data is corrupt.
  */
 export async function* readStoppedMember(options: {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
+  /** Opens a disposable copy of the database at `path`. */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
 }): AsyncGenerator<Uint8Array> {
   const { fs, clock, path, openState } = options;
-  const storage = await openMemberStorage({
-    ...{ fs, path, openState, clock, log: silentLog, segmentBytes: SEGMENT_BYTES },
-    identify: () => Promise.reject(noMember(path)),
-    engine: undefined,
-    onSync: () => {},
-    onFailure: () => {},
-  });
-  const { identity, state } = storage;
-  // Before it removes anything, a compaction writes down all that is applied.
-  const still = state.openSnapshot();
+  const member = await DataDir.describe(fs, path);
+  if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
+  await DataDir.assertUnlocked(fs, path);
+  const { identity, engine, paths } = member;
+  const wal = await readWal({ fs, log: silentLog, directory: paths.wal, ...identity });
+  const snapshotMark = wal.snapshots.at(-1);
+  const entries = wal.entries.filter(({ index }) => index > (snapshotMark?.index ?? 0));
+  const { state, durable, close } = await openState(paths.database, engine);
   try {
-    await applyAll(storage, path, clock);
+    const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
+    await recover(state, durable, snapshots, { entries, snapshotMark }, { log: silentLog });
+    await replayLog({ state, entries, clock, log: silentLog });
     if (state.appliedIndex === 0) throw noMember(path);
     const view = state.openView();
     const note = {
@@ -54,56 +60,40 @@ export async function* readStoppedMember(options: {
       view.close();
     }
   } finally {
-    still.close();
-    await storage.close(false);
+    await close(false);
   }
 }
 
-/** The same of a directory on this computer, which stays that of its user when root asks. */
-export async function* backupOfStopped(fs: Fs, path: string): AsyncGenerator<Uint8Array> {
+/**
+ * Yields a backup of the stopped member at `path`. For RocksDB, the log is applied to a temporary copy of the database, which
+ * is made below `scratchParent`.
+ */
+export async function* backupOfStopped(
+  fs: Fs,
+  path: string,
+  scratchParent: string,
+): AsyncGenerator<Uint8Array> {
   const clock = new SystemClock();
   const hold = clock.holdProcess();
   let failure: Error | undefined;
-  const openState = (database: string, kind: EngineKind): Promise<MemberState> =>
-    createMemberState({
-      ...{ kind, path: database, cacheSizeBytes: limits.storageCacheBytesMin, clock },
+  let scratch: string | undefined;
+  const openState = async (database: string, kind: EngineKind): Promise<MemberState> => {
+    if (kind === "rocksdb") scratch = await makeScratchCopy(fs, database, scratchParent);
+    return await createMemberState({
+      ...{ kind, path: scratch ?? database, cacheSizeBytes: limits.storageCacheBytesMin, clock },
       observer: { hashed() {}, compactionPaused() {}, compactionFinished() {} },
       onFailure: (error) => {
         failure ??= error;
       },
     });
+  };
   try {
     yield* readStoppedMember({ fs, clock, path, openState });
   } finally {
-    await returnToOwner(path);
     hold.cancel();
+    if (scratch !== undefined) await fs.removeTree(scratch);
   }
   if (failure !== undefined) throw failure;
-}
-
-async function applyAll(
-  { opened, state, durable }: MemberStorage,
-  path: string,
-  clock: Clock,
-): Promise<void> {
-  const { entries, hardState } = opened;
-  const replay = (some: readonly Entry[]): Promise<void> =>
-    replayLog({ state, entries: some, clock, log: silentLog });
-  await replay(entries.filter(({ index }) => index <= hardState.commit));
-  const unsure = entries.filter(({ index }) => index > hardState.commit);
-  if (durable !== undefined) {
-    await durable.sync();
-    const unsureBytes = unsure.reduce((sum, { data }) => sum + data.length, 0);
-    const tooMany = new UsageError(
-      `${unsureBytes} bytes of the log in ${path} may not be committed: too many to be looked at beside the database`,
-      `Where the other members are lost: metastore serve --force-new-cluster --data-dir ${path}, then save a backup ` +
-        "from that.",
-    );
-    if (unsureBytes > limits.unsureLogBytesMax) throw tooMany;
-    // Few bytes of log may replace or delete a lot.
-    durable.endWrites(tooMany);
-  }
-  await replay(unsure);
 }
 
 function noMember(path: string): UsageError {

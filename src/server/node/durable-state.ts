@@ -58,11 +58,6 @@ export class DurableState {
     return this.#engine.sync();
   }
 
-  /** DiskEngine.endWrites: what is applied from now on may turn out not to be committed. */
-  endWrites(refusal: Error): void {
-    this.#engine.endWrites(refusal);
-  }
-
   /** Gives back what was removed. Writes and reads go on meanwhile. */
   defragment(): Promise<void> {
     return this.#engine.defragment();

@@ -110,17 +110,23 @@ export class DataDir {
     );
   }
 
-  /** Returns the identity and paths of the member at `path`, if there is one. Changes and locks nothing. Throws StorageFailure. */
+  /** Returns the identity, engine and paths of the member at `path`, if there is one. Changes and locks nothing. Throws StorageFailure. */
   static async describe(
     fs: Fs,
     path: string,
-  ): Promise<{ identity: MemberIdentity; paths: MemberPaths } | undefined> {
+  ): Promise<{ identity: MemberIdentity; engine: EngineKind; paths: MemberPaths } | undefined> {
     return await guard(path, async () => {
       const paths = pathsIn(join(path, "member"));
       const file = join(paths.member, "metadata");
       if ((await fs.stat(file)) === undefined) return undefined;
-      return { identity: decodeMetadata((await readWhole(fs, file)).toString("utf8"), file).identity, paths };
+      const { identity, engine } = decodeMetadata((await readWhole(fs, file)).toString("utf8"), file);
+      return { identity, engine, paths };
     });
+  }
+
+  /** Throws UsageError if a live process holds the lock of the existing directory at `path`. Changes nothing. */
+  static async assertUnlocked(fs: Fs, path: string): Promise<void> {
+    await guard(path, () => fs.assertUnlocked(join(path, lockName)));
   }
 
   /** Whether what is at `path` is etcd's. Looks only. Throws StorageFailure. */
@@ -267,12 +273,6 @@ async function takeLock(fs: Fs, path: string): Promise<FsLock> {
       return await fs.lock(lock);
     });
   } catch (error) {
-    if (error instanceof DirectoryLocked) {
-      throw new UsageError(
-        `the data directory ${path} is in use by process ${error.pid}`,
-        "Stop that process, which may be in another container, or start with another --data-dir.",
-      );
-    }
     throw asFailure(path, error);
   }
 }
@@ -389,8 +389,14 @@ async function guard<T>(path: string, work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Errors of the system as StorageFailure; others as they are. */
+/** Converts a held lock to UsageError and a system error to StorageFailure. Returns other errors unchanged. */
 function asFailure(path: string, error: unknown): unknown {
+  if (error instanceof DirectoryLocked) {
+    return new UsageError(
+      `the data directory ${path} is in use by process ${error.pid}`,
+      "Stop that process, which may be in another container, or start with another --data-dir.",
+    );
+  }
   if (errorCode(error) === undefined || error instanceof StorageFailure || error instanceof UsageError) {
     return error;
   }

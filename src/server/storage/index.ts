@@ -17,6 +17,7 @@ export {
   type DiskPair,
   type DiskRange,
   type EngineSeal,
+  makeScratchCopy,
   openRocksDatabase,
   type SideChange,
 } from "./disk/index.ts";

@@ -133,8 +133,6 @@ export class DiskContent {
   readonly #named = createDeferred<void>();
   #isRetired = false;
   #isClosed = false;
-  /** Set: the database stays as it is, whatever is appended. */
-  #refusal: Error | undefined;
   #failure: Error | undefined;
 
   constructor(options: DiskContentOptions) {
@@ -576,14 +574,8 @@ export class DiskContent {
     );
   }
 
-  /** From now on the database stays at the command that it is at: what would need room there rejects with `refusal`. */
-  endWrites(refusal: Error): void {
-    this.#refusal = refusal;
-  }
-
   /** Everything appended so far is in the database when it resolves, with `isSynced` for good. Waits for a change to end. */
   async flush(isSynced: boolean): Promise<void> {
-    if (this.#refusal !== undefined) throw this.#refusal;
     for (let isDone = false; !isDone; ) {
       await this.#changesEnded?.promise;
       await this.#alone(async () => {
@@ -664,7 +656,6 @@ export class DiskContent {
    * there are no more.
    */
   async compactStep(revision: number, recordsMax: number): Promise<boolean> {
-    if (this.#refusal !== undefined) return true;
     if (revision > this.#sealedCompaction) {
       await this.flush(false);
       this.#sealedCompaction = revision;

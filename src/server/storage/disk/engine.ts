@@ -217,11 +217,6 @@ export class DiskEngine implements Engine {
     return this.#content.flush(true);
   }
 
-  /** What is appended from now on stays in memory; where it does not fit, loading rejects with `refusal`. To be closed unkept. */
-  endWrites(refusal: Error): void {
-    this.#content.endWrites(refusal);
-  }
-
   /**
    * Rewrites the files, so that what was removed gives its space back; not when next to nothing would come of it.
    * Writes and reads go on meanwhile. Rejects with code ENOSPC if the disk is too full, and the engine stays usable.

@@ -1,16 +1,27 @@
 import assert from "node:assert/strict";
-import { limits } from "../../../../src/lib/limits.ts";
+import { lstatSync, mkdirSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { NodeFs } from "../../../../src/lib/fs.ts";
 import { silentLog } from "../../../../src/lib/log.ts";
 import { inspectBackup } from "../../../../src/server/backup/reader.ts";
-import { readStoppedMember } from "../../../../src/server/backup/stopped-member.ts";
+import { backupOfStopped, readStoppedMember } from "../../../../src/server/backup/stopped-member.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
+import { skipIf } from "../../../harness/skip.ts";
+import { memberStateOver } from "../../../sim/member.ts";
+import { rocksSkipReason } from "../../../suites/rocks-module.ts";
 import { saying } from "../config/config-world.ts";
+import { ServerWorld } from "../server-world.ts";
 import { fileOf, joined } from "./backup-world.ts";
 import { StoppedWorld } from "./stopped-world.ts";
 
 async function save(world: StoppedWorld, path = "/data") {
   const { fs, clock } = world;
-  const pieces = readStoppedMember({ fs, clock, path, openState: () => world.openState() });
+  const pieces = readStoppedMember({
+    fs,
+    clock,
+    path,
+    openState: () => memberStateOver(world.database?.copy({ seed: 1 }), clock, assert.fail),
+  });
   return await inspectBackup(fileOf(await joined(pieces)));
 }
 
@@ -46,11 +57,38 @@ describe("A backup of a member that does not run", () => {
     await assert.rejects(save(await new StoppedWorld().write(0)), saying(/^no member's data/));
   });
 
-  it("names the other way where unsureLogBytesMax are not known to be committed, with records on disk", async () => {
-    const value = "v".repeat(limits.unsureLogBytesMax / 4);
+  it("includes several megabytes of uncommitted entries if the records are on disk", async () => {
     const world = new StoppedWorld(true).ofThree();
-    for (let i = 0; i < 4; i++) world.put(`k${i}`, value);
-    await world.write(4);
-    await assert.rejects(save(world), saying(/may not be committed/));
+    for (let i = 0; i < 5; i++) world.put(`k${i}`, "v".repeat(1_000_000));
+    assert.equal((await save(await world.write(5))).keys, 6);
   });
+
+  for (const storage of ["memory", "rocksdb"]) {
+    it(`writes nothing to the data directory, so that it can be read-only (${storage})`, async function () {
+      skipIf(this, storage === "rocksdb" && rocksSkipReason);
+      this.timeout(60_000);
+      const world = new ServerWorld();
+      const [dataDir, scratch] = [join(world.folder, "data"), join(world.folder, "scratch")];
+      const changeTimes = () =>
+        ["", ...readdirSync(dataDir, { recursive: true, encoding: "utf8" })].map((name) => [
+          name,
+          lstatSync(join(dataDir, name), { bigint: true }).ctimeNs,
+        ]);
+      try {
+        const server = await world.start({ storage });
+        await world.connect(server).kv.put("a", "1");
+        await server.close();
+        const before = changeTimes();
+        mkdirSync(scratch);
+        const report = await inspectBackup(
+          fileOf(await joined(backupOfStopped(new NodeFs(), dataDir, scratch))),
+        );
+        assert.equal(report.keys, 1);
+        assert.deepEqual(changeTimes(), before);
+        assert.deepEqual(readdirSync(scratch), []);
+      } finally {
+        await world.end();
+      }
+    });
+  }
 });

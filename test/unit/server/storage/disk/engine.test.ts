@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { type ByteString, OPEN_END } from "../../../../../src/lib/bytes.ts";
-import { RequestError } from "../../../../../src/lib/errors.ts";
 import { createPrng, type Prng } from "../../../../../src/lib/prng.ts";
 import type { DiskDatabase } from "../../../../../src/server/storage/disk/database.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
@@ -400,7 +399,6 @@ describe("DiskEngine", () => {
     for (let revision = 2; revision < 30; revision++) engine.append([put("a", revision, 0)]);
     await engine.sync();
     assert.equal(await engine.compactStep(29, 20), false);
-    engine.endWrites(new RequestError("stopped"));
     await engine.close(false);
     assert.equal(await engine.compactStep(29, 20), true);
     await turn();
@@ -426,28 +424,6 @@ describe("DiskEngine", () => {
       await found.close();
     }
     assert.ok(removed > 5, `${removed} crashes came after the removal`);
-  });
-
-  it("brings nothing to the database once writes have ended, and refuses what would need room there", async () => {
-    const database = new SimDiskDatabase({ seed: 1 });
-    const options = { database, cacheSizeBytes: 0, readBytesMax: 2_000, yieldTurn: turn };
-    const engine = await DiskEngine.open({ ...options, onFailure: assert.fail });
-    const write = async (revision: number): Promise<void> => {
-      const record = put("a", revision, 0);
-      await engine.loader.load([{ kind: "key", key: record.key, revision: undefined }]);
-      engine.append([record]);
-    };
-    await write(1);
-    await engine.sync();
-    engine.endWrites(new Error("no room"));
-    await assert.rejects(async () => {
-      for (let revision = 2; revision < 9; revision++) await write(revision);
-    }, /^Error: no room$/);
-    assert.equal(await engine.compactStep(1, 10), true);
-    await engine.close(false);
-    const found = await open(database.reboot("clean", { seed: 1 }));
-    assert.equal(found.stats().records, 1);
-    await found.close();
   });
 
   it("reads large records of the past a few at a time", async () => {
