@@ -38,7 +38,7 @@ const doors = ["tls", "codec", "server/raft", "server/storage", "server/storage/
 );
 
 /** What lib/fs.ts is made of: nobody else loads them. */
-const partsOfFs = "file-lock|life-sign|descriptor-reserve|owner";
+const partsOfFs = "file-lock|descriptor-reserve";
 
 module.exports = {
   forbidden: [
