@@ -40,10 +40,10 @@ export function parseOwner(text: string): CertificateOwner {
     .join("=")
     .split(",")
     .filter((host) => host !== "");
-  if (!/^[\w][\w.@-]*$/.test(name) || name === "ca") {
+  if (!/^[\w][\w.@-]*$/.test(name) || name === "ca" || name === "peer-ca") {
     throw new UsageError(
       `${JSON.stringify(name)} cannot name a certificate and its file`,
-      "write NAME=HOST with a NAME of letters, digits, dots and dashes, other than ca",
+      "write NAME=HOST with a NAME of letters, digits, dots and dashes, other than ca and peer-ca",
     );
   }
   const wrong = hosts.find((host) => isIP(host) === 0 && !HOST_PATTERN.test(host));
@@ -56,45 +56,77 @@ export function parseOwner(text: string): CertificateOwner {
   return { name, hosts };
 }
 
+export interface MadeAuthority extends MadeCertificate {
+  readonly isNew: boolean;
+}
+
+/** A certificate with its key, and the files that they belong in. */
+type Issued<Made> = { readonly place: Made; readonly pair: CertifiedKey };
+
 /**
- * Makes a certificate and a key for each owner, signed by the folder's authority, ca.pem and ca.key, which is made where there is none.
- * Throws UsageError, before anything is written, where it would overwrite something or cannot sign.
+ * Creates the certificates of `owners`. Every owner gets NAME.pem, signed by the client CA in ca.pem. A member also gets NAME-peer.pem,
+ * signed by the peer CA in peer-ca.pem, so that no client certificate is valid on a peer port. A missing CA is created.
+ *
+ * @throws UsageError, before anything is written, if a file would be overwritten or a CA cannot sign.
  */
 export async function makeCertificates(
   owners: readonly CertificateOwner[],
   { folder, days, isOverwriting }: CertificateFolder,
 ): Promise<{
-  readonly authority: MadeCertificate & { readonly isNew: boolean };
+  readonly authority: MadeAuthority;
+  /** Undefined if none of the owners is a member. */
+  readonly peerAuthority: MadeAuthority | undefined;
   readonly made: MadeCertificate[];
 }> {
-  refuseTwins(owners);
-  const placeOf = (owner: CertificateOwner) => ({
-    ...owner,
-    certPath: join(folder, `${owner.name}.pem`),
-    keyPath: join(folder, `${owner.name}.key`),
-  });
-  const places = owners.map(placeOf);
-  if (!isOverwriting) await refuseTaken(places.flatMap(({ certPath, keyPath }) => [certPath, keyPath]));
-  const startWallMs = Date.now() - BACKDATED_MS;
-  const own = placeOf({ name: "ca", hosts: [] });
-  const found = await readAuthority(own.certPath, own.keyPath);
-  const authority =
-    found ??
-    (await makeCertificate({
-      ...{ name: "MetaStore", hosts: [], isAuthority: true, startWallMs },
-      endWallMs: Date.now() + AUTHORITY_DAYS * DAY_MS,
-    }));
-  const authorityEndsMs = endOf(authority.cert);
-  const endWallMs = Math.min(Date.now() + days * DAY_MS, authorityEndsMs);
-  const pairs = await Promise.all(
-    owners.map((owner) => makeCertificate({ ...owner, startWallMs, endWallMs, authority })),
-  );
+  const members = owners.filter(({ hosts }) => hosts.length > 0);
+  const files = [...owners.map(({ name }) => name), ...members.map(({ name }) => `${name}-peer`)];
+  refuseTwins(files);
+  if (!isOverwriting) await refuseTaken(files.flatMap((file) => Object.values(pathsOf(folder, file))));
+  const clientCa = await openAuthority(folder, "ca", "MetaStore client CA");
+  const peerCa =
+    members.length === 0 ? undefined : await openAuthority(folder, "peer-ca", "MetaStore peer CA");
+  const issue = async (
+    owner: CertificateOwner,
+    file: string,
+    ca: Issued<MadeAuthority>,
+  ): Promise<Issued<MadeCertificate>> => {
+    const endWallMs = Math.min(Date.now() + days * DAY_MS, ca.place.endsWallMs);
+    const pair = await makeCertificate({
+      ...owner,
+      startWallMs: Date.now() - BACKDATED_MS,
+      endWallMs,
+      authority: ca.pair,
+    });
+    return { pair, place: { ...owner, ...pathsOf(folder, file), endsWallMs: endWallMs } };
+  };
+  const issued: Issued<MadeCertificate>[] = [];
+  for (const owner of owners) {
+    issued.push(await issue(owner, owner.name, clientCa));
+    if (peerCa !== undefined && members.includes(owner))
+      issued.push(await issue(owner, `${owner.name}-peer`, peerCa));
+  }
   await makeFolder(folder);
-  if (found === undefined) await writePair(own, authority, false);
-  for (const [i, pair] of pairs.entries()) await writePair(places[i]!, pair, isOverwriting);
+  for (const ca of [clientCa, peerCa]) if (ca?.place.isNew) await writePair(ca.place, ca.pair, false);
+  for (const { place, pair } of issued) await writePair(place, pair, isOverwriting);
+  return { authority: clientCa.place, peerAuthority: peerCa?.place, made: issued.map(({ place }) => place) };
+}
+
+function pathsOf(folder: string, file: string): { certPath: string; keyPath: string } {
+  return { certPath: join(folder, `${file}.pem`), keyPath: join(folder, `${file}.key`) };
+}
+
+/** Reads the CA in `file`.pem and `file`.key, or creates one in memory if neither exists. */
+async function openAuthority(folder: string, file: string, name: string): Promise<Issued<MadeAuthority>> {
+  const paths = pathsOf(folder, file);
+  const found = await readAuthority(paths.certPath, paths.keyPath);
+  const validity = {
+    startWallMs: Date.now() - BACKDATED_MS,
+    endWallMs: Date.now() + AUTHORITY_DAYS * DAY_MS,
+  };
+  const pair = found ?? (await makeCertificate({ name, hosts: [], isAuthority: true, ...validity }));
   return {
-    authority: { ...own, endsWallMs: authorityEndsMs, isNew: found === undefined },
-    made: places.map((place) => ({ ...place, endsWallMs: endWallMs })),
+    pair,
+    place: { name, hosts: [], ...paths, endsWallMs: endOf(pair.cert), isNew: found === undefined },
   };
 }
 
@@ -105,8 +137,7 @@ async function makeFolder(folder: string): Promise<void> {
 }
 
 /** Of two that have a name, and so a file, the last would be left. */
-function refuseTwins(owners: readonly CertificateOwner[]): void {
-  const names = owners.map(({ name }) => name);
+function refuseTwins(names: readonly string[]): void {
   const twice = names.find((name, index) => names.indexOf(name) !== index);
   if (twice === undefined) return;
   throw new UsageError(`${twice} is named twice`, `write its hosts with commas between: ${twice}=HOST,HOST`);

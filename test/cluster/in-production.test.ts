@@ -68,4 +68,11 @@ describe("What docs/IN-PRODUCTION.md says", () => {
 async function refuseStrangers(terminal: Terminal): Promise<void> {
   const stranger = "METASTORE_CERT= METASTORE_KEY= metastore get greeting";
   assert.match(await terminal.type(`${stranger} || echo "exit code $?"`), /exit code 4/);
+  const statusAtPeerPort = (name: string): Promise<string> =>
+    terminal.type(`node -e '
+      const [ca, cert, key] = ["peer-ca.pem", "${name}.pem", "${name}.key"].map((file) => fs.readFileSync(file));
+      https.get("https://127.0.0.1:2380/version", { ca, cert, key, agent: false }, (res) => console.log("status", res.resume().statusCode))
+        .on("error", () => console.log("closed"))'`);
+  assert.match(await statusAtPeerPort("n2-peer"), /^status 200/m);
+  assert.match(await statusAtPeerPort("admin"), /^(status 403|closed)/m);
 }

@@ -3,11 +3,11 @@ import { BaseCommand, makeCertificates, parseOwner } from "../../cli/index.ts";
 
 export default class CertInit extends BaseCommand {
   static override strict = false;
-  static override summary = "Make an authority and the certificates of a cluster.";
+  static override summary = "Create the certificate authorities (CAs) and certificates of a cluster.";
   static override description =
-    `Each NAME=HOST makes NAME.pem and NAME.key for a member: HOST is what its URLs have, an address or a name, or several with commas between. A NAME alone makes a certificate for a client. The authority is in ca.pem and ca.key. Where it is there already it signs the new certificates, and stays as it is.
+    `NAME=HOST creates two certificates for a member: NAME.pem for its client URLs and NAME-peer.pem for its peer URLs, each with a .key file. HOST is the address or name in those URLs; separate several with commas. NAME alone creates NAME.pem for a client.
 
-ca.key can make further certificates: keep it away from the members. They need ca.pem, and their own two files.
+The client CA (ca.pem) signs NAME.pem, and the peer CA (peer-ca.pem) signs NAME-peer.pem, so that a client cannot act as a member. An existing CA is reused and never replaced. Keep ca.key and peer-ca.key away from the members, because they can sign further certificates.
 
 A member that runs takes new files by itself, so --overwrite is all that it takes to renew them.`;
   static override examples = [
@@ -43,14 +43,16 @@ A member that runs takes new files by itself, so --overwrite is all that it take
     const { argv, flags } = await this.parse(CertInit);
     const out = this.outputFor(flags);
     const owners = (argv as string[]).map(parseOwner);
-    const { authority, made } = await makeCertificates(owners, {
+    const { authority, peerAuthority, made } = await makeCertificates(owners, {
       ...{ folder: flags.dir, days: flags.days, isOverwriting: flags.overwrite },
     });
     const dateOf = ({ endsWallMs }: { readonly endsWallMs: number }): string =>
       new Date(endsWallMs).toISOString().slice(0, 10);
     if (out.isJson) {
+      const recordOf = (ca: typeof authority) => ({ cert: ca.certPath, isNew: ca.isNew, ends: dateOf(ca) });
       await out.json({
-        authority: { cert: authority.certPath, isNew: authority.isNew, ends: dateOf(authority) },
+        authority: recordOf(authority),
+        ...(peerAuthority && { peerAuthority: recordOf(peerAuthority) }),
         certificates: made.map((each) => ({
           ...{ name: each.name, hosts: [...each.hosts], cert: each.certPath, key: each.keyPath },
           ends: dateOf(each),
@@ -58,9 +60,16 @@ A member that runs takes new files by itself, so --overwrite is all that it take
       });
       return;
     }
-    const rows = made.map((each) => [each.certPath, each.keyPath, each.hosts.join(",") || "-", dateOf(each)]);
-    if (authority.isNew) rows.unshift([authority.certPath, authority.keyPath, "-", dateOf(authority)]);
+    const authorities = peerAuthority === undefined ? [authority] : [authority, peerAuthority];
+    const written = [...authorities.filter(({ isNew }) => isNew), ...made];
+    const rows = written.map((each) => [
+      each.certPath,
+      each.keyPath,
+      each.hosts.join(",") || "-",
+      dateOf(each),
+    ]);
     await out.table(["CERTIFICATE", "KEY", "HOSTS", "ENDS"], rows);
-    out.remark(`keep ${authority.keyPath} away from the members: it can make further certificates`);
+    const keys = authorities.map(({ keyPath }) => keyPath).join(" and ");
+    out.remark(`keep ${keys} away from the members: a CA key can sign further certificates`);
   }
 }

@@ -65,6 +65,7 @@ export class Store {
   #spawn(member: Member): void {
     const { name, clientUrl, peerUrl } = member;
     const { ca, cert, key } = this.filesOf(name);
+    const peer = this.filesOf(`${name}-peer`);
     const flags = {
       ...{ name, "data-dir": this.#dataDirOf(member), "snapshot-count": 2_000 },
       ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
@@ -72,9 +73,9 @@ export class Store {
       "initial-cluster": this.#initialCluster,
       ...{ "trusted-ca-file": ca, "cert-file": cert, "key-file": key, "client-cert-auth": true },
       ...{
-        "peer-trusted-ca-file": ca,
-        "peer-cert-file": cert,
-        "peer-key-file": key,
+        "peer-trusted-ca-file": join(this.#certificates, "peer-ca.pem"),
+        "peer-cert-file": peer.cert,
+        "peer-key-file": peer.key,
         "peer-client-cert-auth": true,
       },
     };

@@ -43,7 +43,10 @@ describe("A directory of certificates", () => {
 
   it("has an authority, certificates that it has signed, and keys for their owner alone", async () => {
     const { made, authority } = await make(["n1=10.0.0.1,::1,n1.example", "admin"]);
-    assert.deepEqual(readdirSync(folder), ["admin.key", "admin.pem", "ca.key", "ca.pem", "n1.key", "n1.pem"]);
+    assert.deepEqual(
+      readdirSync(folder),
+      ["admin", "ca", "n1-peer", "n1", "peer-ca"].flatMap((name) => [`${name}.key`, `${name}.pem`]),
+    );
     for (const name of ["admin", "ca", "n1"]) {
       assert.equal(statSync(join(folder, `${name}.key`)).mode & 0o777, 0o600);
       assert.ok(isSignedBy(`${name}.pem`, read("ca.pem")));
@@ -52,6 +55,20 @@ describe("A directory of certificates", () => {
     const told = Object.fromEntries((await certificatesAt(folder)).map((facts) => [facts.name, facts]));
     assert.deepEqual(told["n1"]?.hosts, ["10.0.0.1", "0:0:0:0:0:0:0:1", "n1.example"]);
     assert.equal(Math.round((made[0]!.endsWallMs - Date.now()) / 86_400_000), 10);
+  });
+
+  it("signs peer certificates with a separate CA that signs no client certificate", async () => {
+    await make(["n1=a", "admin"]);
+    await make(["n2=b"]);
+    for (const name of ["n1", "n2", "admin", "n1-peer", "n2-peer"]) {
+      const signers = ["ca.pem", "peer-ca.pem"].filter((ca) => isSignedBy(`${name}.pem`, read(ca)));
+      assert.deepEqual(signers, [name.endsWith("-peer") ? "peer-ca.pem" : "ca.pem"], name);
+    }
+    assert.equal(new X509Certificate(read("n1-peer.pem")).subject, "CN=n1");
+  });
+
+  it("rejects a client whose files would replace a member's peer certificate", async () => {
+    await assert.rejects(make(["n1=a", "n1-peer"], true), refused(/^n1-peer is named twice$/));
   });
 
   it("is made where it can be, and otherwise another one is asked for", async () => {
@@ -99,10 +116,10 @@ describe("A directory of certificates", () => {
     await make(["n1=a"]);
     const before = read("n1.pem");
     await assert.rejects(make(["n2=b", "n1=a"]), refused(/n1\.pem is there already/));
-    assert.equal(readdirSync(folder).length, 4);
+    assert.equal(readdirSync(folder).length, 8);
     await make(["n1=a"], true);
     assert.notEqual(read("n1.pem"), before);
-    assert.equal(readdirSync(folder).length, 4);
+    assert.equal(readdirSync(folder).length, 8);
   });
 
   it("has one authority, however many begin it at once: of two the key of one was lost", async () => {
@@ -112,8 +129,9 @@ describe("A directory of certificates", () => {
       if (each.status === "rejected")
         assert.ok(refused(/meanwhile|is missing/)(each.reason), String(each.reason));
     const certs = readdirSync(folder).filter((name) => name.endsWith(".pem"));
-    for (const name of certs) assert.ok(isSignedBy(name, read("ca.pem")), name);
-    assert.equal(readdirSync(folder).length, 4);
+    for (const name of certs)
+      assert.ok(isSignedBy(name, read(name.includes("peer") ? "peer-ca.pem" : "ca.pem")), name);
+    assert.equal(readdirSync(folder).length, 8);
   });
 
   it("keeps links to an authority that is away for now, and says that it cannot read a key", async () => {
@@ -147,7 +165,7 @@ describe("A directory of certificates", () => {
   it("takes names that can be those of files, and hosts without scheme and port", () => {
     assert.deepEqual(parseOwner("n1=a,10.0.0.1"), { name: "n1", hosts: ["a", "10.0.0.1"] });
     assert.deepEqual(parseOwner("admin"), { name: "admin", hosts: [] });
-    for (const name of ["", "ca", "../n1", "-n", "a/b=c"]) {
+    for (const name of ["", "ca", "peer-ca", "../n1", "-n", "a/b=c"]) {
       assert.throws(() => parseOwner(name), refused(/cannot name a certificate/), name);
     }
     for (const host of ["https://a", "a:2379", "a b", "-a"]) {
