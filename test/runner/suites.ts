@@ -68,6 +68,10 @@ export const defaultSuites: readonly Suite[] = [
     name: "Conformance with Go's clientv3 and npm etcd3",
     command: script("test:conformance", "--only go,etcd3"),
   },
+  {
+    name: "etcd's robustness suite, a fixed sample",
+    command: script("test:robustness", "--sample --jobs 2"),
+  },
 ];
 
 /** Returns the suites that `npm test` leaves out. Those that draw random inputs start from `seed`. */
@@ -103,6 +107,12 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: script("test:upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),
   },
   { name: "Every request at every size", command: script("test:requests", `--rounds 5 --seed ${seed}`) },
+  {
+    name: "etcd's robustness suite",
+    command: script("test:robustness", `--runs 60 --jobs 2 --seed ${seed}`),
+  },
+  { name: "etcd's robustness suite catches the controls", command: script("test:robustness", "--controls") },
+  { name: "Memory limits", command: script("test:memory") },
   { name: "Hostile clients", command: script("test:hostile") },
   { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
   {

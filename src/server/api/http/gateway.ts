@@ -37,25 +37,10 @@ const writeAnswers: Readonly<Record<string, (message: Buffer) => boolean>> = {
   "etcdserverpb.TxnResponse": hasWritten,
 };
 
-/** etcd's JSON gateway (http.md section 3): POST /v3/... for every RPC, to the same handlers as gRPC, in the process. */
+/** Creates etcd's JSON gateway, which serves every RPC as POST /v3/... by calling the gRPC handlers in this process. */
 export function createGateway(options: GatewayOptions): (req: IncomingMessage, res: ServerResponse) => void {
   const { methods, messageBytesMax, clock, log } = options;
   const bodyBytesMax = jsonBytesMax(messageBytesMax);
-
-  const serveUnary = async (
-    { req, res, call }: { req: IncomingMessage; res: ServerResponse; call: GatewayCall },
-    handle: UnaryHandler,
-    requestType: string,
-    responseType: string,
-  ): Promise<void> => {
-    try {
-      const response = await invoke(handle, requestType, readBody(req, res, bodyBytesMax), call);
-      const answer = await jsonOf(responseType, response, res, clock);
-      if (!res.headersSent) sendBody(res, "application/json", answer);
-    } catch (error) {
-      sendStatus(res, statusOf(error, log));
-    }
-  };
 
   return (req, res) => {
     if (options.isCertificateUser() && commonNameOf(req))
@@ -73,7 +58,7 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
     let expire = (): void => sendStatus(res, deadlineExceeded);
     const call = new GatewayCall(req, res, timeoutMs, clock, () => expire());
     if (method.kind === "unary") {
-      void serveUnary({ req, res, call }, method.handle, requestType, responseType);
+      void serveUnary({ req, res, call }, method.handle, { requestType, responseType }, options);
       return;
     }
     const types = { requestType, responseType, messageBytesMax: bodyBytesMax };
@@ -91,6 +76,27 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
       .then((body) => method.handle(fromJson(requestType, parsed(body) ?? {}), stream))
       .catch((error: Error) => stream.end(error));
   };
+}
+
+/** Runs a unary call and sends its response or its error. */
+async function serveUnary(
+  { req, res, call }: { req: IncomingMessage; res: ServerResponse; call: GatewayCall },
+  handle: UnaryHandler,
+  { requestType, responseType }: { requestType: string; responseType: string },
+  { messageBytesMax, clock, log }: GatewayOptions,
+): Promise<void> {
+  try {
+    const response = await invoke(
+      handle,
+      requestType,
+      readBody(req, res, jsonBytesMax(messageBytesMax)),
+      call,
+    );
+    const json = await jsonOf(responseType, response, res, clock);
+    if (!res.headersSent) sendBody(res, "application/json", json);
+  } catch (error) {
+    sendStatus(res, statusOf(error, log));
+  }
 }
 
 /** Calls a unary handler. No variable holds the body, so that it can be collected while the call waits. */

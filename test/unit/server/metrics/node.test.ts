@@ -32,7 +32,7 @@ describe("The metrics of the node", () => {
       "etcd_server_quota_backend_bytes 12345",
       'etcd_server_id{server_id="fedcba9876543210"} 1',
       'etcd_server_version{server_version="3.7.0"} 1',
-      'etcd_cluster_version{cluster_version="3.6"} 1',
+      'etcd_cluster_version{cluster_version="3.7"} 1',
       'metastore_build_info{version="0.1.0"} 1',
       'etcd_debugging_server_alarms{alarm_type="NOSPACE",server_id="ab"} 1',
       "etcd_debugging_mvcc_keys_total 1",
