@@ -32,6 +32,7 @@ export function openNetwork(
         log.warn("could not mark the data directory as begun after its member's data was lost", { error }),
       ),
     ownUrls: config.peers.self.peerUrls,
+    hostWhitelist: config.hostWhitelist.includes("*") ? undefined : config.keyApiHosts,
     serverVersion: ETCD_API_VERSION,
     versionKnown: clusterVersionKnown,
     status: () => ({

@@ -563,7 +563,7 @@ const securityFlags: readonly FlagSpec[] = [
     "host-whitelist",
     "list",
     "*",
-    "Host names that plain HTTP requests may name; when not given, the key API on --port takes addresses and the names of this member.",
+    "Host names allowed in plain-text HTTP requests. --port and the peer URLs also allow IP addresses and this member's own names; --port allows only those by default.",
   ),
   served("etcd", "LOGGING", "log-level", "choice", "info", "Least severe messages to log.", [
     "debug",

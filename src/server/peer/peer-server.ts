@@ -2,8 +2,10 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/descriptors.ts";
+import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Log } from "../../lib/log.ts";
 import { freeSocketPath } from "../../lib/socket-path.ts";
 import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
@@ -34,6 +36,8 @@ export type AdmissionResult =
 export interface PeerServerOptions {
   readonly identity: PeerIdentity;
   readonly tls: TlsSource | undefined;
+  /** See {@link PeerNetworkOptions.hostWhitelist}. */
+  readonly hostWhitelist?: readonly string[] | undefined;
   readonly serverVersion: string;
   readonly status: () => PeerStatus;
   readonly clock: Clock;
@@ -166,6 +170,11 @@ export class PeerServer {
     const { clock } = this.#options;
     request.on("error", () => {});
     response.on("error", () => {});
+    const hostError = this.#validateHost(request);
+    if (hostError !== undefined) {
+      send(request, response, textAnswer(421, hostError), clock);
+      return;
+    }
     const path = request.url ?? "";
     if (path !== paths.snapshot) {
       const answer = path === paths.stream ? upgradeRequired : this.#plainAnswer(request.method ?? "", path);
@@ -183,6 +192,13 @@ export class PeerServer {
     }
     this.#room.isMembers(request.socket);
     this.#options.onSnapshot(admission.from, request, response);
+  }
+
+  /** Applies --host-whitelist. Raft streams are exempt, because a browser cannot request their upgrade. */
+  #validateHost({ socket, headers }: IncomingMessage): string | undefined {
+    const { hostWhitelist } = this.#options;
+    if (hostWhitelist === undefined || socket instanceof TLSSocket) return undefined;
+    return validateHostHeader(headers.host, hostWhitelist, true);
   }
 
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {

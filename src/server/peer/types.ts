@@ -50,6 +50,8 @@ export interface PeerNetworkOptions {
   readonly markSuperseded?: () => Promise<void>;
   /** The value of --initial-advertise-peer-urls. It differs from the membership between a member update and the move. */
   readonly ownUrls: readonly string[];
+  /** Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name. */
+  readonly hostWhitelist?: readonly string[] | undefined;
   /** Needed when a listener is TLS; without it, https peers are dialled with Node's own authorities. */
   readonly tls: TlsSource | undefined;
   readonly clock: Clock;

@@ -1,6 +1,6 @@
-import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { RequestHandler } from "express";
+import { validateHostHeader } from "../../../lib/host-whitelist.ts";
 import { sendPlainError } from "./errors.ts";
 
 /**
@@ -31,31 +31,12 @@ export function corsHeaders(origins: readonly string[]): RequestHandler {
   };
 }
 
-/**
- * Refuses requests whose Host is not listed, so that a web page cannot reach this server through a name of its own
- * that it points here (DNS rebinding). "*" lists all. Requests over TLS are exempt: the certificate names the host.
- * `isAddressAllowed`: so are those that name an address, or nothing, as no page can that was loaded under a name.
- */
+/** Rejects requests that fail {@link validateHostHeader}. Requests over TLS are exempt, because the certificate names the host. */
 export function hostCheck(hosts: readonly string[], isAddressAllowed: boolean): RequestHandler {
-  const allowed = new Set(hosts.map((host) => host.toLowerCase()));
   return (req, res, next) => {
-    const host = hostName(req.headers.host ?? "");
     const isTls = (req.socket as Partial<TLSSocket>).encrypted === true;
-    const isAddress = isAddressAllowed && (host === "" || isIP(host) !== 0);
-    if (isTls || isAddress || allowed.has("*") || allowed.has(host)) {
-      next();
-      return;
-    }
-    sendPlainError(
-      res,
-      421,
-      `the host ${JSON.stringify(host)} is not in --host-whitelist; requests for unlisted hosts are refused because of DNS ` +
-        `rebinding (CVE-2018-5702). If this member is known by that name, start it with --host-whitelist=${host || "NAME"}`,
-    );
+    const message = isTls ? undefined : validateHostHeader(req.headers.host, hosts, isAddressAllowed);
+    if (message === undefined) next();
+    else sendPlainError(res, 421, message);
   };
-}
-
-function hostName(host: string): string {
-  const bracketed = /^\[([^\]]*)\]/.exec(host);
-  return (bracketed?.[1] ?? host.replace(/:\d*$/, "").replace(/\.$/, "")).toLowerCase();
 }

@@ -44,6 +44,21 @@ describe("The listener for peers", () => {
     assert.equal(await health.text(), '{"health":"true","reason":""}');
   });
 
+  it("applies --host-whitelist to plain-text requests, but not to IP addresses or Raft streams", async () => {
+    const member = await world.member(1n, { hostWhitelist: ["listed.example"] });
+    member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
+    member.network.start(member.handler);
+    const statusFor = async (line: string, host: string): Promise<number> =>
+      statusOf(
+        await rawRequest(member.url, `${line} HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`),
+      );
+    assert.equal(await statusFor("GET /members", "rebound.example"), 421);
+    assert.equal(await statusFor("POST /raft/snapshot", "rebound.example"), 421);
+    assert.equal(await statusFor("GET /members", "listed.example:2380"), 200);
+    assert.equal(await statusFor("GET /members", "10.0.0.1:2380"), 200);
+    (await rawStream(member, 2n)).socket.destroy();
+  });
+
   it("says so with 503 when the member is not healthy", async () => {
     const { url } = await world.member(1n, {
       status: () => ({

@@ -1,0 +1,28 @@
+import { isIP } from "node:net";
+
+/**
+ * Checks the Host header of a plain-text HTTP request, so that a web page cannot reach the server by DNS rebinding.
+ *
+ * @param allowedHosts - Host names without ports. "*" allows every host.
+ * @param isAddressAllowed - Also allows an IP address or a missing header, which a page that was loaded by name cannot send.
+ * @returns The message for a 421 response, or undefined if the host is allowed.
+ */
+export function validateHostHeader(
+  header: string | undefined,
+  allowedHosts: readonly string[],
+  isAddressAllowed: boolean,
+): string | undefined {
+  const host = hostName(header ?? "");
+  if (isAddressAllowed && (host === "" || isIP(host) !== 0)) return undefined;
+  if (allowedHosts.some((allowed) => allowed === "*" || allowed.toLowerCase() === host)) return undefined;
+  return (
+    `the host ${JSON.stringify(host)} is not in --host-whitelist; requests for unlisted hosts are refused because of DNS ` +
+    `rebinding (CVE-2018-5702). If this member is known by that name, start it with --host-whitelist=${host || "NAME"}`
+  );
+}
+
+/** Returns the host of a Host header in lower case, without the port, the brackets of IPv6 or a trailing dot. */
+function hostName(header: string): string {
+  const bracketed = /^\[([^\]]*)\]/.exec(header);
+  return (bracketed?.[1] ?? header.replace(/:\d*$/, "").replace(/\.$/, "")).toLowerCase();
+}
