@@ -29,6 +29,8 @@ const READ_SHARE = 0.25;
 /** Of the cache, what newest records have as they are used; the rest is for the files. */
 const RECORDS_SHARE = 0.5;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
+/** With less memory for stored data than this, RocksDB's fixed-size buffers do not fit (see config/DESIGN.md). */
+const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
 
 export interface MemberStateOptions {
   readonly clock: Clock;
@@ -72,6 +74,7 @@ export async function createMemberState(
     path,
     cacheSizeBytes: cacheSizeBytes - recordBytes,
     writeBufferSizeBytes: Math.min(WRITE_BUFFER_BYTES, Math.floor(memoryBytesOf(options) / 4)),
+    isMemoryLow: memoryBytesOf(options) < LOW_MEMORY_BYTES,
   });
   const database = onWritten === undefined ? opened : timed(opened, clock, onWritten);
   return await openDurableState({ ...options, database, cacheSizeBytes: recordBytes, onFailure });

@@ -38,6 +38,11 @@ import { isBefore, type Moment, newestInLayers, newestPast, scan, scanKeys } fro
 
 /** A layer that holds more than this waits for the database before it takes more. */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
+/**
+ * Maximum size of a layer as a share of `readBytesMax`. Writing a layer takes about ten times its size: each value is stored
+ * twice, and is copied into a buffer, into a write batch that grows by doubling, and into the database's write buffer.
+ */
+const LAYER_SHARE = 1 / 16;
 /** What is loaded for commands at once, in parts of a change (changeBytesMax): one that needs more goes on over many loads. */
 const LOADED_PARTS_MAX = 4;
 /** Keys that are looked up at a time: how large they are is known afterwards. */
@@ -183,7 +188,7 @@ export class DiskContent {
   // ---- Commands: reads that were loaded, and appends.
 
   async load(wants: readonly Want[]): Promise<number> {
-    const share = this.#options.readBytesMax / 2;
+    const share = this.#options.readBytesMax * LAYER_SHARE;
     // It has ended for its command, and is to be written down before the next one may begin.
     await this.#changesEnded?.promise;
     while (this.#active.sizeBytes > Math.min(LAYER_BYTES_MAX, share)) await this.flush(false);

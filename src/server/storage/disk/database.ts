@@ -64,4 +64,6 @@ export interface DiskDatabaseOptions {
   readonly cacheSizeBytes: number;
   /** Writes gathered in memory before they become a file; there may be two or three of these at a time. */
   readonly writeBufferSizeBytes: number;
+  /** Trades read speed for memory: the database has no block cache, and iterators do not read large values ahead. */
+  readonly isMemoryLow?: boolean;
 }

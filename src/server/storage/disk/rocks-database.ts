@@ -85,8 +85,11 @@ const PAGE_PAIRS_MAX = 1_024;
  * pairs, not bytes: more of them would be too many when large values follow small ones.
  */
 const FIRST_PAGE_PAIRS = 16;
+const LOW_MEMORY_FIRST_PAGE_PAIRS = 2;
 const SIZED_PAGE_PAIRS_MAX = 128;
 const PAGE_SIZE_BYTES = 1 << 20;
+/** Number of pairs that the binding's stream reads ahead, whatever their size. */
+const READ_AHEAD_PAIRS = 16;
 
 /**
  * Opens the RocksDB in the directory `path`, which is made when there is none. RocksDB's own log is never read: over a
@@ -103,12 +106,14 @@ export async function openRocksDatabase(
   const lock = await lockDirectory(fs, path);
   try {
     await removeLogs(fs, path);
+    const hasBlockCache = options.cacheSizeBytes > 0 && options.isMemoryLow !== true;
     const rocks = new RocksDB(path, {
       writeBufferSize: options.writeBufferSizeBytes,
       maxBackgroundJobs: BACKGROUND_JOBS_MAX,
       maxOpenFiles: OPEN_FILES_MAX,
       // The cache of blocks is RocksDB's own of 32 MiB: the binding can switch it off, not size it.
-      blockCache: options.cacheSizeBytes > 0,
+      blockCache: hasBlockCache,
+      tableCacheIndexAndFilterBlocks: hasBlockCache,
     });
     await rocks.ready();
     await lowerCompactionPriority(fs);
@@ -183,6 +188,7 @@ class RocksDatabase implements DiskDatabase {
   readonly #fs: Fs;
   /** Disk space that a rewrite must leave free for the writes that continue during it. */
   readonly #reserveBytes: number;
+  readonly #isMemoryLow: boolean;
   readonly #path: string;
   readonly #lock: FsLock;
   #isClosed = false;
@@ -201,7 +207,9 @@ class RocksDatabase implements DiskDatabase {
   #sizeBytesSinceMeasured = 0;
   #measuring: Promise<void> | undefined;
 
-  constructor(rocks: Rocks, fs: Fs, { path, writeBufferSizeBytes }: DiskDatabaseOptions, lock: FsLock) {
+  constructor(rocks: Rocks, fs: Fs, options: DiskDatabaseOptions, lock: FsLock) {
+    const { path, writeBufferSizeBytes, isMemoryLow = false } = options;
+    this.#isMemoryLow = isMemoryLow;
     // RocksDB preallocates its own log at the size of a write buffer, and a flush writes as much.
     this.#reserveBytes = limits.snapshotSpareBytes + 2 * writeBufferSizeBytes;
     this.#fs = fs;
@@ -225,7 +233,7 @@ class RocksDatabase implements DiskDatabase {
 
   iterate(range: DiskRange): DiskIterator {
     this.#checkOpen();
-    const iterator = new RocksIterator(this.#rocks.snapshot(), this.#path, range, () =>
+    const iterator = new RocksIterator(this.#rocks.snapshot(), this.#path, range, this.#isMemoryLow, () =>
       this.#iterators.delete(iterator),
     );
     this.#iterators.add(iterator);
@@ -376,6 +384,7 @@ class RocksIterator implements DiskIterator {
   readonly #snapshot: RocksSession;
   readonly #path: string;
   readonly #range: DiskRange;
+  readonly #isMemoryLow: boolean;
   readonly #onClosed: () => void;
   #closing: Promise<void> | undefined;
   /** Read and not yet given. */
@@ -388,12 +397,20 @@ class RocksIterator implements DiskIterator {
   /** Resolves when the native iterators that are not needed any more are closed. */
   #left: Promise<void> = Promise.resolve();
 
-  constructor(snapshot: RocksSession, path: string, range: DiskRange, onClosed: () => void) {
+  constructor(
+    snapshot: RocksSession,
+    path: string,
+    range: DiskRange,
+    isMemoryLow: boolean,
+    onClosed: () => void,
+  ) {
     this.#snapshot = snapshot;
     this.#path = path;
     this.#range = range;
     this.#onClosed = onClosed;
-    this.#pagePairs = range.isKeysOnly === true ? PAGE_PAIRS_MAX : FIRST_PAGE_PAIRS;
+    this.#isMemoryLow = isMemoryLow;
+    const firstPagePairs = isMemoryLow ? LOW_MEMORY_FIRST_PAGE_PAIRS : FIRST_PAGE_PAIRS;
+    this.#pagePairs = range.isKeysOnly === true ? PAGE_PAIRS_MAX : firstPagePairs;
     // RocksDB takes an empty bound for none.
     this.#isAtEnd = Buffer.compare(range.start, range.end) >= 0;
   }
@@ -446,7 +463,10 @@ class RocksIterator implements DiskIterator {
   #readSizedPage(countMax: number): Promise<DiskPair[]> {
     return this.#taken(async () => {
       const isFirst = this.#lastKey === undefined;
-      const page = await (isFirst ? this.#readOnce(Math.min(this.#pagePairs, countMax)) : this.#readOn());
+      const isReadAheadTooLarge = this.#isMemoryLow && this.#pagePairs < READ_AHEAD_PAIRS;
+      const page = await (isFirst || isReadAheadTooLarge
+        ? this.#readOnce(Math.min(this.#pagePairs, countMax))
+        : this.#readOn());
       if (page.length > 0) this.#fit(page);
       return page;
     });

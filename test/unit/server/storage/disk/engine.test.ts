@@ -490,6 +490,34 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
+  it("keeps each write to a slow database far below the memory that a read may use", async () => {
+    const readBytesMax = 160_000;
+    const database = new PlainDiskDatabase();
+    const write = database.write.bind(database);
+    let writeBytesMax = 0;
+    database.write = async (operations, ...rest) => {
+      const sizeBytes = operations.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+      writeBytesMax = Math.max(writeBytesMax, sizeBytes);
+      await turn();
+      await write(operations, ...rest);
+    };
+    const onFailure = (error: Error) => assert.fail(error);
+    const engine = await DiskEngine.open({
+      database,
+      cacheSizeBytes: 0,
+      readBytesMax,
+      yieldTurn: turn,
+      onFailure,
+    });
+    for (let i = 0; i < 100; i++) {
+      const record = put(`k${i}`, 2 + i, 0, "x".repeat(2_000));
+      await engine.loader.load([{ kind: "key", key: record.key, revision: undefined }]);
+      engine.append([record]);
+    }
+    await engine.close();
+    assert.ok(writeBytesMax > 0 && writeBytesMax < readBytesMax / 4, `a write had ${writeBytesMax} bytes`);
+  });
+
   /** `keys` of two versions each. */
   async function openWithPast(database: PlainDiskDatabase, keys: number): Promise<DiskEngine> {
     const engine = await open(database);

@@ -11,6 +11,7 @@ import {
   openRocksDatabase,
   type Rocks,
   type RocksConstructor,
+  type RocksSession,
   type RocksWriteBatch,
   rocksPackage,
 } from "../../../../../src/server/storage/disk/rocks-database.ts";
@@ -296,12 +297,52 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
+    it("caches no blocks and fetches at most two large values at a time if memory is low", async () => {
+      const { load, seen } = await observeBinding();
+      const database = await openRocksDatabase({ path, ...sizes, isMemoryLow: true }, load);
+      const keys = Array.from({ length: 20 }, (_, i) => keyAt(i));
+      const operations = keys.map((key) => ({ key, value: Buffer.alloc(500_000, key) }));
+      await database.write(operations, { isSynced: true });
+      const iterator = database.iterate({ start, end });
+      const pairs: DiskPair[] = [];
+      for (let count = -1; count < pairs.length; ) {
+        count = pairs.length;
+        pairs.push(...(await iterator.next(256, 1 << 20)));
+      }
+      await database.close();
+      assert.deepEqual(pairs, operations);
+      assert.deepEqual(seen, { hasBlockCache: false, iteratorLimitMax: 2 });
+    });
+
     it("keeps none of RocksDB's old messages", async () => {
       for (let i = 0; i < 4; i++) await fill(1);
       assert.ok((await readdir(path)).filter((name) => name.startsWith("LOG.old")).length <= 1);
     });
   });
 });
+
+/** Returns the real binding, and a record of the options that determine how much it keeps in memory. */
+async function observeBinding() {
+  const { default: RocksDB }: { default: RocksConstructor } = await import(rocksPackage.name as string);
+  const seen = { hasBlockCache: true, iteratorLimitMax: 0 };
+  class Observed extends RocksDB {
+    constructor(path: string, options: Record<string, unknown>) {
+      super(path, options);
+      seen.hasBlockCache = options["blockCache"] !== false;
+    }
+
+    override snapshot(): RocksSession {
+      const session = super.snapshot();
+      const iterator = session.iterator.bind(session);
+      session.iterator = (range, options) => {
+        seen.iteratorLimitMax = Math.max(seen.iteratorLimitMax, options.limit);
+        return iterator(range, options);
+      };
+      return session;
+    }
+  }
+  return { load: async () => Observed, seen };
+}
 
 function keyAt(i: number): Buffer {
   return Buffer.from(`k${String(i).padStart(6, "0")}`);
