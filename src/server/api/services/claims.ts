@@ -32,7 +32,8 @@ export interface Claim {
 }
 
 interface MadeClaim extends Claim {
-  readonly value: ByteString;
+  /** The revision at which this call wrote the key. */
+  readonly modRevision: number;
   /** None was older. */
   readonly isFirst: boolean;
   readonly header: ResponseHeader | undefined;
@@ -82,8 +83,7 @@ export class Claims {
     const lease = isOwnLease ? await this.#grant(call) : request.lease;
     let claim: MadeClaim | undefined;
     try {
-      claim = await this.#make(name, lease, value ?? EMPTY, call);
-      if (value !== undefined && value !== claim.value) await this.setValue(claim, value, call);
+      claim = await this.#make(name, lease, value, call);
       const header = claim.isFirst ? claim.header : await this.#untilFirst(request, claim, caller, call);
       // The client could neither renew nor revoke a lease whose id it never receives.
       if (isOwnLease && call.isAbandoned) throw new RequestError("timeout");
@@ -102,21 +102,31 @@ export class Claims {
     }
   }
 
-  /** Creates the key of `lease`, or returns the existing one. */
-  async #make(name: ByteString, lease: bigint, value: ByteString, call: CallContext): Promise<MadeClaim> {
+  /**
+   * Creates the key of `lease`, or writes the existing one again. The second write changes the key's mod revision, which stops an
+   * earlier call with the same lease, perhaps on a stalled member, from deleting the key when that call fails.
+   */
+  async #make(
+    name: ByteString,
+    lease: bigint,
+    value: ByteString | undefined,
+    call: CallContext,
+  ): Promise<MadeClaim> {
     const key = `${prefixOf(name)}${fromUtf8(lease.toString(16))}` as ByteString;
-    const put = { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
+    const put = { key, value: value ?? EMPTY, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
+    const rewrite = { ...put, ignoreValue: value === undefined };
     const oldest: RequestOp = { case: "range", request: oldestOf(name) };
     const request: TxnRequest = {
       compare: [isCreatedAt(key, 0)],
       success: [{ case: "put", request: put }, oldest],
-      failure: [{ case: "range", request: range({ key }) }, oldest],
+      failure: [{ case: "put", request: rewrite }, oldest, { case: "range", request: range({ key }) }],
     };
     const response = await this.#txn(request, call);
-    const found = response.succeeded ? undefined : firstOf(response, 0);
-    const createRevision = found?.createRevision ?? response.header?.revision ?? 0;
+    const found = response.succeeded ? undefined : firstOf(response, 2);
+    const modRevision = response.header?.revision ?? 0;
+    const createRevision = found?.createRevision ?? modRevision;
     const isFirst = firstOf(response, 1)?.createRevision === createRevision;
-    return { key, createRevision, value: found?.value ?? value, isFirst, header: response.header };
+    return { key, createRevision, modRevision, isFirst, header: response.header };
   }
 
   /** Resolves when no older key is left. Rejects if the call is cancelled or the key has been deleted. */
@@ -199,11 +209,16 @@ export class Claims {
     return (await this.#context.operations.leaseGrant({ id: 0n, ttl: OWN_LEASE_SECONDS }, call)).id;
   }
 
-  /** Deletes the key of a failed call. The member does this itself, because the client may have left or lost its permission. */
-  async #remove(claim: Claim): Promise<void> {
+  /**
+   * Deletes the key of a failed call, unless a later call has written it. The member does this itself, because the client may have
+   * left or lost its permission.
+   */
+  async #remove(claim: MadeClaim): Promise<void> {
     const { node, log } = this.#context;
+    const union = { case: "modRevision", value: claim.modRevision } as const;
+    const compare = [{ ...isCreatedAt(claim.key, 0), target: compareTarget.mod, union }];
     try {
-      await node.propose<"txn">({ kind: "txn", request: removalOf(claim) }, memberItself);
+      await node.propose<"txn">({ kind: "txn", request: { ...removalOf(claim), compare } }, memberItself);
     } catch (error) {
       log.warn(
         "could not delete the key of a failed Lock or Campaign call; it may remain until its lease ends",

@@ -82,6 +82,20 @@ describe("Lock service", () => {
     assert.equal((await third).key, "db/c3");
   });
 
+  it("keeps the key when an earlier call fails after a retry with the same lease has found it", async () => {
+    await lock(0xa1n);
+    const context = new FakeContext();
+    const earlier = lock(0xb2n, context);
+    await until(() => holds("db/b2"));
+    const retry = lock(0xb2n);
+    await lock(0xc3n, new FakeContext(), "unrelated");
+    context.cancel();
+    await assert.rejects(earlier, StatusError);
+    assert.equal(holds("db/b2"), true);
+    await unlock("db/a1");
+    assert.equal((await retry).key, "db/b2");
+  });
+
   it("is not given to one whose lease has ended meanwhile", async () => {
     await lock(0xa1n);
     const waiting = lock(0xb2n);
