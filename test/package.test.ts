@@ -122,8 +122,9 @@ describe("The package, packed and installed", function () {
     await run(join(folder, "node_modules/.bin/metastore"), ["cert", "init", "n1=127.0.0.1"], { cwd: folder });
     assert.ok(readdirSync(folder).includes("n1.pem"));
     const dist = join(folder, "node_modules/metastore-kv/dist");
+    // Only the X.509 library depends on tsyringe.
     const hasLibrary = (file: string): boolean =>
-      readFileSync(join(dist, file), "latin1").includes("tbsCertificate");
+      readFileSync(join(dist, file), "latin1").includes("tsyringe");
     assert.deepEqual(["x509.js", "program.cjs"].map(hasLibrary), [true, false]);
   });
 

@@ -16,9 +16,9 @@ export function validateChain(
 ): string | undefined {
   const anchors = anchorsIn(ca);
   const chain = verifiedChain(certificate, anchors);
-  // A root cannot be revoked, and its serial number may equal that of a certificate that it has issued.
+  // A self-signed root cannot be revoked, and its serial number may equal that of a certificate that it has issued.
   const listed = chain.find(
-    (each, depth) => revoked?.has(each.serialNumber) && (depth === 0 || each.subject !== each.issuer),
+    (each, depth) => revoked?.has(each.serialNumber) && (depth === 0 || !each.verify(each.publicKey)),
   );
   if (listed !== undefined)
     return `transport: certificate serial ${listed.serialNumber.toLowerCase()} revoked`;

@@ -18,5 +18,8 @@ export async function readRevocationList(file: Buffer): Promise<ReadonlySet<stri
   const entries = (blocks.length === 0 ? [file] : blocks).flatMap(
     (der) => new X509Crl(new Uint8Array(der), PARSE_OPTIONS).entries,
   );
-  return new Set(entries.map(({ serialNumber }) => serialNumber.toUpperCase()));
+  // Node writes whole bytes, except for zero.
+  return new Set(
+    entries.map(({ serialNumber }) => (serialNumber === "00" ? "0" : serialNumber.toUpperCase())),
+  );
 }

@@ -10,7 +10,7 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
 import { freePorts } from "../../harness/index.ts";
-import { authority, canRenegotiate, certificate, revocationList } from "../tls/tls-world.ts";
+import { authority, canRenegotiate, certificate, requireOpenssl, revocationList } from "../tls/tls-world.ts";
 import { ServerWorld, tlsFile } from "./server-world.ts";
 
 describe("A member with --auto-tls and --peer-auto-tls", () => {
@@ -43,7 +43,8 @@ describe("A member with https on all its ports", () => {
   let revoked: CertifiedKey;
   let ports: number[];
 
-  before(async () => {
+  before(async function () {
+    requireOpenssl(this);
     ca = await authority("CA");
     good = await certificate("good", { authority: ca });
     revoked = await certificate("revoked", { authority: ca });

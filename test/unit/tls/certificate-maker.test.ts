@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { authority, certificate } from "./tls-world.ts";
+import { authority, certificate, requireOpenssl } from "./tls-world.ts";
 
 const parsed = ({ cert }: CertifiedKey): X509Certificate => new X509Certificate(cert);
 
@@ -34,7 +34,8 @@ describe("A certificate that we make", () => {
     assert.notEqual(parsed(made).serialNumber, parsed(await certificate("näme")).serialNumber);
   });
 
-  it("is believed by OpenSSL, strictly, where its authority is", async () => {
+  it("is believed by OpenSSL, strictly, where its authority is", async function () {
+    requireOpenssl(this);
     const ca = await authority("MetaStore");
     const paths = [
       file("ca.pem", ca.cert),
@@ -46,7 +47,8 @@ describe("A certificate that we make", () => {
     assert.throws(() => openssl("verify", "-CAfile", other, paths[1]));
   });
 
-  it("may be signed by an authority that OpenSSL has made, with an RSA key and a longer name", async () => {
+  it("may be signed by an authority that OpenSSL has made, with an RSA key and a longer name", async function () {
+    requireOpenssl(this);
     const [key, cert] = [join(folder, "rsa.key"), join(folder, "rsa.pem")];
     const subject = ["-subj", "/O=Old/OU=IT/CN=Old CA", "-keyout", key, "-out", cert];
     openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", ...subject);
@@ -55,7 +57,8 @@ describe("A certificate that we make", () => {
     assert.match(openssl("verify", "-CAfile", cert, path), /OK/);
   });
 
-  it("is not made with the key of an authority that is neither RSA nor ECDSA", async () => {
+  it("is not made with the key of an authority that is neither RSA nor ECDSA", async function () {
+    requireOpenssl(this);
     const [key, cert] = [join(folder, "ed.key"), join(folder, "ed.pem")];
     openssl("req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-keyout", key, "-out", cert);
     const odd = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };

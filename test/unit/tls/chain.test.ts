@@ -44,6 +44,13 @@ describe("validateChain", () => {
     assert.match(validateChain(reported(leaf), trust) ?? "", /revoked/);
   });
 
+  it("rejects a revoked intermediate that has the same name as its root", async () => {
+    const rollover = await certificate("root", { authority: root, isAuthority: true, hosts: [] });
+    const chain = reported(await certificate("leaf", { authority: rollover }), rollover);
+    assert.equal(validateChain(chain, { ca: caFile(root) }), undefined);
+    assert.match(validateChain(chain, { ca: caFile(root), revoked: serialsOf(rollover) }) ?? "", /revoked/);
+  });
+
   it("ignores a CRL entry that has the root's serial number", () => {
     assert.equal(
       validateChain(reported(leaf, intermediate), { ca: caFile(root), revoked: serialsOf(root) }),

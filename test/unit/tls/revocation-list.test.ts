@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readRevocationList } from "../../../src/tls/index.ts";
-import { authority, certificate, revocationList, serialsOf } from "./tls-world.ts";
+import { authority, certificate, requireOpenssl, revocationList, serialsOf } from "./tls-world.ts";
 
 const ca = await authority("CA");
 const derOf = (pem: Buffer): Buffer =>
@@ -12,6 +13,9 @@ const derOf = (pem: Buffer): Buffer =>
 
 describe("readRevocationList", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-crl-"));
+  before(function () {
+    requireOpenssl(this);
+  });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
   it("returns serial numbers in Node's format from DER, PEM and concatenated PEM", async () => {
@@ -21,6 +25,13 @@ describe("readRevocationList", () => {
     assert.deepEqual(await readRevocationList(derOf(pem)), serialsOf(a, b));
     const both = Buffer.concat([pem, revocationList(folder, ca, [c.cert])]);
     assert.deepEqual(await readRevocationList(both), serialsOf(a, b, c));
+  });
+
+  it("returns serial number 0 in Node's format", async () => {
+    const words = "req -x509 -newkey ed25519 -nodes -subj /CN=zero -set_serial 0 -keyout zero.key".split(" ");
+    const cert = execFileSync("openssl", words, { cwd: folder, encoding: "utf8", stdio: "pipe" });
+    const serials = await readRevocationList(revocationList(folder, ca, [cert]));
+    assert.ok(serials.has(new X509Certificate(cert).serialNumber));
   });
 
   it("reads an empty CRL", async () => {

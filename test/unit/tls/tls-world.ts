@@ -7,6 +7,13 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { connect } from "node:tls";
 import { type CertificateRequest, type CertifiedKey, makeCertificate } from "../../../src/tls/index.ts";
+import { findProgram } from "../../harness/programs.ts";
+import { skipIf } from "../../harness/skip.ts";
+
+/** Skips the current test or suite if the openssl command is not installed. */
+export function requireOpenssl(context: Mocha.Context): void {
+  skipIf(context, findProgram("openssl") === undefined && "openssl is not on the PATH");
+}
 
 const DAY_MS = 86_400_000;
 
