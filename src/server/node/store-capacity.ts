@@ -40,7 +40,7 @@ export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void
   if (sizeBytes <= capacity.loadableBytes) return;
   throw new UsageError(
     `the stored data does not fit in this member's heap or memory: it is at least ${sizeBytes} bytes, and the limit is ${capacity.loadableBytes}`,
-    capacity.adviceFor(sizeBytes),
+    `${capacity.adviceFor(sizeBytes)} If the cluster has deleted and compacted this data since, replace this member instead.`,
   );
 }
 
