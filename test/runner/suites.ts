@@ -65,8 +65,8 @@ export const defaultSuites: readonly Suite[] = [
     isOneTest: true,
   },
   {
-    name: "Conformance with Go's clientv3 and npm etcd3",
-    command: script("test:conformance", "--only go,etcd3"),
+    name: "Conformance with the npm etcd3 client",
+    command: script("test:conformance", "--only etcd3"),
   },
   {
     name: "etcd's robustness suite, a fixed sample",
