@@ -22,14 +22,20 @@ export function credentialOf(
   claimed: CertificateOwner,
 ): Credential {
   if (tls?.rules.isClientCertRequired !== true || tls.rules.isAnyNameTaken === true) return "member";
-  if (certificate === undefined || isCertificateOf(certificate, claimed)) return "member";
+  if (certificate === undefined) return "member";
   const { allowedNames = [], allowedHosts = [] } = tls.rules;
   // The listener accepts only the certificates on these lists, and the operator has named members there.
-  if (allowedNames.length + allowedHosts.length > 0) return "host";
-  const namesHost = /(^|, )(DNS|IP Address):/.test(certificate.subjectaltname ?? "");
+  const isListed = allowedNames.length + allowedHosts.length > 0;
   const canServe = certificate.ext_key_usage?.includes(SERVER_AUTH_OID) ?? true;
   // With --peer-client-cert-file, members themselves present certificates that are for client authentication only.
-  return namesHost && (canServe || tls.material.dialling !== undefined) ? "host" : "client";
+  if (!isListed && !canServe && tls.material.dialling === undefined) {
+    // The common name of such a certificate is a user name. A subject alternative name still identifies a member that uses the flag.
+    const withoutCommonName = { ...certificate, subject: { ...certificate.subject, CN: "" } };
+    return isCertificateOf(withoutCommonName, claimed) ? "member" : "client";
+  }
+  if (isCertificateOf(certificate, claimed)) return "member";
+  const namesHost = /(^|, )(DNS|IP Address):/.test(certificate.subjectaltname ?? "");
+  return isListed || namesHost ? "host" : "client";
 }
 
 /**
@@ -41,6 +47,8 @@ export function isCertificateOf(certificate: PeerCertificate, { name, peerUrls }
   return peerUrls.some((url) => {
     if (!URL.canParse(url)) return false;
     const host = new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
-    return certificate.subject?.CN === host || objectionToHost(host, certificate) === undefined;
+    return (
+      (host !== "" && certificate.subject?.CN === host) || objectionToHost(host, certificate) === undefined
+    );
   });
 }

@@ -68,6 +68,24 @@ describe("The certificate of a member", () => {
     }
   });
 
+  it("is not identified by its common name if it is for client authentication only", async () => {
+    const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
+    const tls: TlsSource = { rules: { isClientCertRequired: true }, material: { cert: "", key: "" } };
+    const withClientCert = { ...tls, material: { ...tls.material, dialling: await certificate("dialling") } };
+    const clientOnly = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> => ({
+      ...(await madeOutTo(name, ...hosts)),
+      ext_key_usage: ["1.3.6.1.5.5.7.3.2"],
+    });
+    for (const name of ["m1", "a.example"]) {
+      const shown = await clientOnly(name);
+      const withAllowedName = { ...tls, rules: { ...tls.rules, allowedNames: [name] } };
+      assert.equal(credentialOf(tls, shown, claimed), "client", name);
+      assert.equal(credentialOf(withClientCert, shown, claimed), "member", name);
+      assert.equal(credentialOf(withAllowedName, shown, claimed), "member", name);
+    }
+    assert.equal(credentialOf(tls, await clientOnly("other", "a.example"), claimed), "member");
+  });
+
   describe("on a listener that requires one", () => {
     const world = new PeerWorld();
     afterEach(() => world.close());
