@@ -12,7 +12,10 @@ interface StartedMember {
 }
 
 /** Returns the error with which `member` exits for the given reason. */
-export function stopError(reason: StopReason, member: StartedMember): UsageError {
+export function stopError(
+  reason: Exclude<StopReason, { kind: "suspended" }>,
+  member: StartedMember,
+): UsageError {
   switch (reason.kind) {
     case "removed":
       return removedFromCluster();

@@ -179,6 +179,7 @@ export class MemberNode implements ServerNode {
   #leaderSinceMs = 0;
   #failure: Error | undefined;
   #isStopped = false;
+  #suspendedUntilMs = Number.NEGATIVE_INFINITY;
   #leaderChanges = 0;
   #leasesGranted = 0;
   #leasesRevoked = 0;
@@ -275,6 +276,7 @@ export class MemberNode implements ServerNode {
       isAuthenticated: () => this.#state.access.users.isEnabled,
       wake: () => this.#consensus.wake(),
       isEnded: () => this.#isEnded,
+      isSuspended: () => this.#isSuspended,
     });
   }
 
@@ -635,7 +637,7 @@ export class MemberNode implements ServerNode {
   }
 
   readBarrier(): Promise<void> {
-    return this.#reads.wait();
+    return this.#isSuspended ? Promise.reject(new RequestError("noLeader")) : this.#reads.wait();
   }
 
   admits(costBytes: number): boolean {
@@ -780,6 +782,21 @@ export class MemberNode implements ServerNode {
     return this.#isStopped || this.#failure !== undefined;
   }
 
+  get #isSuspended(): boolean {
+    return this.#clock.nowMs() < this.#suspendedUntilMs;
+  }
+
+  /** Rejects proposals and linearizable reads for the given time. Nothing about a suspension is stored. */
+  #suspend(durationMs: number): void {
+    if (!this.#isSuspended) {
+      this.#log.error(
+        "rejecting requests while an unknown peer reports that the cluster has grown beyond this data directory; if the " +
+          "directory was lost or rolled back, stop this member and replace it; otherwise stop the sender or block it",
+      );
+    }
+    this.#suspendedUntilMs = this.#clock.nowMs() + durationMs;
+  }
+
   #proposeAsLeader<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
@@ -809,6 +826,7 @@ export class MemberNode implements ServerNode {
       },
       answer: (_from, method, body) => answerCall(work, method, body),
       mustStop: (reason) => {
+        if (reason.kind === "suspended") return this.#suspend(reason.durationMs);
         const isRefuted = reason.kind === "removed" && this.#isWithLeader;
         if (!isRefuted && !this.#isEnded) this.fail(stopError(reason, itself()));
       },

@@ -84,6 +84,11 @@ export class Past implements PeerPast {
     return this.#membershipInLog().state().removed.length > 0;
   }
 
+  get isEmpty(): boolean {
+    const { state, log } = this.#options;
+    return state.appliedIndex >= log.lastIndex() && state.store.currentRevision <= 1;
+  }
+
   isOnlyVoterWithout(peer: bigint): boolean {
     const { state, log, memberId } = this.#options;
     // While a snapshot is installed, the state is older than the start of the log.

@@ -78,6 +78,8 @@ export type StopReason =
   | { readonly kind: "dataLost" }
   /** This member is the only voter by its own data, but its cluster has grown. The data directory is already marked. */
   | { readonly kind: "superseded" }
+  /** An unverified sender reports that the cluster has grown. This member stops serving for the given time, and does not exit. */
+  | { readonly kind: "suspended"; readonly durationMs: number }
   /** These members, a majority of the voters, belong to a different cluster with the same ids. */
   | { readonly kind: "otherCluster"; readonly members: readonly Member[] }
   /** The peer is connected to another live process with this member's id. */
@@ -101,6 +103,8 @@ export interface PeerPast {
   /** Whether everything that was known to be committed at startup has been applied. */
   readonly isReplayed: boolean;
   readonly hasRemovedMembers: boolean;
+  /** Whether the whole log is applied and no key has ever been written. */
+  readonly isEmpty: boolean;
   /** Returns whether the whole log makes this member the only voter, and has never contained `peer`. */
   isOnlyVoterWithout(peer: bigint): boolean;
 }
@@ -114,6 +118,7 @@ export const unknownPast: PeerPast = {
     lastIndex: 0,
     isReplayed: false,
     hasRemovedMembers: false,
+    isEmpty: false,
   },
   hasStarted: () => false,
   isOnlyVoterWithout: () => false,

@@ -44,6 +44,8 @@ export interface ProposerOptions {
   readonly wake: () => void;
   /** This member answers nothing any more. */
   readonly isEnded: () => boolean;
+  /** This member may have been superseded, so it proposes nothing (`peer/DESIGN.md`). */
+  readonly isSuspended: () => boolean;
 }
 
 /** The way of this member's commands and membership changes into the log. */
@@ -58,13 +60,14 @@ export class Proposer {
 
   /**
    * The state's answer to the command, or its refusal, or when the outcome is unknown a time-out. `isForLeaderOnly`: it
-   * must not reach the log through another member. Throws stopped, requestTooLarge, notLeader and tooManyRequests, and
+   * must not reach the log through another member. Throws stopped, noLeader, requestTooLarge, notLeader and tooManyRequests, and
    * timeout if `call` is already abandoned.
    */
   ask(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Pending<unknown> {
     const { raw, proposals, requestSizeBytesMax, appliedIndex, wake, isEnded } = this.#options;
     const run = this.#run;
     if (isEnded()) throw new RequestError("stopped");
+    if (this.#options.isSuspended()) throw new RequestError("noLeader");
     if (call?.isAbandoned) throw new RequestError("timeout");
     const sequence = this.#nextSequence();
     const id = { proposer: run.proposer, runId: run.runId, sequence };
@@ -112,6 +115,7 @@ export class Proposer {
   proposeChange(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
     const { raw, proposals, wake, isEnded } = this.#options;
     if (isEnded()) return Promise.reject(new RequestError("stopped"));
+    if (this.#options.isSuspended()) return Promise.reject(new RequestError("noLeader"));
     if (raw.hasPendingConfChange) return Promise.reject(new RequestError("memberChangeUnderWay"));
     const sequence = this.#nextSequence();
     const context = encodeMemberChange({ ...change, id: { ...this.#run, sequence } });

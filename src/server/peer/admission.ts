@@ -295,7 +295,7 @@ export class Admission {
   }
 
   #stopReason(rule: RuleName, context: Context, source: Source): StopReason | undefined {
-    if (rule === "superseded") return { kind: "superseded" };
+    if (rule === "superseded") return supersededStopReason(context);
     if (!context.isKnown || context.credential !== "member") return undefined;
     if (rule === "duplicate-self") return this.#recordDuplicate(context.peer.from);
     if (rule === "data-lost" && source !== "otherUrl") return { kind: "dataLost" };
@@ -348,6 +348,16 @@ function isSuperseded({ peer, isKnown, options, status: { past } }: Context): bo
   if (peer.fingerprint === past.markHeld) return peer.hasLeaderContact || !past.hasRemovedMembers;
   // The sender may also be a leftover beside a new cluster. It then has no leader, and the shorter log gives way.
   return options.isBegunByFlags && (peer.hasLeaderContact || peer.lastIndex > past.lastIndex);
+}
+
+/**
+ * Returns how a member stops when it is reported to be superseded. The sender is not in its log, so the report cannot be
+ * verified and only suspends it. The exception is an empty member that trusts every sender, which is the only way for an
+ * unknown sender to have the credential of a member.
+ */
+function supersededStopReason({ credential, options, status }: Context): StopReason {
+  if (credential === "member" && status.past.isEmpty) return { kind: "superseded" };
+  return { kind: "suspended", durationMs: options.limits.suspensionMs };
 }
 
 /** Returns the major version of "X.Y.Z", or undefined if the text is not a version. */

@@ -32,6 +32,8 @@ export const peerLimits = {
   /** A member stops once a peer has reported a duplicate of it for this long, with no gap longer than the second value. */
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
+  /** How long a member stays suspended after an unverified report that it is superseded. */
+  suspensionMs: 5_000,
   /** How long a peer's response with a different cluster fingerprint counts towards a majority. */
   foreignReportMsMax: 30_000,
   /** A connected process that has been silent for this long, in which it was to show that it lives, gives way to another. */

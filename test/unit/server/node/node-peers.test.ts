@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { encodeLeaseTimeToLiveRequest } from "../../../../src/codec/index.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import {
   confChangeType,
   emptyConfState,
@@ -21,6 +22,33 @@ import { message, ScriptedNetwork } from "./scripted-network.ts";
 const ID = simIdentity.memberId;
 const OTHER = 2n;
 const THIRD = 3n;
+
+describe("A suspended member", () => {
+  it("rejects writes, linearizable reads and membership changes until the last report has expired", async () => {
+    const world = new NodeWorld();
+    const network = new ScriptedNetwork(() => world.clock);
+    await world.start({ network });
+    const { node } = world;
+    const request = { key: fromUtf8("k"), value: fromUtf8("v"), lease: 0n };
+    const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
+    const put = () => node.propose({ kind: "put", request: { ...request, ...flags } });
+    const outcomeOf = async (work: Promise<unknown>): Promise<string> => {
+      const outcome = work.then(() => "done", String);
+      await world.pass(600);
+      return await outcome;
+    };
+    const before = node.raftIndex;
+    for (const work of [put, () => node.readBarrier(), () => node.memberAdd(["http://m2:2380"], true)]) {
+      network.handler.mustStop({ kind: "suspended", durationMs: 60_000 });
+      assert.match(await outcomeOf(work()), /no leader/);
+    }
+    assert.deepEqual([node.raftIndex, world.member.failures, node.past.isEmpty], [before, [], true]);
+    await world.pass(59_000);
+    assert.match(await outcomeOf(put()), /no leader/);
+    assert.equal(await outcomeOf(put()), "done");
+    assert.ok(!node.past.isEmpty);
+  });
+});
 
 describe("A member among others", () => {
   let world: NodeWorld;

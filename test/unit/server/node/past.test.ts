@@ -82,6 +82,14 @@ describe("The past of a member", () => {
     assert.ok(past.isReplayed);
   });
 
+  it("is not empty while the log has entries that are not applied", () => {
+    const { past, state, log } = pastOf();
+    log.append([entry(1, 2)]);
+    assert.ok(!past.isEmpty);
+    state.enter({ index: 1, term: 2 });
+    assert.ok(past.isEmpty);
+  });
+
   it("makes it the only voter without a peer only if no entry, applied or not, mentions that peer", () => {
     const { past, state, log } = pastOf();
     assert.ok(!past.isOnlyVoterWithout(9n) && !past.hasRemovedMembers);

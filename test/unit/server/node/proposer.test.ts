@@ -43,6 +43,7 @@ function setUp() {
   });
   const state = { isEnded: false, wakes: 0 };
   const proposer = new Proposer({
+    isSuspended: () => false,
     raw: raw as never,
     proposals,
     run,

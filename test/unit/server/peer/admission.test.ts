@@ -192,22 +192,41 @@ describe("Peer admission", () => {
       return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));
     };
 
-    it("stops after a rollback, when a member connects that its log does not contain", () => {
-      assert.equal(alone()({}), "superseded: superseded");
+    it("is suspended after a rollback, when a member connects that its log does not contain", () => {
+      assert.equal(alone()({}), "superseded: suspended");
       assert.equal(alone()({ hasReceiverStarted: false }), "unknown-member");
       assert.equal(alone()({ fingerprint: "" }), "unknown-member");
+    });
+
+    it("exits on the word of an unknown sender only if it is empty and does not require certificates", () => {
+      for (const fingerprint of ["x", "junk"]) {
+        for (const [isEmpty, credential, expected] of [
+          [false, "member", "suspended"],
+          [false, "host", "suspended"],
+          [true, "host", "suspended"],
+          [true, "member", "superseded"],
+        ] as const) {
+          const { request } = fixture({ isOnlyVoterWithout: () => true, isEmpty });
+          const verdict = request({ from: UNKNOWN, fingerprint, hasLeaderContact: true }, credential);
+          assert.equal(
+            outcome(verdict),
+            `superseded: ${expected}`,
+            `${fingerprint} ${isEmpty} ${credential}`,
+          );
+        }
+      }
     });
 
     it("continues after --force-new-cluster unless the other members have a leader", () => {
       const forced = alone({ hasRemovedMembers: true });
       assert.equal(forced({ lastIndex: 99 }), "unknown-member");
-      assert.equal(forced({ hasLeaderContact: true }), "superseded: superseded");
+      assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
     });
 
-    it("stops after losing its disk if the old cluster has a leader or a longer log, unless it was restored", () => {
+    it("is suspended after losing its disk if the old cluster has a leader or a longer log, unless it was restored", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
-      assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: superseded");
-      assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: superseded");
+      assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
+      assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
       assert.equal(alone({}, { isBegunByFlags: false })({ fingerprint: "y", lastIndex: 11 }), "fingerprint");
     });
   });

@@ -14,6 +14,11 @@ describe("The limits between members", () => {
     assert.ok(processSilenceMs + 2 * redialMsMax < duplicateReportMsMin);
   });
 
+  it("keep a superseded member suspended between two dials of a peer", () => {
+    const { suspensionMs, redialMsMax, dialStaggerMs, announcedUrlsMax } = peerLimits;
+    assert.ok(suspensionMs > redialMsMax + announcedUrlsMax * dialStaggerMs);
+  });
+
   it("notice a dead link within five seconds", () => {
     assert.equal(peerLimits.linkHeartbeatMs * peerLimits.linkSilenceHeartbeatsMax, 5_000);
   });

@@ -64,12 +64,12 @@ describe("A member whose membership is out of date", () => {
     );
   });
 
-  it("marks its data directory and stops if it is the only voter and an added member connects", async () => {
+  it("marks its data directory and stops if it is the only voter, is empty, and an added member connects", async () => {
     let marks = 0;
     const rolledBack = await world.member(1n, { markSuperseded: async () => void marks++ });
     const added = await world.member(2n);
     const past = { ...added.past, clusterMark: "x", markHeld: "x", hasStarted: () => true };
-    [rolledBack.past, added.past] = [{ ...past, isOnlyVoterWithout: () => true }, past];
+    [rolledBack.past, added.past] = [{ ...past, isEmpty: true, isOnlyVoterWithout: () => true }, past];
     introduce(rolledBack, []);
     introduce(added, [rolledBack]);
     await until(() => rolledBack.handler.stops.length > 1, "stopped");
