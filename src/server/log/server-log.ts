@@ -71,10 +71,8 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
       return linesLost;
     },
     close() {
-      for (const stream of opened) {
-        stream.flushSync();
-        stream.end();
-      }
+      // Writes are synchronous, so only failed ones remain. flushSync() would retry those forever on a full disk.
+      for (const stream of opened) stream.end();
     },
   };
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SystemClock } from "../../../../src/lib/clock.ts";
@@ -8,6 +8,7 @@ import {
   type ServerLog,
   type ServerLogOptions,
 } from "../../../../src/server/log/server-log.ts";
+import { skipIf } from "../../../harness/skip.ts";
 
 function recorded(options: Partial<ServerLogOptions> = {}): { log: ServerLog; lines: string[] } {
   const lines: string[] = [];
@@ -92,6 +93,14 @@ describe("The server's log", () => {
     } finally {
       rmSync(folder, { recursive: true, force: true });
     }
+  });
+
+  it("closes when the disk is full", function () {
+    skipIf(this, !existsSync("/dev/full") && "this system has no /dev/full");
+    const { log } = fileLog("/dev/full");
+    log.info("lost");
+    assert.ok(log.linesLost > 0);
+    log.close();
   });
 
   it("says when a file cannot be opened", () => {
