@@ -158,6 +158,8 @@ export const limits = {
   stopAnswersMsMax: 5_000,
   /** Keep-alive requests of one stream that wait for their answer before more are read. */
   keepAlivesInFlightPerStreamMax: 1_000,
+  /** Unanswered keep-alive requests of all streams together. Above this, each stream reads one request at a time. */
+  keepAlivesInFlightMax: 10_000,
   /** Versions of client libraries that the metrics tell apart, for unary calls and for streams each. */
   clientVersionsMax: 32,
   /**

@@ -9,6 +9,8 @@ const STREAM_BYTES = 4_096;
 const HEADER_BYTES_PER_STREAM = 2_048;
 /** Share of the limit that an eviction frees if it can, so that a flood does not cause a search for every request. */
 const EVICTED_SHARE = 1 / 16;
+/** Share of the limit below which anonymous connections are not evicted first. Every connection starts out anonymous. */
+const ANONYMOUS_SHARE = 1 / 16;
 const WARNING_INTERVAL_MS = 10_000;
 
 /** Returns the process-wide limit on streams for a member that can hold `storeBytes` of data in memory. */
@@ -26,6 +28,8 @@ export interface StreamAccount {
   /** Counts a new stream. Returns false if the stream must be rejected. */
   acquire(weight: number): boolean;
   release(weight: number): void;
+  /** Records that the connection has presented valid credentials. */
+  markAuthenticated(): void;
   /** Releases everything. Later calls have no effect. */
   close(): void;
 }
@@ -35,6 +39,7 @@ interface Holder {
   readonly host: string;
   readonly evict: () => void;
   count: number;
+  isAuthenticated: boolean;
   isClosed: boolean;
 }
 
@@ -44,6 +49,9 @@ interface Holder {
  * Rejecting every new stream at the limit would let one anonymous client lock out all others. Instead the cost falls on the
  * host that has the most streams, and there on the connection that has the most. That connection's new streams are rejected,
  * and it is closed if any other connection needs room.
+ *
+ * Connections that have authenticated are exempt unless they fill nearly the whole limit themselves. Exempting them even then
+ * would let one user lock out all new connections, including logins and health checks.
  */
 export class StreamLimit {
   readonly #streamsMax: number;
@@ -64,11 +72,22 @@ export class StreamLimit {
 
   /** Registers a connection from `host`. `evict` must close the connection. */
   open(host: string, evict: () => void): StreamAccount {
-    const holder: Holder = { id: ++this.#lastId, host, evict, count: 0, isClosed: false };
+    const holder: Holder = {
+      id: ++this.#lastId,
+      host,
+      evict,
+      count: 0,
+      isAuthenticated: false,
+      isClosed: false,
+    };
     this.#holders.set(holder.id, holder);
     return {
       acquire: (weight) => this.#acquire(holder, weight),
       release: (weight) => this.#add(holder, -weight),
+      markAuthenticated: () => {
+        if (!holder.isAuthenticated) this.#heaviest = undefined;
+        holder.isAuthenticated = true;
+      },
       close: () => this.#close(holder),
     };
   }
@@ -109,8 +128,15 @@ export class StreamLimit {
     return heaviest !== requester;
   }
 
-  #holdersOfHeaviestHost(): Holder[] {
+  #evictableHolders(): Holder[] {
     const holders = this.#holders.values().filter(({ count }) => count > 0);
+    const anonymous = holders.filter(({ isAuthenticated }) => !isAuthenticated);
+    const anonymousCount = anonymous.reduce((sum, { count }) => sum + count, 0);
+    return anonymousCount >= this.#streamsMax * ANONYMOUS_SHARE ? anonymous : holders;
+  }
+
+  #holdersOfHeaviestHost(): Holder[] {
+    const holders = this.#evictableHolders();
     const counts = new Map<string, number>();
     let heaviest = { host: "", count: 0 };
     for (const { host, count: own } of holders) {

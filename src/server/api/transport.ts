@@ -27,6 +27,8 @@ export interface CallContext {
   readonly commonName?: string | undefined;
   /** The audit record of the call, if `--audit-log` is set. */
   audit?: AuditEntry | undefined;
+  /** Records that the call's connection has presented valid credentials. See StreamLimit. */
+  markAuthenticated?(): void;
   /** Runs `fn` once when the caller cancels, its deadline passes or its connection is lost. */
   onCancel(fn: () => void): void;
   readonly isCancelled: boolean;
@@ -69,6 +71,8 @@ export interface DuplexStream extends ServerStream {
   /** Stops and resumes delivery of messages, so that a flood waits in the peer, not in memory. */
   pause(): void;
   resume(): void;
+  /** Stops delivery of messages until the send queue is empty, independently of `pause` and `resume`. */
+  pauseUntilSent?(): void;
 }
 
 export type MethodHandler =

@@ -59,11 +59,13 @@ export class Credentials {
    * authTokenInvalid; where the token may be one that this member has yet to hear of, after a read barrier, and with what that
    * rejects with.
    */
-  callerOf(call: Pick<CallContext, "metadata" | "commonName" | "audit">): Eventual<Caller | undefined> {
+  callerOf(
+    call: Pick<CallContext, "metadata" | "commonName" | "audit" | "markAuthenticated">,
+  ): Eventual<Caller | undefined> {
     const { audit } = call;
-    if (audit === undefined) return this.#identify(call);
     return andThen(this.#identify(call), (caller) => {
-      audit.user = caller?.user ?? "";
+      if (caller !== undefined) call.markAuthenticated?.();
+      if (audit !== undefined) audit.user = caller?.user ?? "";
       return caller;
     });
   }

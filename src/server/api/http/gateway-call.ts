@@ -8,6 +8,7 @@ import type { Log } from "../../../lib/log.ts";
 import { type CallStatus, toStatus } from "../status.ts";
 import type { CallContext } from "../transport.ts";
 import { HttpError, sendBody, statusByCode } from "./errors.ts";
+import { markAuthenticated } from "./request-limit.ts";
 
 /**
  * How long a request on a half-closed connection still counts as awaited. A client that times out and one that only shuts down its
@@ -85,6 +86,10 @@ export class GatewayCall implements CallContext {
     if (this.#socket.readableEnded) this.#cancel();
     if (this.isCancelled) fn();
     else this.#listeners.push(fn);
+  }
+
+  markAuthenticated(): void {
+    markAuthenticated(this.#socket);
   }
 
   #cancel(): void {

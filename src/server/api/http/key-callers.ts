@@ -6,6 +6,7 @@ import type { Operations } from "../operations.ts";
 import type { CallContext } from "../transport.ts";
 import { hasClientLeft } from "./gateway-call.ts";
 import { createKeyOperations, type KeyOperations } from "./key-operations.ts";
+import { markAuthenticated } from "./request-limit.ts";
 
 /** The operations for who sends the request. Rejects as Credentials.authenticate for a wrong password. */
 export type KeyOperationsOf = (request: IncomingMessage, audit?: AuditEntry) => Eventual<KeyOperations>;
@@ -43,6 +44,7 @@ function callWith(
     get isAbandoned() {
       return hasClientLeft(socket, elapsedMs());
     },
+    markAuthenticated: () => markAuthenticated(socket),
     onCancel() {},
     get isCancelled() {
       return socket.destroyed;

@@ -8,6 +8,11 @@ const REQUEST_WEIGHT = 4;
 /** What RFC 9113 adds to the size of a header for its name and for its value. */
 const STRING_OVERHEAD_BYTES = 16;
 
+/** Reports valid credentials to the socket's stream account, and to the HTTP/2 connection that carries the socket, if any. */
+export function markAuthenticated(socket: Socket): void {
+  socket.emit("authenticated");
+}
+
 /** Counts each request toward the process-wide limit on streams until its response is closed. Responds 503 if there is no room. */
 export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {
   const accounts = new WeakMap<Socket, StreamAccount>();
@@ -16,6 +21,7 @@ export function withinStreamLimit(listener: RequestListener, limit: StreamLimit)
     accounts.set(socket, account);
     // Pipelined responses that never had their turn do not emit "close".
     socket.once("close", account.close);
+    socket.once("authenticated", account.markAuthenticated);
     return account;
   };
   return (req, res) => {

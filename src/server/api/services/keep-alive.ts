@@ -22,11 +22,16 @@ export class KeepAliveCall {
   readonly #stream: DuplexStream;
   readonly #context: ServiceContext;
   readonly #pending: PendingAnswer[] = [];
+  /** Shared by all calls. A renewal of a closed call counts until it settles. */
+  readonly #total: { pendingCount: number };
+  /** True once a renewal has passed the permission check. */
+  #isAdmitted = false;
   #isHalfClosed = false;
   #isClosed = false;
   #stopRequiringLeader: (() => void) | undefined;
 
-  constructor(stream: DuplexStream, context: ServiceContext) {
+  constructor(stream: DuplexStream, context: ServiceContext, total: { pendingCount: number }) {
+    this.#total = total;
     this.#stream = stream;
     this.#context = context;
   }
@@ -52,19 +57,22 @@ export class KeepAliveCall {
       isReady: false,
     };
     this.#pending.push(answer);
-    if (this.#pending.length >= limits.keepAlivesInFlightPerStreamMax) this.#stream.pause();
+    this.#total.pendingCount++;
     this.#renew(id).then(
       (ttl) => {
+        if (this.#isClosed) this.#total.pendingCount--;
         answer.response.ttl = ttl;
         answer.isReady = true;
         this.#answerReady();
       },
       (error: Error) => {
+        this.#total.pendingCount--;
         if (this.#isClosed) return;
         this.#close();
         this.#stream.end(error);
       },
     );
+    if (!this.#canRead()) this.#stream.pause();
   }
 
   async #renew(id: bigint): Promise<number> {
@@ -72,7 +80,10 @@ export class KeepAliveCall {
     return await credentials.admit(
       this.#stream.context,
       (caller) => node.access.assertLease(id, caller),
-      () => node.leaseRenew(id),
+      () => {
+        this.#isAdmitted = true;
+        return node.leaseRenew(id);
+      },
     );
   }
 
@@ -95,17 +106,29 @@ export class KeepAliveCall {
       ready++;
     }
     this.#pending.splice(0, ready);
+    this.#total.pendingCount -= ready;
     if (hasRoom) this.#readOn();
     else this.#stream.pause();
     this.#endWhenAnswered();
   }
 
   #readOn(): void {
-    if (this.#pending.length < limits.keepAlivesInFlightPerStreamMax) this.#stream.resume();
+    if (this.#canRead()) this.#stream.resume();
+  }
+
+  /** One pending renewal is always allowed, so no stream depends on another one to make progress. */
+  #canRead(): boolean {
+    if (this.#pending.length === 0) return true;
+    return (
+      this.#isAdmitted &&
+      this.#pending.length < limits.keepAlivesInFlightPerStreamMax &&
+      this.#total.pendingCount < limits.keepAlivesInFlightMax
+    );
   }
 
   #close(): void {
     this.#isClosed = true;
+    this.#total.pendingCount -= this.#pending.filter(({ isReady }) => isReady).length;
     this.#pending.length = 0;
     this.#stopRequiringLeader?.();
   }

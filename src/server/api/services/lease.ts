@@ -20,6 +20,7 @@ export function createLeaseService(context: ServiceContext): Record<string, Meth
   const { node, operations } = context;
   const long = new LongAnswers(context.clock);
   const listings = new LeaseListings(context.clock, long);
+  const keepAlives = { pendingCount: 0 };
 
   const grant: UnaryHandler = (bytes, call) => {
     const request = decodeLeaseGrantRequest(bytes);
@@ -51,7 +52,7 @@ export function createLeaseService(context: ServiceContext): Record<string, Meth
     LeaseKeepAlive: {
       kind: "duplex",
       handle: (stream) => {
-        new KeepAliveCall(stream, context).open();
+        new KeepAliveCall(stream, context, keepAlives).open();
       },
     },
     LeaseTimeToLive: { kind: "unary", handle: timeToLive },

@@ -158,6 +158,8 @@ class WatchCall implements WatchSink, PermittedCall {
     const answer = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
     this.#stream.context.audit?.finish({ code: codeNameOf(error.grpc) });
     this.#deliver({ ...answer, revision, compactRevision: 0, events: [], fragment: false });
+    // A full queue takes far more memory than the stream limit assumes, so a client without any permission must not fill it.
+    if (this.#caller === undefined) this.#stream.pauseUntilSent?.();
   }
 
   async review(): Promise<void> {

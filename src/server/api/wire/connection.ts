@@ -185,6 +185,10 @@ export class Connection implements StreamHost, FrameSink {
     return verifiedCommonName(this.#socket);
   }
 
+  markAuthenticated(): void {
+    this.#account?.markAuthenticated();
+  }
+
   /** Who has answers unread gets no more of them while the member's room for such is used up. */
   get isChoked(): boolean {
     return this.#unreadBytes > (unreadAnswers.isFull ? 0 : limits.http2QueuedBytesMax);

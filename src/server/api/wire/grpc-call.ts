@@ -76,6 +76,10 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     );
   }
 
+  markAuthenticated(): void {
+    this.host.markAuthenticated();
+  }
+
   onCancel(fn: () => void): void {
     if (this.isCancelled) fn();
     else if (this.#cancelListeners === undefined) this.#cancelListeners = [fn];

@@ -76,6 +76,7 @@ export class HttpStream extends WireStream {
     this.#halves = [client, server];
     // One half does not hear of the other's end when that is no regular one.
     server.once("close", () => client.destroy());
+    server.once("authenticated", () => this.host.markAuthenticated());
     const { peer, commonName, isTls: encrypted } = this.host;
     this.#serve(Object.assign(server, { remoteAddress: peer.replace(/:\d+$/, ""), commonName, encrypted }));
     let request: ClientRequest;

@@ -16,6 +16,8 @@ export class StreamCall extends GrpcCall implements DuplexStream {
   #messageListener: ((message: Buffer) => void) | undefined;
   #halfCloseListener: (() => void) | undefined;
   #hasRequest = false;
+  #isPaused = false;
+  #isPausedUntilSent = false;
 
   constructor(
     host: StreamHost,
@@ -51,6 +53,9 @@ export class StreamCall extends GrpcCall implements DuplexStream {
 
   override onTaken(messageBytes: number): void {
     this.#backlog.remove(messageBytes, this.isFinished);
+    if (!this.#isPausedUntilSent || this.#backlog.messages > 0) return;
+    this.#isPausedUntilSent = false;
+    this.holdMessages(this.#isPaused);
   }
 
   onMessage(fn: (message: Buffer) => void): void {
@@ -66,11 +71,19 @@ export class StreamCall extends GrpcCall implements DuplexStream {
   }
 
   pause(): void {
+    this.#isPaused = true;
     this.holdMessages(true);
   }
 
   resume(): void {
-    this.holdMessages(false);
+    this.#isPaused = false;
+    this.holdMessages(this.#isPausedUntilSent);
+  }
+
+  pauseUntilSent(): void {
+    if (this.#backlog.messages === 0) return;
+    this.#isPausedUntilSent = true;
+    this.holdMessages(true);
   }
 
   end(error?: Error): void {

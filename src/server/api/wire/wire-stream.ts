@@ -10,6 +10,8 @@ export interface StreamHost {
   /** As CallContext.commonName. */
   readonly commonName: string | undefined;
   readonly isTls: boolean;
+  /** See CallContext.markAuthenticated. */
+  markAuthenticated(): void;
   /** So many bytes of DATA frames are out of the way: the peer gets credit for them. */
   consumed(stream: WireStream, bytes: number): void;
   /** Ends the stream with RST_STREAM. */

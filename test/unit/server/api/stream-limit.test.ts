@@ -46,6 +46,18 @@ describe("StreamLimit", () => {
     assert.deepEqual(evicted, ["b0", "b1"]);
   });
 
+  it("closes anonymous connections before a larger authenticated one", () => {
+    connection("a0", 20).markAuthenticated();
+    for (let i = 1; i <= 4; i++) connection(`a${i}`, 4);
+    assert.deepEqual(evicted, ["a1"]);
+  });
+
+  it("closes an authenticated connection that leaves no room for new connections", () => {
+    connection("a1", 32).markAuthenticated();
+    connection("b1", 1);
+    assert.deepEqual(evicted, ["a1"]);
+  });
+
   it("does not count the streams of a closed connection twice", () => {
     const closed = connection("a1", 32);
     closed.close();

@@ -178,6 +178,34 @@ describe("Lease service", () => {
       });
     });
 
+    it("reads one request at a time until a renewal has passed the permission check", async () => {
+      Object.defineProperty(node.access.users, "isEnabled", { value: true });
+      const stream = api.open(`${LEASE}/LeaseKeepAlive`);
+      for (let i = 0; i < 10; i++) stream.receive(keepAlive(1n));
+      assert.equal(stream.waiting, 9);
+      await until(() => stream.ended instanceof RequestError);
+    });
+
+    it("reads one request per stream while keepAlivesInFlightMax renewals are pending", async () => {
+      const renewals: ((ttl: number) => void)[] = [];
+      node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
+      const flood = (count: number) => {
+        const stream = api.open(`${LEASE}/LeaseKeepAlive`);
+        for (let i = 0; i < count; i++) stream.receive(keepAlive(1n));
+        return stream;
+      };
+      const streams = Array.from({ length: limits.keepAlivesInFlightMax / 500 }, () => flood(500));
+      // Renewals of cancelled calls still use memory.
+      for (const stream of streams) stream.context.cancel();
+      const late = flood(3);
+      assert.equal(late.waiting, 2);
+      await until(() => {
+        for (const resolve of renewals.splice(0)) resolve(5);
+        return late.sent.length === 3;
+      });
+      assert.equal(flood(500).waiting, 0);
+    });
+
     it("forgets the call when the caller cancels", async () => {
       let resolveRenewal: (ttl: number) => void = () => {};
       node.leaseRenew = () =>
