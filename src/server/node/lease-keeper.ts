@@ -15,6 +15,7 @@ const REVOKES_IN_FLIGHT_MAX = 16;
 /** With these a tick surely is not in the log; with the last it may be, in a run that is over, and is not applied (Proposer.beginRun). */
 const REFUSALS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
+  "noLeader",
   "notLeader",
   "requestTooLarge",
   "leaderChanged",

@@ -97,7 +97,7 @@ export class Claims {
     } catch (error) {
       if (isOwnLease) await this.#revoke(lease, error);
       // If the first transaction has an unknown outcome, nothing is deleted: a retry with the same lease may hold the key by now.
-      else if (claim !== undefined) await this.#remove(claim);
+      else if (claim !== undefined) await this.#remove(name, claim);
       throw error;
     }
   }
@@ -209,16 +209,11 @@ export class Claims {
     return (await this.#context.operations.leaseGrant({ id: 0n, ttl: OWN_LEASE_SECONDS }, call)).id;
   }
 
-  /**
-   * Deletes the key of a failed call, unless a later call has written it. The member does this itself, because the client may have
-   * left or lost its permission.
-   */
-  async #remove(claim: MadeClaim): Promise<void> {
+  /** Deletes the key of a failed call. The member does this itself, because the client may have left or lost its permission. */
+  async #remove(name: ByteString, claim: MadeClaim): Promise<void> {
     const { node, log } = this.#context;
-    const union = { case: "modRevision", value: claim.modRevision } as const;
-    const compare = [{ ...isCreatedAt(claim.key, 0), target: compareTarget.mod, union }];
     try {
-      await node.propose<"txn">({ kind: "txn", request: { ...removalOf(claim), compare } }, memberItself);
+      await node.propose<"txn">({ kind: "txn", request: cleanupOf(name, claim) }, memberItself);
     } catch (error) {
       log.warn(
         "could not delete the key of a failed Lock or Campaign call; it may remain until its lease ends",
@@ -257,6 +252,25 @@ export function prefixOf(name: ByteString): ByteString {
 function removalOf({ key, createRevision }: Claim): TxnRequest {
   const success: RequestOp[] = [{ case: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: false } }];
   return { compare: [isCreatedAt(key, createRevision)], success, failure: [] };
+}
+
+/**
+ * Returns the transaction that deletes the key of a failed call, unless another call with the same lease may hold the lock. That is
+ * possible if a later call has written the key, or if an earlier call created the key and it is now the oldest.
+ */
+function cleanupOf(name: ByteString, claim: MadeClaim): TxnRequest {
+  const { key, createRevision, modRevision } = claim;
+  const union = { case: "modRevision", value: modRevision } as const;
+  const isUnchanged = { ...isCreatedAt(key, 0), target: compareTarget.mod, union };
+  const removal = { ...removalOf(claim), compare: [isUnchanged] };
+  if (modRevision === createRevision) return removal;
+  const prefix = prefixOf(name);
+  const isOldest = {
+    ...isCreatedAt(prefix, createRevision - 1),
+    rangeEnd: prefixEnd(prefix),
+    result: compareResult.greater,
+  };
+  return { compare: [isOldest], success: [], failure: [{ case: "txn", request: removal }] };
 }
 
 export function oldestOf(name: ByteString): RangeRequest {

@@ -96,6 +96,40 @@ describe("Lock service", () => {
     assert.equal((await retry).key, "db/b2");
   });
 
+  /** Starts a call for a lease whose key already waits behind another, as when a stalled member's write arrives after the retry. */
+  async function startLateCall() {
+    await lock(0xa1n);
+    const retry = lock(0xb2n);
+    await until(() => holds("db/b2"));
+    const context = new FakeContext();
+    const late = lock(0xb2n, context);
+    await lock(0xc3n, new FakeContext(), "unrelated");
+    return { retry, late, context };
+  }
+
+  it("keeps the key when the delete of a failed call arrives after a retry has acquired the lock", async () => {
+    const { retry, late, context } = await startLateCall();
+    const propose = node.propose.bind(node);
+    node.propose = (async (...args: Parameters<typeof propose>) => {
+      if (args[1] === memberItself) await Promise.all([unlock("db/a1"), retry]);
+      return await propose(...args);
+    }) as typeof node.propose;
+    context.cancel();
+    await assert.rejects(late, StatusError);
+    assert.equal((await retry).key, "db/b2");
+    assert.equal(holds("db/b2"), true);
+  });
+
+  it("deletes a waiting key that a failed call found, so that it does not block the queue", async () => {
+    const { retry, late, context } = await startLateCall();
+    context.cancel();
+    await assert.rejects(late, StatusError);
+    assert.equal(holds("db/b2"), false);
+    const failure = assert.rejects(retry, { message: "mutex: session is expired" });
+    await unlock("db/a1");
+    await failure;
+  });
+
   it("is not given to one whose lease has ended meanwhile", async () => {
     await lock(0xa1n);
     const waiting = lock(0xb2n);
