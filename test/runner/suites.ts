@@ -112,7 +112,11 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: script("test:robustness", `--runs 60 --jobs 2 --seed ${seed}`),
   },
   { name: "etcd's robustness suite catches the controls", command: script("test:robustness", "--controls") },
-  { name: "Memory limits", command: script("test:memory") },
+  { name: "Memory limits, memory engine", command: script("test:memory", "--engine memory") },
+  {
+    name: "Memory limits, RocksDB",
+    command: script("test:memory", "--engine rocksdb --quota 300 --size 1000,100000,1000000"),
+  },
   { name: "Hostile clients", command: script("test:hostile") },
   { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
   {

@@ -296,9 +296,9 @@ export class Admission {
 
   #stopReason(rule: RuleName, context: Context, source: Source): StopReason | undefined {
     if (rule === "superseded") return supersededStopReason(context);
+    if (rule === "data-lost") return source === "otherUrl" ? undefined : dataLostStopReason(context);
     if (!context.isKnown || context.credential !== "member") return undefined;
     if (rule === "duplicate-self") return this.#recordDuplicate(context.peer.from);
-    if (rule === "data-lost" && source !== "otherUrl") return { kind: "dataLost" };
     if (rule === "fingerprint" && source === "memberUrl") return this.#recordForeign(context);
     return undefined;
   }
@@ -358,6 +358,14 @@ function isSuperseded({ peer, isKnown, options, status: { past } }: Context): bo
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.past.isEmpty) return { kind: "superseded" };
   return { kind: "suspended", durationMs: options.limits.suspensionMs };
+}
+
+/**
+ * Returns whether a member without data stops when it is told that it has served. All members in its flags may have been replaced
+ * since, so an unknown sender counts too if it has a leader and the listener trusts every sender.
+ */
+function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
+  return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;
 }
 
 /** Returns the major version of "X.Y.Z", or undefined if the text is not a version. */

@@ -174,6 +174,13 @@ describe("Peer admission", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
+    it("stops a wiped member whose original peers were all replaced, but only if its listener trusts every sender", () => {
+      const { request } = fixture({ clusterMark: "", markHeld: undefined });
+      const successor = { from: UNKNOWN, hasLeaderContact: true };
+      assert.equal(outcome(request(successor)), "data-lost: dataLost");
+      assert.equal(outcome(request(successor, "host")), "data-lost");
+    });
+
     it("follows announced URLs only for verified members, and with peer TLS only those that use TLS", () => {
       const peerUrls = ["http://a:1", "https://b:1"];
       const announced = (verdict: Verdict) => verdict.isAdmitted && verdict.announcedUrls;
