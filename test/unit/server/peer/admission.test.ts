@@ -289,6 +289,15 @@ describe("Peer admission", () => {
       assert.ok(verdict.isAdmitted && verdict.replacesProcess);
     });
 
+    it("does not stop for reports of a duplicate from an unverified sender", () => {
+      const { request, clock } = fixture();
+      for (let elapsedMs = 0; elapsedMs <= 2 * peerLimits.duplicateReportMsMin; elapsedMs += 1_000) {
+        assert.equal(outcome(request({ connectedProcess: "other", from: UNKNOWN })), "duplicate-self");
+        assert.equal(outcome(request({ connectedProcess: "other" }, "host")), "duplicate-self");
+        clock.advance(1_000);
+      }
+    });
+
     it("stops after reports for duplicateReportMsMin with no gap longer than duplicateReportGapMsMax", () => {
       const { response, clock } = fixture();
       const report = () => outcome(response({ connectedProcess: "other" }, 412));
