@@ -3,9 +3,9 @@ import { pastForgotten } from "./node/index.ts";
 import type { MemberPaths } from "./storage/index.ts";
 
 /**
- * A member that is alone has been told that it lost its disk (peer/admission.ts), and ends. A service starts it again and
- * again, also while the others are away: it would serve an empty cluster until they come. So the directory is marked, and a later
- * start serves it only where somebody says so.
+ * Marks the data directory of a single member that exits because it has lost its data (peer/admission.ts). Without the marker, a
+ * service manager could restart the member while the others are down, and it would serve an empty cluster. A marked directory
+ * starts only with --force-new-cluster.
  */
 export async function markForgottenPast(fs: Fs, { member, forgottenMark }: MemberPaths): Promise<void> {
   await (await fs.open(forgottenMark, { access: "create" })).close();

@@ -136,7 +136,7 @@ export class Proposals {
 
   /**
    * Offers what is kept to `propose`, which gives it to the leader of `term`, in order, until it says no. What has expired is
-   * passed over: whoever waited was told that its outcome is unknown. A command whose client has cancelled or timed out is
+   * skipped, because its caller has already received a timeout. A command whose client has cancelled or timed out is
    * dropped and fails with a timeout, because it could overwrite what the client has written through another member since.
    */
   offer(term: number, propose: (data: Uint8Array) => boolean): void {

@@ -10,7 +10,7 @@ export interface StoreCapacity {
   readonly storeBytes: number;
   /** Size of the data in memory that the member cannot exceed, even if it does nothing else. */
   readonly loadableBytes: number;
-  /** Returns a sentence that tells the operator how to make room for that much data. */
+  /** Returns advice on how to give the member enough memory for data of the given size. */
   readonly adviceFor: (storeBytes: number) => string;
 }
 

@@ -346,7 +346,7 @@ function isSuperseded({ peer, isKnown, options, status: { past } }: Context): bo
   if (!past.isOnlyVoterWithout(peer.from)) return false;
   // After --force-new-cluster, which removes members, the sender may be a leftover that this member had not heard of.
   if (peer.fingerprint === past.markHeld) return peer.hasLeaderContact || !past.hasRemovedMembers;
-  // The sender may also be a leftover beside a new cluster. It then has no leader, and the shorter log gives way.
+  // The sender may also be left over from an earlier cluster. It then has no leader, and the member with the shorter log stops.
   return options.isBegunByFlags && (peer.hasLeaderContact || peer.lastIndex > past.lastIndex);
 }
 

@@ -39,7 +39,7 @@ class NotReached extends Error {}
 
 /**
  * One snapshot on its way to one peer, on a connection of its own. Chunks are made only as fast as the peer takes
- * them. Whatever ends it, the state is closed once and the outcome told once.
+ * them. However the transfer ends, the state is closed once and the outcome is reported once.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;

@@ -70,7 +70,7 @@ describe("A member with https on all its ports", () => {
   /** Returns the open connection if the member serves it, or undefined. */
   async function open(port: number, shown?: CertifiedKey): Promise<TLSSocket | undefined> {
     const socket = connectTls({ port, host: "127.0.0.1", ca: ca.cert, ...shown }).on("error", () => {});
-    // gRPC answers with its settings, HTTP with a status.
+    // A gRPC port responds with a SETTINGS frame, and an HTTP port with a status line.
     socket.write(port === ports[0] ? http2Preface : "GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
     const response = await new Promise((resolve) =>
       socket.on("data", resolve).once("close", () => resolve("")),

@@ -219,7 +219,7 @@ export class DiskEngine implements Engine {
 
   /**
    * Rewrites the files, so that what was removed gives its space back; not when next to nothing would come of it.
-   * Writes and reads go on meanwhile. Rejects with code ENOSPC if the disk is too full, and the engine stays usable.
+   * Reads and writes continue meanwhile. Rejects with code ENOSPC if the disk is too full, and the engine stays usable.
    */
   async defragment(): Promise<void> {
     await this.#content.flush(false);
