@@ -1,6 +1,6 @@
-// The stack of docs/ARCHITECTURE.md as a check: imports point down, folders are entered by their door, the core
-// touches neither Node nor npm.
-const floors = [
+// Enforces the layers of docs/ARCHITECTURE.md. Imports point to lower layers, a module is imported only
+// through its index.ts, and the deterministic core depends on neither Node nor npm packages.
+const layers = [
   ["lib", "^src/lib/"],
   ["tls", "^src/tls/"],
   ["codec", "^src/codec/"],
@@ -11,101 +11,138 @@ const floors = [
   ["lease", "^src/server/lease/"],
   ["watch", "^src/server/watch/"],
   ["state", "^src/server/state/"],
-  ["backup-files", "^src/server/backup/(bolt|etcd)/"],
+  ["backup-format", "^src/server/backup-format/"],
   ["node", "^src/server/node/"],
   ["peer", "^src/server/peer/"],
   ["api", "^src/server/api/"],
-  ["server", "^src/server/(backup/(?!bolt/|etcd/)|(config|failpoints|log|metrics)/)|^src/server/[^/]+\\.ts$"],
+  ["server-support", "^src/server/(config|failpoints|logging|metrics)/"],
+  ["secrets-and-tracing", "^src/server/(secrets|tracing)/"],
+  ["bootstrap", "^src/server/bootstrap/"],
+  ["backup-and-runtime", "^src/server/(backup|runtime)/"],
+  ["server", "^src/server/[^/]+\\.ts$"],
 ];
-const users = "^src/(client|cli|tui|playground|commands|index\\.ts)";
 
-const upward = floors.map(([name, path], floor) => ({
-  name: `no-up-from-${name}`,
-  comment: "a floor imports only floors below it",
+/** The modules above the server's layers: the client library and the command-line program. */
+const applications = "^src/(client|cli|monitor|tui|playground|commands|index\\.ts)";
+
+const layerRules = layers.map(([name, path], position) => ({
+  name: `${name}-imports-lower-layers`,
+  comment: "A layer may import only the layers below it.",
   severity: "error",
   from: { path },
-  to: { path: [...floors.slice(floor + 1).map(([, above]) => above), users] },
+  to: { path: [...layers.slice(position + 1).map(([, higher]) => higher), applications] },
 }));
 
-const doors = ["tls", "codec", "server/raft", "server/storage", "server/storage/disk", "server/storage/snapshot", "server/storage/wal", "server/auth", "server/mvcc", "server/lease", "server/watch", "server/backup", "server/backup/bolt", "server/backup/etcd", "server/config", "server/failpoints", "server/log", "server/metrics", "server/state", "server/node", "server/peer", "server/api", "client", "tui", "playground"].map(
-  (folder) => ({
-    name: `door-of-${folder.replaceAll("/", "-")}`,
-    comment: "a folder is imported only through its index.ts",
-    severity: "error",
-    from: { path: "^src/", pathNot: `^src/${folder}/` },
-    to: { path: `^src/${folder}/`, pathNot: `^src/${folder}/(index\\.ts$${folder === "server/api" ? "|transport\\.ts$|http/index\\.ts$|wire/index\\.ts$|services/index\\.ts$" : folder === "server/backup" ? "|(bolt|etcd)/index\\.ts$" : ""})` },
-  }),
-);
+const modules = [
+  ...["tls", "codec", "client", "monitor", "tui", "playground"],
+  ...[
+    ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
+    ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
+    ...["secrets", "tracing", "bootstrap", "backup", "runtime"],
+  ].map((name) => `server/${name}`),
+];
 
-/** What lib/fs.ts is made of: nobody else loads them. */
-const partsOfFs = "file-lock|descriptor-reserve";
+/** Files other than index.ts through which a module may be imported. */
+const additionalEntryPoints = {
+  "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
+  "server/backup-format": ["bolt/index", "etcd/index"],
+};
+
+const entryPointRules = modules.map((folder) => ({
+  name: `${folder.replaceAll("/", "-")}-entry-point`,
+  comment: "A module may be imported only through its index.ts.",
+  severity: "error",
+  from: { path: "^src/", pathNot: `^src/${folder}/` },
+  to: {
+    path: `^src/${folder}/`,
+    pathNot: `^src/${folder}/(${["index", ...(additionalEntryPoints[folder] ?? [])].join("|")})\\.ts$`,
+  },
+}));
+
+/** The implementation files behind lib/fs/fs.ts. */
+const fsInternals = "file-lock|fd-reserve";
 
 module.exports = {
   forbidden: [
-    ...upward,
-    ...doors,
+    ...layerRules,
+    ...entryPointRules,
     { name: "no-circular", severity: "error", from: {}, to: { circular: true } },
     {
-      name: "server-door",
-      comment: "users of the server enter by server/index.ts",
+      name: "server-entry-point",
+      comment: "The server may be imported only through server/index.ts.",
       severity: "error",
-      from: { path: users },
+      from: { path: applications },
       to: { path: "^src/server/", pathNot: "^src/server/index\\.ts$" },
     },
     {
-      name: "only-commands-see-server",
+      name: "only-commands-import-server",
       severity: "error",
-      from: { path: "^src/(client|cli|tui|playground)/" },
+      from: { path: "^src/(client|cli|monitor|tui|playground)/" },
       to: { path: "^src/server/" },
     },
     {
       name: "client-below-cli",
       severity: "error",
       from: { path: "^src/client/" },
-      to: { path: "^src/(cli|tui|playground|commands)/" },
+      to: { path: "^src/(cli|monitor|tui|playground|commands)/" },
     },
-    { name: "cli-below-commands", severity: "error", from: { path: "^src/(cli|tui|playground)/" }, to: { path: "^src/commands/" } },
+    { name: "monitor-below-tui", severity: "error", from: { path: "^src/monitor/" }, to: { path: "^src/tui/" } },
     {
-      name: "ink-in-the-screen",
-      comment: "Ink and React cost half a second of start: the screen alone has them",
+      name: "cli-below-commands",
+      severity: "error",
+      from: { path: "^src/(cli|monitor|tui|playground)/" },
+      to: { path: "^src/commands/" },
+    },
+    {
+      name: "ink-only-in-dashboard",
+      comment: "Loading Ink and React takes half a second, so only the dashboard may import them.",
       severity: "error",
       from: { path: "^src/", pathNot: "^src/tui/screen/" },
       to: { path: "^(node_modules/)?(ink|react)(/|$)" },
     },
     {
-      name: "screen-when-needed",
-      comment: "the screen is imported when it is opened, not at start",
+      name: "dashboard-on-demand",
+      comment: "The dashboard is imported when it is opened, not at startup.",
       severity: "error",
       from: { path: "^src/", pathNot: "^src/tui/screen/" },
       to: { path: "^src/tui/screen/", dynamic: false, dependencyTypesNot: ["type-only"] },
     },
     {
       name: "x509-on-demand",
-      comment: "the X.509 library is imported when it is needed, not at start",
+      comment: "The X.509 library is imported when it is needed, not at startup.",
       severity: "error",
       from: { path: "^src/", pathNot: "^src/tls/x509\\.ts$" },
       to: { path: "^src/tls/x509\\.ts$|@peculiar/", dynamic: false },
     },
     {
-      name: "pure-core",
-      comment: "raft, mvcc, lease, auth and state know neither Node nor npm",
+      name: "deterministic-core",
+      comment: "The deterministic core may import neither Node modules nor npm packages.",
       severity: "error",
       from: { path: "^src/server/(raft|mvcc|lease|auth|watch|state)/" },
       to: { dependencyTypes: ["core", "npm"] },
     },
     {
-      name: "one-fs",
+      name: "node-fs-only-in-lib",
+      comment: "The server reaches the file system through lib/fs/fs.ts, so that tests can replace it.",
       severity: "error",
-      from: { path: "^src/(lib|tls|codec|server)/", pathNot: [`^src/lib/(fs|log-file|socket-path|${partsOfFs})\\.ts$`] },
+      from: {
+        path: "^src/(lib|tls|codec|server)/",
+        pathNot: [`^src/lib/(log-file|fs/(fs|socket-path|${fsInternals}))\\.ts$`],
+      },
       to: { path: "^(node:)?fs(/promises)?$" },
     },
     {
-      name: "fs-parts-through-fs",
+      name: "fs-internals",
       severity: "error",
-      from: { path: "^src/", pathNot: [`^src/lib/(fs|${partsOfFs})\\.ts$`] },
-      to: { path: `^src/lib/(${partsOfFs})\\.ts$` },
+      from: { path: "^src/", pathNot: [`^src/lib/fs/(fs|${fsInternals})\\.ts$`] },
+      to: { path: `^src/lib/fs/(${fsInternals})\\.ts$` },
     },
-    { name: "no-orphans", severity: "error", from: { orphan: true, path: "^src/", pathNot: "^src/(commands/|index\\.ts)" }, to: {} },
+    {
+      name: "no-orphans",
+      severity: "error",
+      from: { orphan: true, path: "^src/", pathNot: "^src/(commands/|index\\.ts)" },
+      to: {},
+    },
   ],
   options: {
     tsPreCompilationDeps: true,

@@ -1,11 +1,11 @@
-// Makes src/codec/api-schema.ts of proto/: `node scripts/api-schema.js && npm run format`. It is what the JSON gateway knows of the messages.
+// Makes src/codec/json/api-schema.generated.ts of proto/: `node scripts/api-schema.js && npm run format`. It is what the JSON gateway knows of the messages.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { loadSync } from "@grpc/proto-loader";
 
 const folder = fileURLToPath(new URL("../proto", import.meta.url));
-const target = fileURLToPath(new URL("../src/codec/api-schema.ts", import.meta.url));
+const target = fileURLToPath(new URL("../src/codec/json/api-schema.generated.ts", import.meta.url));
 
 const scalars = new Map([
   ["TYPE_BYTES", "bytes"],
@@ -17,7 +17,7 @@ const scalars = new Map([
   ["TYPE_UINT32", "uint32"],
 ]);
 
-/** What src/codec/api-schema.ts holds. */
+/** What src/codec/json/api-schema.generated.ts holds. */
 export function describeApi() {
   const files = readdirSync(folder).filter((name) => name.endsWith(".proto"));
   const loaded = loadSync(files, { keepCase: true, enums: String, includeDirs: [folder] });

@@ -1,8 +1,8 @@
 // Makes docs/FLAGS.md of the flags that a member knows: `npx tsx scripts/flags-reference.ts`.
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { environmentNames, type FlagSpec } from "../src/server/config/flag-spec.ts";
-import { serveFlags } from "../src/server/config/flags.ts";
+import { environmentNames, type FlagSpec } from "../src/server/config/flags/flag-spec.ts";
+import { serveFlags } from "../src/server/config/flags/flags.ts";
 
 const intro = `# Flags of a member
 

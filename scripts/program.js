@@ -96,14 +96,14 @@ async function writeManifest(root) {
   const listed = join(root, "dist", "listed");
   await build({
     ...common,
-    entryPoints: [...modulesIn(join(source, "commands")), join(source, "cli/manifest.ts")],
+    entryPoints: [...modulesIn(join(source, "commands")), join(source, "cli/dispatch/manifest.ts")],
     outbase: source,
     outdir: listed,
     splitting: true,
     format: "esm",
     packages: "external",
   });
-  const manifest = await import(pathToFileURL(join(listed, "cli/manifest.js")).href);
+  const manifest = await import(pathToFileURL(join(listed, "cli/dispatch/manifest.js")).href);
   await manifest.writeManifest(root);
   rmSync(listed, { recursive: true });
 }

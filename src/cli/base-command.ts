@@ -1,8 +1,9 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { ConnectOptions, MetaStoreClient, MetaStoreError } from "../client/index.ts";
-import { type ExitCode, ExitWith, endingSignals, outputError } from "./exit-codes.ts";
-import { ExplainedError } from "./explained-error.ts";
+import { withoutSwitchValues } from "./dispatch/boolean-flags.ts";
+import { type ExitCode, ExitWith, endingSignals, outputError } from "./errors/exit-codes.ts";
+import { ExplainedError } from "./errors/explained-error.ts";
 import {
   type ConnectionFlagValues,
   connectionFlags,
@@ -12,10 +13,9 @@ import {
   switchesOf,
   toConnectOptions,
 } from "./flags.ts";
-import { Output, wantsColor } from "./output.ts";
-import { watchForReaderGone } from "./reader-gone.ts";
-import { readInput } from "./stdin.ts";
-import { withoutSwitchValues } from "./switches.ts";
+import { readInput } from "./input/stdin.ts";
+import { watchForReaderGone } from "./output/broken-pipe.ts";
+import { Output, wantsColor } from "./output/output.ts";
 
 type ClientLibrary = typeof import("../client/index.ts");
 
@@ -157,7 +157,7 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
     if (error instanceof ExitWith && this.work !== undefined) throw await withOutcome(error, this.work);
     if (error.code !== "UNAVAILABLE" || this.#connected === undefined) throw error;
-    const { explain } = await import("./connection-trouble.ts");
+    const { explain } = await import("./errors/connection-diagnosis.ts");
     throw await explain(error, this.#connected);
   }
 

@@ -2,10 +2,10 @@ import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
-import { parseDuration } from "./duration.ts";
-import { type OutputFormat, outputFormats } from "./output.ts";
-import { readAuthorities, readPair } from "./pem-files.ts";
-import { switchValue } from "./switches.ts";
+import { switchValue } from "./dispatch/boolean-flags.ts";
+import { parseDuration } from "./input/duration.ts";
+import { readAuthorities, readPair } from "./input/pem-files.ts";
+import { type OutputFormat, outputFormats } from "./output/output.ts";
 
 const helpGroup = "GLOBAL";
 

@@ -1,34 +1,17 @@
 /** What the commands share: the output contract, flags, errors and exit codes, and the entry that bin/ calls. */
-export { printAlarms } from "./alarm-printer.ts";
+
 export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
-export { toJsonField, toLine, toText } from "./bytes-text.ts";
+export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
 export {
   certificateHeaders,
   certificateRecord,
   certificateRow,
   certificatesAt,
-} from "./certificate-facts.ts";
-export { makeCertificates, parseOwner } from "./certificate-folder.ts";
-export { commandNotFound } from "./command-not-found.ts";
-export { countText } from "./count-text.ts";
-export { formatDuration, parseDuration } from "./duration.ts";
-export { isTooLarge } from "./error-report.ts";
-export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./exit-codes.ts";
-export { ExplainedError } from "./explained-error.ts";
-export { joinGuide, shellFlag, shellWord } from "./join-guide.ts";
-export { type FoundLeader, findLeader } from "./leader.ts";
-export { parseLeaseId } from "./lease-id.ts";
-export { MemberChangeCommand, memberArg } from "./member-command.ts";
-export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./members.ts";
-export { newPasswordFlags, newPasswordOf } from "./new-password.ts";
-export { showHelp } from "./other-words.ts";
-export { type Output, wantsColor } from "./output.ts";
-export type { PackageConfig } from "./package-config.ts";
-export { programName, typeable } from "./program-name.ts";
-export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./record.ts";
-export { assertReplaceable, findReplacement } from "./replace-plan.ts";
-export { tooLargeHint } from "./request-errors.ts";
-export { requestText } from "./request-text.ts";
+} from "./certs/certificate-info.ts";
+export { joinGuide, shellFlag, shellWord } from "./cluster/join-instructions.ts";
+export { type FoundLeader, findLeader } from "./cluster/leader.ts";
+export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
+export { assertReplaceable, findReplacement } from "./cluster/replace-plan.ts";
 export {
   alarmRecord,
   alarmText,
@@ -36,13 +19,38 @@ export {
   snapshotLine,
   snapshotRecord,
   snapshotRows,
-} from "./snapshot-facts.ts";
-export { linesOfStdin, readInput, takeStdin } from "./stdin.ts";
-export { stopRequested } from "./stop-requested.ts";
+} from "./cluster/snapshot-summary.ts";
+export { commandNotFound } from "./dispatch/command-not-found.ts";
+export type { PackageConfig } from "./dispatch/package-config.ts";
+export { showHelp } from "./dispatch/top-level-args.ts";
+export { isTooLarge } from "./errors/error-report.ts";
+export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
+export { ExplainedError } from "./errors/explained-error.ts";
+export { tooLargeHint } from "./errors/request-errors.ts";
+export { formatDuration, parseDuration } from "./input/duration.ts";
+export {
+  keyArg,
+  parseWhole,
+  type TargetFlags,
+  targetFlags,
+  toTarget,
+  wholeFlag,
+} from "./input/key-range-flags.ts";
+export { parseLeaseId } from "./input/lease-id.ts";
+export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
+export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
+export { parseTxn, readTxnText, type TxnFormat } from "./input/txn-document.ts";
+export { toTxnRequest } from "./input/txn-spec.ts";
+export { located, splitWords } from "./input/txn-text.ts";
+export { MemberChangeCommand, memberArg } from "./member-command.ts";
+export { printAlarms } from "./output/alarm-printer.ts";
+export { toJsonField, toLine, toText } from "./output/escape.ts";
+export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./output/json-records.ts";
+export { type Output, wantsColor } from "./output/output.ts";
+export { countText } from "./output/pluralize.ts";
+export { formatSize } from "./output/table.ts";
+export { WatchPrinter } from "./output/watch-printer.ts";
+export { programName, typeable } from "./program-name.ts";
+export { requestText } from "./request-text.ts";
+export { stopRequested } from "./signals.ts";
 export { tellSystemdReady } from "./systemd.ts";
-export { formatSize } from "./table.ts";
-export { keyArg, parseWhole, type TargetFlags, targetFlags, toTarget, wholeFlag } from "./target.ts";
-export { parseTxn, readTxnText, type TxnFormat } from "./txn-document.ts";
-export { toTxnRequest } from "./txn-spec.ts";
-export { located, splitWords } from "./txn-text.ts";
-export { WatchPrinter } from "./watch-printer.ts";

@@ -1,15 +1,15 @@
 import { UsageError } from "../lib/errors.ts";
-import { commandFirst } from "./command-first.ts";
-import { asksForHelp, type CommandTable, findCommand } from "./command-table.ts";
-import { formatErrorReport, toErrorJson, toErrorReport } from "./error-report.ts";
-import { ExitWith, endingSignals, exitCode, outputError } from "./exit-codes.ts";
+import { asksForHelp, type CommandTable, findCommand } from "./dispatch/command-table.ts";
+import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
+import { commandFirst } from "./dispatch/reorder-args.ts";
+import { answerOtherWords } from "./dispatch/top-level-args.ts";
+import { formatErrorReport, toErrorJson, toErrorReport } from "./errors/error-report.ts";
+import { ExitWith, endingSignals, exitCode, outputError } from "./errors/exit-codes.ts";
 import { formatOf } from "./flags.ts";
-import { answerOtherWords } from "./other-words.ts";
-import { PackageConfig, type PackageOptions } from "./package-config.ts";
-import { openedStdin } from "./stdin.ts";
+import { openedStdin } from "./input/stdin.ts";
 
-export type { CommandTable } from "./command-table.ts";
-export type { PackageOptions } from "./package-config.ts";
+export type { CommandTable } from "./dispatch/command-table.ts";
+export type { PackageOptions } from "./dispatch/package-config.ts";
 
 /**
  * Runs one command line and resolves with the exit code when all output is written. Errors of every kind end

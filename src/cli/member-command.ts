@@ -1,9 +1,9 @@
 import { Args } from "@oclif/core";
 import type { Member, MemberList } from "../client/index.ts";
 import { type Connected, ConnectedCommand } from "./base-command.ts";
+import { findMember, toMemberRecord } from "./cluster/members.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "./flags.ts";
-import { findMember, toMemberRecord } from "./members.ts";
-import { toHexId } from "./record.ts";
+import { toHexId } from "./output/json-records.ts";
 
 export const memberArg = Args.string({
   required: true,

@@ -1,4 +1,4 @@
-import { toLine } from "./bytes-text.ts";
+import { toLine } from "./output/escape.ts";
 
 /** Maximum number of bytes of a value that are printed. */
 const VALUE_BYTES_MAX = 64;

@@ -17,12 +17,12 @@ import {
   userRevokeRoleRequest,
 } from "../codec/index.ts";
 import { toBytes } from "../lib/bytes.ts";
-import { checkArgument, checkOptions, checkText, oneOf } from "./arguments.ts";
-import { type KeyTarget, toInterval } from "./key.ts";
-import { type Header, toHeader } from "./key-value.ts";
-import type { UnaryMethod } from "./methods.ts";
+import { type KeyTarget, toInterval } from "./kv/key.ts";
+import { type Header, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
-import type { UnaryCaller } from "./unary-caller.ts";
+import type { UnaryMethod } from "./transport/methods.ts";
+import type { UnaryCaller } from "./transport/unary-caller.ts";
+import { checkArgument, checkOptions, checkText, oneOf } from "./validate.ts";
 
 export type PermissionType = keyof typeof permissionType;
 

@@ -1,20 +1,20 @@
-import { checkArgument, kinds } from "./arguments.ts";
 import { AuthClient } from "./auth.ts";
-import { Authenticator } from "./authenticator.ts";
 import { ClusterClient } from "./cluster.ts";
-import { parseEndpoints } from "./endpoint.ts";
-import { EndpointPool } from "./endpoint-pool.ts";
-import { KeepAliveStream } from "./keep-alive-stream.ts";
-import type { KeyTarget } from "./key.ts";
-import { KvClient } from "./kv.ts";
-import { LeaseClient } from "./lease.ts";
+import type { KeyTarget } from "./kv/key.ts";
+import { KvClient } from "./kv/kv.ts";
+import { KeepAliveStream } from "./lease/keep-alive-stream.ts";
+import { LeaseClient } from "./lease/lease.ts";
 import { MaintenanceClient } from "./maintenance.ts";
-import { keepAlivePath, watchPath } from "./methods.ts";
 import { type ConnectOptions, resolveOptions } from "./options.ts";
-import { ResumingStream, type StreamHandlers } from "./resuming-stream.ts";
-import { UnaryCaller } from "./unary-caller.ts";
-import { WatchStream } from "./watch-stream.ts";
-import type { Watcher, WatchOptions } from "./watcher.ts";
+import { Authenticator } from "./transport/authenticator.ts";
+import { parseEndpoints } from "./transport/endpoint.ts";
+import { EndpointPool } from "./transport/endpoint-pool.ts";
+import { keepAlivePath, watchPath } from "./transport/methods.ts";
+import { ResumingStream, type StreamHandlers } from "./transport/resuming-stream.ts";
+import { UnaryCaller } from "./transport/unary-caller.ts";
+import { checkArgument, kinds } from "./validate.ts";
+import { WatchStream } from "./watch/watch-stream.ts";
+import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
 /** A client of MetaStore, or of any server that speaks the etcd v3 API. Made by connect(). */
 export class MetaStoreClient {

@@ -1,9 +1,9 @@
 import type { Member } from "../codec/index.ts";
-import { checkArgument, checkOptions, kinds } from "./arguments.ts";
-import { type Header, jsonable, toHeader } from "./key-value.ts";
-import { methods } from "./methods.ts";
+import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
-import type { UnaryCaller } from "./unary-caller.ts";
+import { methods } from "./transport/methods.ts";
+import type { UnaryCaller } from "./transport/unary-caller.ts";
+import { checkArgument, checkOptions, kinds } from "./validate.ts";
 
 /** All members as they are after a call. */
 export interface MemberList {

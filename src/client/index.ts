@@ -3,13 +3,15 @@ export type { Compare, Member, RequestOp, StatusResponse, TxnRequest, TxnRespons
 export type { AuthClient, GrantedPermission, PermissionType } from "./auth.ts";
 export { connect, MetaStoreClient } from "./client.ts";
 export type { AddedMember, ClusterClient, MemberList } from "./cluster.ts";
-export { type Endpoint, parseEndpoints } from "./endpoint.ts";
 export { CompactedError, MetaStoreError, type Outcome, type StatusName } from "./errors.ts";
-export { allKeys, type Bytes, between, fromKey, KeyRange, type KeyTarget, prefix } from "./key.ts";
-export { type Header, KeyValue } from "./key-value.ts";
-export type { KvClient } from "./kv.ts";
-export type { LeaseClient, LeaseStatus } from "./lease.ts";
-export type { LeaseKeeper } from "./lease-keeper.ts";
+export { allKeys, type Bytes, between, fromKey, KeyRange, type KeyTarget, prefix } from "./kv/key.ts";
+export { type Header, KeyValue } from "./kv/key-value.ts";
+export type { KvClient } from "./kv/kv.ts";
+export type { DeleteOptions, PutOptions, RangeOptions } from "./kv/requests.ts";
+export type { DeleteResult, OperationResult, PutResult, RangeResult, TxnResult } from "./kv/results.ts";
+export { type Comparison, compare, op, TxnBuilder } from "./kv/txn.ts";
+export type { LeaseKeeper } from "./lease/keep-alive.ts";
+export type { LeaseClient, LeaseStatus } from "./lease/lease.ts";
 export type {
   Alarm,
   EndpointHealth,
@@ -17,10 +19,8 @@ export type {
   MaintenanceClient,
   MemberCallOptions,
 } from "./maintenance.ts";
-export type { DeleteOptions, PutOptions, RangeOptions } from "./operations.ts";
 export type { CallOptions, ConnectOptions, TlsOptions } from "./options.ts";
-export type { DeleteResult, OperationResult, PutResult, RangeResult, TxnResult } from "./results.ts";
 export type { SnapshotDownload } from "./snapshot-download.ts";
-export { type Comparison, compare, op, TxnBuilder } from "./txn.ts";
-export type { WatchEvent } from "./watch-event.ts";
-export type { Watcher, WatchOptions } from "./watcher.ts";
+export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
+export type { WatchEvent } from "./watch/watch-event.ts";
+export type { Watcher, WatchOptions } from "./watch/watcher.ts";

@@ -1,17 +1,17 @@
 import { alarmAction, alarmType, type HashKvResponse, type StatusResponse } from "../codec/index.ts";
 import { assert } from "../lib/assert.ts";
 import { errorTable } from "../lib/errors.ts";
-import { checkArgument, checkOptions, kinds, type OptionKinds, oneOf } from "./arguments.ts";
-import type { Authenticator } from "./authenticator.ts";
-import type { Connection } from "./connection.ts";
-import type { EndpointPool } from "./endpoint-pool.ts";
 import { MetaStoreError } from "./errors.ts";
-import { type Header, jsonable, toHeader } from "./key-value.ts";
-import { methods } from "./methods.ts";
-import { toRangeRequest } from "./operations.ts";
+import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
+import { toRangeRequest } from "./kv/requests.ts";
 import { type CallOptions, callOptionKinds, type ResolvedOptions, timeoutMsOf } from "./options.ts";
 import { SnapshotDownload } from "./snapshot-download.ts";
-import type { CallTarget, UnaryCaller } from "./unary-caller.ts";
+import type { Authenticator } from "./transport/authenticator.ts";
+import type { Connection } from "./transport/connection.ts";
+import type { EndpointPool } from "./transport/endpoint-pool.ts";
+import { methods } from "./transport/methods.ts";
+import type { CallTarget, UnaryCaller } from "./transport/unary-caller.ts";
+import { checkArgument, checkOptions, kinds, type OptionKinds, oneOf } from "./validate.ts";
 
 export interface Alarm {
   readonly memberId: bigint;

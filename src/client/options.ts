@@ -1,5 +1,5 @@
 import { TIMER_MS_MAX } from "../lib/clock.ts";
-import { checkOptions, checkText, kinds, type OptionKinds } from "./arguments.ts";
+import { checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
 export interface TlsOptions {
   /** PEM of the authorities to trust; the system's when absent. */

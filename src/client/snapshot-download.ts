@@ -1,14 +1,14 @@
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { decodeSnapshotResponse } from "../codec/index.ts";
 import { DecodeError, grpcCode } from "../lib/errors.ts";
-import { abortedFailure, onAbort, unlessAborted } from "./abort.ts";
-import type { Authenticator } from "./authenticator.ts";
-import { CallFailure, toCallFailure } from "./call-failure.ts";
-import type { Connection, ReadCall } from "./connection.ts";
-import type { EndpointPool } from "./endpoint-pool.ts";
 import { isMemberTrouble, MetaStoreError } from "./errors.ts";
-import { snapshotPath } from "./methods.ts";
 import type { ResolvedOptions } from "./options.ts";
+import { abortedFailure, onAbort, unlessAborted } from "./transport/abort.ts";
+import type { Authenticator } from "./transport/authenticator.ts";
+import { CallFailure, toCallFailure } from "./transport/call-failure.ts";
+import type { Connection, ReadCall } from "./transport/connection.ts";
+import type { EndpointPool } from "./transport/endpoint-pool.ts";
+import { snapshotPath } from "./transport/methods.ts";
 
 interface SnapshotDownloadOptions {
   readonly pool: EndpointPool;

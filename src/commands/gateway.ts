@@ -1,8 +1,8 @@
 import { Args, Flags } from "@oclif/core";
 import { BaseCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
-import { parseListenAddress } from "../cli/listen-address.ts";
-import { refuseOwn } from "../cli/own-address.ts";
-import { type GatewayTarget, TcpGateway } from "../cli/tcp-gateway.ts";
+import { parseListenAddress } from "../cli/input/listen-address.ts";
+import { refuseOwn } from "../cli/proxy/self-address.ts";
+import { type GatewayTarget, TcpGateway } from "../cli/proxy/tcp-gateway.ts";
 import { UsageError } from "../lib/errors.ts";
 
 export default class Gateway extends BaseCommand {

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
 import { BaseCommand, stopRequested, tellSystemdReady } from "../cli/index.ts";
-import { leaveMarkingToHelpers, leaveMarkingToV8, limitHeapGrowth } from "../lib/heap-marking.ts";
+import { leaveMarkingToHelpers, leaveMarkingToV8, limitHeapGrowth } from "../lib/gc-tuning.ts";
 import {
   ETCD_API_VERSION,
   loadConfig,
@@ -74,7 +74,7 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
     const stop = stopRequested().then(() => stopping.abort());
     const starting = startServer(config, stopping.signal, async (...asked) =>
       // Only there the server needs a client.
-      (await import("../cli/discovery.ts")).findMembers(...asked),
+      (await import("../cli/cluster/discovery.ts")).findMembers(...asked),
     );
     // Without a quorum a member starts for as long as it takes; a signal ends that too.
     const server = await starting.catch((error: unknown) => {

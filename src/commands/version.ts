@@ -31,7 +31,7 @@ export default class Version extends ConnectedCommand {
     }
     await out.line(`metastore ${ownVersion}`);
     if (status instanceof Error) {
-      const { causeText } = await import("../cli/connection-trouble.ts");
+      const { causeText } = await import("../cli/errors/connection-diagnosis.ts");
       out.notice(`no server answers at ${endpoint}: ${await causeText(status, connected)}`);
     } else await out.line(`server    ${status.version} (${endpoint})`);
   }

@@ -1,4 +1,4 @@
-/** Randomness that a seed repeats (elections, jitter, tests). Not for secrets: those come from lib/secret.ts. */
+/** Randomness that a seed repeats (elections, jitter, tests). Not for secrets: those come from lib/secure-random.ts. */
 export interface Prng {
   /** An integer in [0, bound). */
   below(bound: number): number;

@@ -1,29 +1,29 @@
+import { createDeferred } from "../lib/async/deferred.ts";
 import { type Clock, SystemClock } from "../lib/clock.ts";
-import { createDeferred } from "../lib/deferred.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
-import { errorCode, type Fs, NodeFs } from "../lib/fs.ts";
+import { errorCode, type Fs, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
-import type { Log } from "../lib/log.ts";
+import type { Log } from "../lib/logger.ts";
+import { createNode, openNetwork } from "./bootstrap/create-node.ts";
+import { type FindMembers, withFoundMembers } from "./bootstrap/discovery.ts";
+import type { OpenedMember } from "./bootstrap/first-start.ts";
+import { openMember, recoverLog } from "./bootstrap/open-member.ts";
+import type { MemberStorage } from "./bootstrap/open-storage.ts";
+import { createStartContext, type StartContext } from "./bootstrap/start-context.ts";
 import { type Config, clientUrlsOf } from "./config/index.ts";
-import { type FindMembers, withFoundMembers } from "./discovery.ts";
-import type { OpenedMember } from "./first-start.ts";
-import { type Housekeeping, startHousekeeping } from "./housekeeping.ts";
+import { createServerLog, type ServerLog } from "./logging/index.ts";
+import type { ServerMetrics } from "./metrics/index.ts";
+import { CorruptionCheck, type MemberNode, VersionKeeper } from "./node/index.ts";
+import type { SocketPeerNetwork } from "./peer/index.ts";
+import { type Housekeeping, startHousekeeping } from "./runtime/background-tasks.ts";
 import {
   type EarlyPorts,
   type Listeners,
   openEarlyPorts,
   openListeners,
   type ServerAddresses,
-} from "./listeners.ts";
-import { createServerLog, type ServerLog } from "./log/index.ts";
-import { createNode, openNetwork } from "./member-assembly.ts";
-import { openMember, recoverLog } from "./member-opening.ts";
-import type { MemberStorage } from "./member-storage.ts";
-import type { MemberTls } from "./member-tls.ts";
-import type { ServerMetrics } from "./metrics/index.ts";
-import { CorruptionCheck, type MemberNode, VersionKeeper } from "./node/index.ts";
-import type { SocketPeerNetwork } from "./peer/index.ts";
-import { createStartContext, type StartContext } from "./start-context.ts";
+} from "./runtime/listeners.ts";
+import type { MemberTls } from "./secrets/member-tls.ts";
 import type { MemberIdentity } from "./storage/index.ts";
 
 /** A member that serves. */

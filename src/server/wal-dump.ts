@@ -12,8 +12,8 @@ import {
 import { toBytes } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
-import type { Fs } from "../lib/fs.ts";
-import { silentLog } from "../lib/log.ts";
+import type { Fs } from "../lib/fs/fs.ts";
+import { silentLog } from "../lib/logger.ts";
 import type { AuthChange } from "./auth/index.ts";
 import { Lessor } from "./lease/index.ts";
 import { Store } from "./mvcc/index.ts";

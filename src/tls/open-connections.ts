@@ -1,7 +1,7 @@
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../lib/clock.ts";
-import { IntMap } from "../lib/int-map.ts";
+import { IntMap } from "../lib/collections/int-map.ts";
 import { validateChain } from "./chain.ts";
 import type { Trust, TrustSource } from "./source.ts";
 

@@ -1,7 +1,8 @@
 /** The live view of a cluster: samples of its members, the model made from them, and the screen that shows it. */
-export { advance } from "./advance.ts";
-export type { ClusterModel } from "./cluster-model.ts";
-export { ClusterObserver, type ObserverOptions } from "./cluster-observer.ts";
+
+export { ClusterObserver, type ObserverOptions } from "../monitor/cluster-observer.ts";
+export type { ClusterModel } from "../monitor/model/cluster-model.ts";
+export { advance } from "../monitor/model/update-model.ts";
 export { eventText } from "./panels/events.ts";
 export type { LiveScreenEnd, LiveScreenOptions } from "./screen/live-screen.ts";
 export type { Disturbance } from "./screen-state.ts";

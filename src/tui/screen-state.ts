@@ -1,5 +1,5 @@
-import type { ClusterModel } from "./cluster-model.ts";
-import type { MemberModel } from "./member-model.ts";
+import type { ClusterModel } from "../monitor/model/cluster-model.ts";
+import type { MemberModel } from "../monitor/model/member-model.ts";
 
 /** A key press, named as Ink names it. */
 export interface KeyPress {

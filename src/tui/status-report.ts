@@ -1,7 +1,7 @@
-import type { ClusterModel } from "./cluster-model.ts";
-import { formatMs, formatSize } from "./format.ts";
-import { quantileOf } from "./histogram.ts";
-import type { MemberModel } from "./member-model.ts";
+import type { ClusterModel } from "../monitor/model/cluster-model.ts";
+import { formatMs, formatSize } from "../monitor/model/format.ts";
+import { quantileOf } from "../monitor/model/histogram.ts";
+import type { MemberModel } from "../monitor/model/member-model.ts";
 
 export const statusColumns = [
   "NAME",

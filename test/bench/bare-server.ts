@@ -3,7 +3,7 @@
  * costs. `node --import tsx test/bench/bare-server.ts <port> <wire|grpc-js>`
  */
 import { SystemClock } from "../../src/lib/clock.ts";
-import { silentLog } from "../../src/lib/log.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import { createWireTransport, type MethodTable } from "../../src/server/api/index.ts";
 import { Message } from "../harness/index.ts";
 import { createGrpcTransport } from "../wire/grpc-js/index.ts";

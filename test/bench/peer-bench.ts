@@ -1,7 +1,7 @@
 // What messages between members cost: `npx tsx test/bench/peer-bench.ts [seconds per case]`. Both members run in one
 // process, so a figure is for sending and receiving together.
 import { SystemClock } from "../../src/lib/clock.ts";
-import { silentLog } from "../../src/lib/log.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { type PeerHandler, unknownPast } from "../../src/server/node/index.ts";
 import { createPeerNetwork, type PeerObserver, type SocketPeerNetwork } from "../../src/server/peer/index.ts";

@@ -4,8 +4,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SystemClock } from "../../src/lib/clock.ts";
-import { NodeFs } from "../../src/lib/fs.ts";
-import { silentLog } from "../../src/lib/log.ts";
+import { NodeFs } from "../../src/lib/fs/fs.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import type { Entry } from "../../src/server/raft/index.ts";
 import {
   createWal,

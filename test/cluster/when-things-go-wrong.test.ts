@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DiskOperation } from "../../src/server/storage/disk/database.ts";
-import { openRocksDatabase } from "../../src/server/storage/disk/rocks-database.ts";
+import { openRocksDatabase } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 import { skipIf } from "../harness/skip.ts";
 import { rocksSkipReason } from "../suites/rocks-module.ts";
 import { Hosts, page } from "./harness/index.ts";

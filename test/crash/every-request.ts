@@ -7,13 +7,13 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { enumValues, httpRoutes, messageFields } from "../../src/codec/api-schema.ts";
 import {
   decodeHashKvResponse,
   encodeHashKvRequest,
   fromJson,
   type HashKvResponse,
 } from "../../src/codec/index.ts";
+import { enumValues, httpRoutes, messageFields } from "../../src/codec/json/api-schema.generated.ts";
 import { createPrng, type Prng } from "../../src/lib/prng.ts";
 import { RawClient, ServerProcess } from "../harness/index.ts";
 

@@ -1,6 +1,6 @@
 import type { Clock } from "../../src/lib/clock.ts";
-import { silentLog } from "../../src/lib/log.ts";
-import { Consensus, type LogWriter } from "../../src/server/node/consensus.ts";
+import { silentLog } from "../../src/lib/logger.ts";
+import { Consensus, type LogWriter } from "../../src/server/node/raft-loop.ts";
 import {
   type ConfState,
   confChangeOf,

@@ -19,7 +19,7 @@ export const mvccMutants: readonly Mutant[] = [
   {
     number: 519,
     rule: "many records are sorted over many turns",
-    file: "record-order.ts",
+    file: "range/sort.ts",
     from: "if (records.length <= perTurnMax) return",
     to: "if (records.length > 0) return",
   },

@@ -4,7 +4,7 @@ export const peerMutants: readonly Mutant[] = [
   {
     number: 701,
     rule: "a peer that is missing from a replayed membership is not treated as departed",
-    file: "admission.ts",
+    file: "admission/admission.ts",
     from: "const dropped = all.filter((id) => status.isRemoved(id));",
     to: `const dropped = all.filter((id) => status.isRemoved(id) || (this.#known.has(id) && !ids.includes(id)));
     const check = this.checkRequest.bind(this);
@@ -18,21 +18,21 @@ export const peerMutants: readonly Mutant[] = [
   {
     number: 702,
     rule: "a client certificate is never admitted",
-    file: "admission.ts",
+    file: "admission/admission.ts",
     from: 'credential === "client" || ',
     to: "",
   },
   {
     number: 703,
     rule: "only a verified member can make this member stop",
-    file: "admission.ts",
+    file: "admission/admission.ts",
     from: 'if (!context.isKnown || context.credential !== "member") return undefined;',
     to: "",
   },
   {
     number: 704,
     rule: "the only voter stops if its cluster has grown without it",
-    file: "admission.ts",
+    file: "admission/admission.ts",
     from: "rejects: isSuperseded,",
     to: "rejects: () => false,",
   },

@@ -82,7 +82,7 @@ export const stateMutants: readonly Mutant[] = [
   {
     number: 412,
     rule: "an entry that means nothing ends no member",
-    file: "logged-entry.ts",
+    file: "decode-entry.ts",
     from: "if (error instanceof UnknownFieldError && isMessage(message)) throw error;",
     to: "if (isMessage(message) || data.length > 0) throw error;",
   },

@@ -216,14 +216,14 @@ export const storageMutants: readonly Mutant[] = [
   {
     number: 238,
     rule: "a layer goes when the write that holds it is done",
-    file: "disk/content.ts",
+    file: "disk/record-store.ts",
     from: "    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n    this.#stored = totals;\n    this.#storedSeal = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n",
     to: "    this.#stored = totals;\n    this.#storedSeal = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n",
   },
   {
     number: 239,
     rule: "what a page has read is counted up to the bucket behind its first, not beyond",
-    file: "disk/content.ts",
+    file: "disk/record-store.ts",
     from: "total += first.findIndex(({ key }) => key >= end);",
     to: "total += first.findIndex(({ key }) => key > end);",
   },
@@ -293,7 +293,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     number: 249,
     rule: "a change of many large values goes on page by page",
-    file: "disk/content.ts",
+    file: "disk/record-store.ts",
     from: "isLast = records.length < limit && sizeBytes < CHANGE_PAGE_BYTES;",
     to: "isLast = records.length < limit;",
   },

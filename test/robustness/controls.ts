@@ -44,7 +44,7 @@ export const controls: readonly Control[] = [
     name: "a historical read that is off by one",
     validator: "serializable",
     run,
-    file: "src/server/mvcc/range-read.ts",
+    file: "src/server/mvcc/range/range-read.ts",
     from: "? currentRevision : request.revision;",
     to: "? currentRevision : Math.min(currentRevision, request.revision + 1);",
   },

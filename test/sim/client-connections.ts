@@ -2,9 +2,9 @@ import { EventEmitter } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import type { Clock } from "../../src/lib/clock.ts";
-import type { Log } from "../../src/lib/log.ts";
-import { ConnectionRoom, clientConnectionsMax } from "../../src/server/api/connection-room.ts";
-import { lateListener } from "../../src/server/api/http/late-listener.ts";
+import type { Log } from "../../src/lib/logger.ts";
+import { lateListener } from "../../src/server/api/http/lazy-listener.ts";
+import { ConnectionRoom, clientConnectionsMax } from "../../src/server/api/transport/connection-limiter.ts";
 import type { SimFs } from "./disk.ts";
 
 const DESCRIPTORS_MAX = 256;

@@ -1,5 +1,5 @@
-import { type Log, silentLog } from "../../src/lib/log.ts";
-import type { InitialMembers } from "../../src/server/config/members.ts";
+import { type Log, silentLog } from "../../src/lib/logger.ts";
+import type { InitialMembers } from "../../src/server/config/sections/members.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../src/server/state/index.ts";
 import type { MemberIdentity } from "../../src/server/storage/index.ts";
 import type { Storage } from "../harness/storages.ts";

@@ -1,5 +1,5 @@
-import { silentLog } from "../../src/lib/log.ts";
-import type { PeerHandler, PeerNetwork } from "../../src/server/node/peers.ts";
+import { silentLog } from "../../src/lib/logger.ts";
+import type { PeerHandler, PeerNetwork } from "../../src/server/node/peer-network.ts";
 import {
   type ConfState,
   confChangeOf,

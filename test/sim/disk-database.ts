@@ -1,9 +1,9 @@
 import { assert } from "../../src/lib/assert.ts";
+import { createDeferred } from "../../src/lib/async/deferred.ts";
 import { type ByteString, fromBytes, toBytes } from "../../src/lib/bytes.ts";
-import { createDeferred } from "../../src/lib/deferred.ts";
+import { SortedMap } from "../../src/lib/collections/sorted-map.ts";
 import { StorageFailure } from "../../src/lib/errors.ts";
 import { createPrng, type Prng } from "../../src/lib/prng.ts";
-import { SortedMap } from "../../src/lib/sorted-map.ts";
 import type {
   DiskDatabase,
   DiskIterator,
@@ -82,7 +82,7 @@ export class SimDiskDatabase implements DiskDatabase {
   /**
    * The database as the next process finds it, after a crash (now, unless there was one) or a close. "dropped" leaves
    * what was synced. The others leave a first part of the rest, chosen by the seed: also when only the process was
-   * killed, as RocksDB's log is not read again (src/server/storage/disk/rocks-database.ts).
+   * killed, as RocksDB's log is not read again (src/server/storage/disk/rocks/rocks-database.ts).
    */
   reboot(mode: CrashMode, options: SimDiskDatabaseOptions): SimDiskDatabase {
     this.crash();

@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import { createDeferred } from "../../src/lib/deferred.ts";
+import { createDeferred } from "../../src/lib/async/deferred.ts";
 import {
   DirectoryLocked,
   type FileStat,
@@ -7,7 +7,7 @@ import {
   type FsFile,
   type FsLock,
   type OpenOptions,
-} from "../../src/lib/fs.ts";
+} from "../../src/lib/fs/fs.ts";
 import { createPrng, type Prng } from "../../src/lib/prng.ts";
 
 const SECTOR_BYTES = 512;

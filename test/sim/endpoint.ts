@@ -1,6 +1,6 @@
 import type { Member } from "../../src/codec/index.ts";
-import { type PeerHandler, type PeerPast, unknownPast } from "../../src/server/node/peers.ts";
-import type { Admission } from "../../src/server/peer/admission.ts";
+import { type PeerHandler, type PeerPast, unknownPast } from "../../src/server/node/peer-network.ts";
+import type { Admission } from "../../src/server/peer/admission/admission.ts";
 import { type Message, messageType } from "../../src/server/raft/index.ts";
 import type { FaultCounts } from "./fault-counts.ts";
 import type { SimProcess } from "./process.ts";

@@ -2,9 +2,9 @@ import {
   type ClusterStart,
   decideClusterStart,
   type RemoteCluster,
-} from "../../src/server/cluster-bootstrap.ts";
-import type { InitialMember, InitialMembers } from "../../src/server/config/members.ts";
-import { clusterIdOf, memberIdOf } from "../../src/server/identity.ts";
+} from "../../src/server/bootstrap/cluster-bootstrap.ts";
+import { clusterIdOf, memberIdOf } from "../../src/server/bootstrap/ids.ts";
+import type { InitialMember, InitialMembers } from "../../src/server/config/sections/members.ts";
 
 export const CLUSTER_ID = 0xc1n;
 const TOKEN = "sim";

@@ -1,6 +1,6 @@
 import type { Clock } from "../../src/lib/clock.ts";
 import type { StopReason } from "../../src/server/node/index.ts";
-import { Admission } from "../../src/server/peer/admission.ts";
+import { Admission } from "../../src/server/peer/admission/admission.ts";
 import { type PeerStatus, peerLimits } from "../../src/server/peer/index.ts";
 
 /** Creates the production admission module for a simulated process, whose connections are never silent. */

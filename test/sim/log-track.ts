@@ -1,4 +1,4 @@
-import { crc32 } from "../../src/lib/crc32.ts";
+import { crc32 } from "../../src/lib/hash/crc32.ts";
 import type { Entry } from "../../src/server/raft/index.ts";
 import { hashText } from "./random.ts";
 

@@ -1,10 +1,10 @@
 import { type Clock, turnEnd } from "../../src/lib/clock.ts";
-import type { Fs } from "../../src/lib/fs.ts";
-import { silentLog } from "../../src/lib/log.ts";
+import type { Fs } from "../../src/lib/fs/fs.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import { createPrng } from "../../src/lib/prng.ts";
+import { openDurableState } from "../../src/server/bootstrap/create-state.ts";
+import { type MemberState, openMemberStorage } from "../../src/server/bootstrap/open-storage.ts";
 import { Lessor } from "../../src/server/lease/index.ts";
-import { openDurableState } from "../../src/server/member-state.ts";
-import { type MemberState, openMemberStorage } from "../../src/server/member-storage.ts";
 import { Store, type StoreOptions } from "../../src/server/mvcc/index.ts";
 import { MemberNode, type NodeOptions } from "../../src/server/node/index.ts";
 import { confChangeType } from "../../src/server/raft/index.ts";

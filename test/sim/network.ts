@@ -1,7 +1,7 @@
 import type { Timer } from "../../src/lib/clock.ts";
 import { RequestError } from "../../src/lib/errors.ts";
-import type { Peer, PeerHandler, PeerNetwork } from "../../src/server/node/peers.ts";
-import type { Admission } from "../../src/server/peer/admission.ts";
+import type { Peer, PeerHandler, PeerNetwork } from "../../src/server/node/peer-network.ts";
+import type { Admission } from "../../src/server/peer/admission/admission.ts";
 import type { ClusterMembers } from "../../src/server/peer/index.ts";
 import { type Entry, type Message, messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";

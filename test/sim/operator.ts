@@ -1,4 +1,4 @@
-import type { InitialMembers } from "../../src/server/config/members.ts";
+import type { InitialMembers } from "../../src/server/config/sections/members.ts";
 import type { MemberIdentity } from "../../src/server/storage/index.ts";
 import type { Caretaker, Disk, Place } from "./cluster.ts";
 import { flagsOf, peerUrlOf } from "./flags.ts";
@@ -70,7 +70,7 @@ export class Operator implements Caretaker {
     if (place === undefined || other === undefined) return;
     switch (mistake) {
       case "disks lost":
-        // By flags that name it alone it would be a cluster of its own until another member comes to it (peer/admission.ts).
+        // By flags that name it alone it would be a cluster of its own until another member comes to it (peer/admission/admission.ts).
         if (place.flags.members.length === 1) return;
         this.#begin(mistake, [place]);
         this.#loseDisk(place);

@@ -1,4 +1,4 @@
-import type { Fs, FsFile } from "../../src/lib/fs.ts";
+import type { Fs, FsFile } from "../../src/lib/fs/fs.ts";
 import { Lessor } from "../../src/server/lease/index.ts";
 import type { PeerHandler, PeerNetwork } from "../../src/server/node/index.ts";
 import { type Message, messageType } from "../../src/server/raft/index.ts";

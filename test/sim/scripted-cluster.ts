@@ -1,16 +1,16 @@
 import { fromUtf8 } from "../../src/lib/bytes.ts";
 import type { Clock } from "../../src/lib/clock.ts";
 import { RequestError } from "../../src/lib/errors.ts";
-import { silentLog } from "../../src/lib/log.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import { createPrng } from "../../src/lib/prng.ts";
-import { type MemberStorage, openMemberStorage } from "../../src/server/member-storage.ts";
+import { type MemberStorage, openMemberStorage } from "../../src/server/bootstrap/open-storage.ts";
 import {
   MemberNode,
   type NodeOptions,
   type PeerHandler,
   type PeerNetwork,
 } from "../../src/server/node/index.ts";
-import type { Admission } from "../../src/server/peer/admission.ts";
+import type { Admission } from "../../src/server/peer/admission/admission.ts";
 import { confChangeType, type Message } from "../../src/server/raft/index.ts";
 import {
   clusterVersionKnown,

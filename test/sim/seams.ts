@@ -1,5 +1,5 @@
-import type { Fs } from "../../src/lib/fs.ts";
-import type { InitialMember } from "../../src/server/config/members.ts";
+import type { Fs } from "../../src/lib/fs/fs.ts";
+import type { InitialMember } from "../../src/server/config/sections/members.ts";
 import type { Lessor } from "../../src/server/lease/index.ts";
 import type { CommitListener } from "../../src/server/mvcc/index.ts";
 import type { NodeOptions, PeerNetwork, PeerPast, ServerNode } from "../../src/server/node/index.ts";

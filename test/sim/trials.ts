@@ -1,4 +1,4 @@
-import { createDeferred } from "../../src/lib/deferred.ts";
+import { createDeferred } from "../../src/lib/async/deferred.ts";
 import type { ModelRequest, ModelResponse, WriteOrRead } from "../checkers/index.ts";
 import type { ClientDoor } from "./client-door.ts";
 import type { SimDiskDatabase } from "./disk-database.ts";

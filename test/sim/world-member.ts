@@ -1,10 +1,14 @@
 import { RequestError, UsageError } from "../../src/lib/errors.ts";
-import type { Log, LogFields } from "../../src/lib/log.ts";
-import type { ClusterStart } from "../../src/server/cluster-bootstrap.ts";
-import type { InitialMembers } from "../../src/server/config/members.ts";
+import type { Log, LogFields } from "../../src/lib/logger.ts";
+import type { ClusterStart } from "../../src/server/bootstrap/cluster-bootstrap.ts";
+import { refuseWrongDirectory } from "../../src/server/bootstrap/data-dir-checks.ts";
+import {
+  type MemberState,
+  type MemberStorage,
+  openMemberStorage,
+} from "../../src/server/bootstrap/open-storage.ts";
+import type { InitialMembers } from "../../src/server/config/sections/members.ts";
 import { Lessor } from "../../src/server/lease/index.ts";
-import { refuseWrongDirectory } from "../../src/server/member-directory.ts";
-import { type MemberState, type MemberStorage, openMemberStorage } from "../../src/server/member-storage.ts";
 import { Store } from "../../src/server/mvcc/index.ts";
 import {
   CorruptionCheck,

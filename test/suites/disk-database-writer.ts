@@ -1,5 +1,5 @@
 // A process that writes into the RocksDB in the directory it is given, until it is killed (disk-database.test.ts).
-import { openRocksDatabase } from "../../src/server/storage/disk/rocks-database.ts";
+import { openRocksDatabase } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 import { writeNumbered } from "./disk-database-suite.ts";
 
 // Small, so that tables are written in the middle of what was not synced.

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createPrng } from "../../src/lib/prng.ts";
-import { openRocksDatabase } from "../../src/server/storage/disk/rocks-database.ts";
+import { openRocksDatabase } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 import { SimDiskDatabase } from "../sim/disk-database.ts";
 import { type DiskDatabaseSource, diskDatabaseSuite, writeNumbered } from "./disk-database-suite.ts";
 import { rocksSkipReason } from "./rocks-module.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import fc from "fast-check";
+import type { Eventual } from "../../src/lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, inRange, OPEN_END } from "../../src/lib/bytes.ts";
-import type { Eventual } from "../../src/lib/eventual.ts";
 import type {
   Engine,
   EngineStats,

@@ -6,8 +6,8 @@ import {
   writeAtomically,
   writeFully,
   writeZeros,
-} from "../../src/lib/file-operations.ts";
-import { DirectoryLocked, errorCode, type Fs, type FsFile } from "../../src/lib/fs.ts";
+} from "../../src/lib/fs/file-operations.ts";
+import { DirectoryLocked, errorCode, type Fs, type FsFile } from "../../src/lib/fs/fs.ts";
 
 /** What every file system promises; `create` gives one and a directory that exists in it. */
 export function fsSuite(

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NodeFs } from "../../src/lib/fs.ts";
+import { NodeFs } from "../../src/lib/fs/fs.ts";
 import { SimFs } from "../sim/disk.ts";
 import { fsSuite } from "./fs-suite.ts";
 

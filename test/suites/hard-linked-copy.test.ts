@@ -11,8 +11,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freeInSteps } from "../../src/lib/file-operations.ts";
-import { NodeFs } from "../../src/lib/fs.ts";
+import { freeInSteps } from "../../src/lib/fs/file-operations.ts";
+import { NodeFs } from "../../src/lib/fs/fs.ts";
 import { entryType } from "../../src/server/raft/index.ts";
 import { createWal, openRocksDatabase, openWal, type Wal } from "../../src/server/storage/index.ts";
 import { skipIf } from "../harness/skip.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NodeFs } from "../../src/lib/fs.ts";
+import { NodeFs } from "../../src/lib/fs/fs.ts";
 import { skipIf } from "../harness/skip.ts";
 import { ServerWorld } from "../unit/server/server-world.ts";
 import { rocksSkipReason } from "./rocks-module.ts";

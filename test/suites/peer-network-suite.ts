@@ -119,7 +119,7 @@ function entry(index: number, data: Buffer): Entry {
   return { term: 1, index, type: 0, data };
 }
 
-/** What every PeerNetwork keeps (src/server/node/peers.ts); run over sockets, and over the simulated network. */
+/** What every PeerNetwork keeps (src/server/node/peer-network.ts); run over sockets, and over the simulated network. */
 export function describePeerNetwork(name: string, createFixture: () => Promise<PeerNetworkFixture>): void {
   describe(`${name} as a peer network`, () => {
     let fixture: PeerNetworkFixture;

@@ -1,5 +1,5 @@
 import { createRequire } from "node:module";
-import { rocksPackage } from "../../src/server/storage/disk/rocks-database.ts";
+import { rocksPackage } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 
 /** Undefined when the optional dependency is installed. One that is installed and cannot be loaded is a failure. */
 export const rocksSkipReason: string | undefined = isInstalled()

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { Compare, CompareUnion, RangeRequest, RequestOp, TxnRequest } from "../../src/codec/index.ts";
 import type { ByteString } from "../../src/lib/bytes.ts";
 import type { LastChange } from "../../src/server/mvcc/index.ts";
-import { assertValidTxn, isReadOnlyTxn } from "../../src/server/mvcc/request-rules.ts";
+import { assertValidTxn, isReadOnlyTxn } from "../../src/server/mvcc/request-validation.ts";
 import type { VersionedRecord } from "../../src/server/storage/index.ts";
 import { asSeen } from "../unit/server/mvcc/as-seen.ts";
 import { NaiveStore } from "../unit/server/mvcc/naive-store.ts";

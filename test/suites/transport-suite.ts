@@ -7,12 +7,12 @@ import { request as httpsRequest } from "node:https";
 import { connect as connectTcp, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { createDeferred } from "../../src/lib/async/deferred.ts";
+import { Pending } from "../../src/lib/async/pending.ts";
 import { SystemClock } from "../../src/lib/clock.ts";
-import { createDeferred } from "../../src/lib/deferred.ts";
 import { grpcCode, RequestError, StatusError } from "../../src/lib/errors.ts";
 import { limits } from "../../src/lib/limits.ts";
-import { silentLog } from "../../src/lib/log.ts";
-import { Pending } from "../../src/lib/pending.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import type {
   CallContext,
   DuplexStream,
@@ -21,7 +21,7 @@ import type {
   Transport,
   TransportFactory,
   TransportOptions,
-} from "../../src/server/api/transport.ts";
+} from "../../src/server/api/transport/transport.ts";
 import { skipIf } from "../harness/skip.ts";
 
 const same = (message: Buffer): Buffer => message;

@@ -1,7 +1,7 @@
 import { AssertionError } from "../../src/lib/assert.ts";
-import { describeConfig, describeProgress } from "../../src/server/raft/description.ts";
-import { Changer } from "../../src/server/raft/membership.ts";
-import { compareIds, emptyTrackerConfig, type Membership } from "../../src/server/raft/tracker.ts";
+import { Changer } from "../../src/server/raft/confchange/changer.ts";
+import { describeConfig, describeProgress } from "../../src/server/raft/describe.ts";
+import { compareIds, emptyTrackerConfig, type Membership } from "../../src/server/raft/tracker/tracker.ts";
 import { readFlag } from "./add-nodes.ts";
 import { readChanges } from "./conf-change-input.ts";
 import type { Directive } from "./directives.ts";

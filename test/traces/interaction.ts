@@ -1,4 +1,4 @@
-import { describeProgress, describeRole } from "../../src/server/raft/description.ts";
+import { describeProgress, describeRole } from "../../src/server/raft/describe.ts";
 import {
   LOCAL_APPEND,
   LOCAL_APPLY,

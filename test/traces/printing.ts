@@ -4,13 +4,8 @@ import {
   type ConfChangeV2,
   confChangeOf,
   confChangeType,
-} from "../../src/server/raft/conf-change.ts";
-import {
-  describeConfState,
-  describeMessageType,
-  describeRole,
-  hex,
-} from "../../src/server/raft/description.ts";
+} from "../../src/server/raft/confchange/conf-change.ts";
+import { describeConfState, describeMessageType, describeRole, hex } from "../../src/server/raft/describe.ts";
 import {
   type Entry,
   entryType,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { jointIndex, jointVote } from "../../src/server/raft/quorum.ts";
-import { compareIds } from "../../src/server/raft/tracker.ts";
+import { jointIndex, jointVote } from "../../src/server/raft/tracker/quorum.ts";
+import { compareIds } from "../../src/server/raft/tracker/tracker.ts";
 import type { Directive } from "./directives.ts";
 
 const resultNames = { won: "VoteWon", lost: "VoteLost", pending: "VotePending" };

@@ -1,6 +1,6 @@
-import { silentLog } from "../../src/lib/log.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import { createPrng } from "../../src/lib/prng.ts";
-import { asV2, confChangeOf } from "../../src/server/raft/conf-change.ts";
+import { asV2, confChangeOf } from "../../src/server/raft/confchange/conf-change.ts";
 import {
   type ConfState,
   type Entry,

@@ -1,7 +1,7 @@
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
-import { silentLog } from "../../src/lib/log.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../src/server/api/index.ts";
 import { transportOptions } from "../suites/transport-suite.ts";
 import { CallRecords } from "./call-records.ts";

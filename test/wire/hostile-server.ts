@@ -5,9 +5,9 @@
 import { readFileSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { leaveMarkingToHelpers, limitHeapGrowth } from "../../src/lib/heap-marking.ts";
+import { leaveMarkingToHelpers, limitHeapGrowth } from "../../src/lib/gc-tuning.ts";
 import { limits } from "../../src/lib/limits.ts";
-import { silentLog } from "../../src/lib/log.ts";
+import { silentLog } from "../../src/lib/logger.ts";
 import { HastyClock } from "./hasty-clock.ts";
 import { syntheticMethods } from "./synthetic-methods.ts";
 import { transportNamed } from "./transports.ts";

@@ -7,7 +7,7 @@ import {
   PREFACE,
   setting,
   writeFrameHeader,
-} from "../../src/server/api/wire/frames.ts";
+} from "../../src/server/api/grpc/http2/frames.ts";
 
 export { frameFlag, frameType, http2Error, PREFACE, setting };
 

@@ -92,7 +92,7 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
   if (isHealthy) return undefined;
   if (isLearner(health)) return "a learner that follows no leader";
   if (error !== undefined) {
-    const { causeText } = await import("../../cli/connection-trouble.ts");
+    const { causeText } = await import("../../cli/errors/connection-diagnosis.ts");
     return await causeText(error, connected);
   }
   if (alarms.length === 0) return undefined;

@@ -126,7 +126,7 @@ async function findRefusal(connected: Connected): Promise<Error | undefined> {
     await connected.client.cluster.memberList({ serializable: true });
     return undefined;
   } catch (error) {
-    const { explain } = await import("../../cli/connection-trouble.ts");
+    const { explain } = await import("../../cli/errors/connection-diagnosis.ts");
     const explained = await explain(error as Error, connected);
     const { code } = explained as MetaStoreError;
     return code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED" ? undefined : explained;

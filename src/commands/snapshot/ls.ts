@@ -9,7 +9,7 @@ import {
   toPutRecord,
 } from "../../cli/index.ts";
 import { fromUtf8, toBytes } from "../../lib/bytes.ts";
-import { NodeFs } from "../../lib/fs.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 import type { ListedKey } from "../../server/index.ts";
 
 export default class SnapshotLs extends BaseCommand {

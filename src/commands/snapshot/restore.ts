@@ -15,7 +15,7 @@ import {
 } from "../../cli/index.ts";
 import { clientFlagsAmong } from "../../lib/client-flags.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 import type { RestoredMember } from "../../server/index.ts";
 
 /** More than a busy cluster writes in weeks: nothing that clients have seen after the backup has a revision as high. */

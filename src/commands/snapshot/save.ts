@@ -11,7 +11,7 @@ import {
 } from "../../cli/index.ts";
 import type { SnapshotDownload } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 
 const progressIntervalMs = 200;
 

@@ -1,6 +1,6 @@
 import { Args } from "@oclif/core";
 import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows, takeStdin } from "../../cli/index.ts";
-import { NodeFs } from "../../lib/fs.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Check a backup and show what it holds.";

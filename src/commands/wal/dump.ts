@@ -1,6 +1,6 @@
 import { Flags } from "@oclif/core";
 import { BaseCommand, type Output, requestText } from "../../cli/index.ts";
-import { NodeFs } from "../../lib/fs.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 import type { DumpedEntry, WalDump } from "../../server/index.ts";
 
 export default class WalDumpCommand extends BaseCommand {

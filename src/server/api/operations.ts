@@ -16,13 +16,13 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../codec/index.ts";
+import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { Pending } from "../../lib/async/pending.ts";
+import { overTurns, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { type Clock, turnEnd } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
-import type { Eventual } from "../../lib/eventual.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Pending } from "../../lib/pending.ts";
-import { overTurns, type Steps } from "../../lib/steps.ts";
 import type { Caller, KeyRange } from "../auth/index.ts";
 import {
   assertValidDeleteRange,
@@ -39,9 +39,9 @@ import {
 import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
 import type { Command } from "../state/index.ts";
 import { type AuthenticationSettings, Credentials } from "./credentials/credentials.ts";
-import { Guard, type GuardOptions } from "./guard.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
-import type { CallContext } from "./transport.ts";
+import { Guard, type GuardOptions } from "./request-checks.ts";
+import type { CallContext } from "./transport/transport.ts";
 
 /** What the log will say. A promise where more than the log is waited for. */
 export type Answer<T> = Pending<T> | Promise<T>;

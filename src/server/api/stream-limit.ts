@@ -1,7 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
-import { IntMap } from "../../lib/int-map.ts";
+import { IntMap } from "../../lib/collections/int-map.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Log } from "../../lib/logger.ts";
 
 /** Heap that one open stream with ordinary headers uses, rounded up. */
 const STREAM_BYTES = 4_096;

@@ -2,9 +2,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
-import { writeFully } from "../../lib/file-operations.ts";
-import { errorCode, type Fs, type FsFile } from "../../lib/fs.ts";
-import { secretUint32 } from "../../lib/secret.ts";
+import { writeFully } from "../../lib/fs/file-operations.ts";
+import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
+import { secretUint32 } from "../../lib/secure-random.ts";
 
 /** The bytes of a backup, to be read at any place and more than once. To be closed. */
 export class BackupFile {

@@ -1,4 +1,4 @@
-import { createDigest, digestBytes } from "../../lib/digest.ts";
+import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
 import { damaged } from "./chunk-source.ts";
 
 /** The bytes of a backup that are whole: the last 32 are the SHA-256 of all before. */

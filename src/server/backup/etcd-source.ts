@@ -1,11 +1,11 @@
-import { createDigest, digestBytes } from "../../lib/digest.ts";
 import { StorageFailure } from "../../lib/errors.ts";
+import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
+import { EtcdReader, type Origin } from "../backup-format/etcd/index.ts";
 import { type BackupNote, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { asDamage, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
 import { checkDigest, type WholeBytes } from "./digest-check.ts";
-import { EtcdReader, type Origin } from "./etcd/index.ts";
 
 const CHUNK_BYTES = 262_144;
 /** What bbolt's files are a multiple of, whatever their pages. */

@@ -1,10 +1,10 @@
 import { join } from "node:path";
 import { DecodeError } from "../../lib/errors.ts";
-import { isZero } from "../../lib/file-operations.ts";
-import type { Fs } from "../../lib/fs.ts";
+import { isZero } from "../../lib/fs/file-operations.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
+import { decodeRestoredLog, type RestoredLog } from "../backup-format/etcd/index.ts";
 import { blocksOf, etcdPathsIn, usedByEtcd } from "../storage/index.ts";
 import { BackupFile } from "./backup-file.ts";
-import { decodeRestoredLog, type RestoredLog } from "./etcd/index.ts";
 
 const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";
 const SPARE_SEGMENT = "0.tmp";

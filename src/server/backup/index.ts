@@ -1,10 +1,10 @@
 /** Backups: made, read, restored. */
 export { BackupFile } from "./backup-file.ts";
 export { checkDigest } from "./digest-check.ts";
-export { saveBackup } from "./file.ts";
+export { takeOver } from "./import-etcd-directory.ts";
 export { type ListedKey, listBackup } from "./listing.ts";
+export { backupOfStopped } from "./offline-backup.ts";
 export { type BackupReport, inspectBackup } from "./reader.ts";
 export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
-export { refuseOtherMembers } from "./restored-member.ts";
-export { backupOfStopped } from "./stopped-member.ts";
-export { takeOver } from "./take-over.ts";
+export { refuseOtherMembers } from "./restore-checks.ts";
+export { saveBackup } from "./save.ts";

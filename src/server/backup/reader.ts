@@ -1,12 +1,12 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
-import { crc32c } from "../../lib/crc32c.ts";
+import { crc32c } from "../../lib/hash/crc32c.ts";
+import { isBolt, metaPageBytes } from "../backup-format/bolt/index.ts";
 import { encodeStateChunk, type StateChunk, type StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
-import { isBolt, metaPageBytes } from "./bolt/index.ts";
-import { Census, type OrphanedKey } from "./census.ts";
 import { type BackupEnd, type ChunkSource, damaged } from "./chunk-source.ts";
+import { Census, type OrphanedKey } from "./chunk-stats.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 
 /** What a backup holds; everything in it has been checked. */

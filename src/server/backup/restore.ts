@@ -2,10 +2,11 @@ import type { AlarmMember, Member } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
-import { errorCode, type Fs } from "../../lib/fs.ts";
+import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
-import { silentLog } from "../../lib/log.ts";
-import { type MemberAddress, newClusterOf } from "../cluster-bootstrap.ts";
+import { silentLog } from "../../lib/logger.ts";
+import { type MemberAddress, newClusterOf } from "../bootstrap/cluster-bootstrap.ts";
+import { dataFormatOf } from "../bootstrap/open-storage.ts";
 import {
   availableMemory,
   type ConfigInput,
@@ -18,7 +19,6 @@ import {
   Settings,
   storageOf,
 } from "../config/index.ts";
-import { dataFormatOf } from "../member-storage.ts";
 import { emptyConfState, type SnapshotMetadata } from "../raft/index.ts";
 import { assertClusterVersionKnown, encodeStateChunk, type StateMeta } from "../state/index.ts";
 import {

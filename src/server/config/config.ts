@@ -2,10 +2,6 @@ import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { isHeaderDebugOn } from "../api/index.ts";
 import type { EngineKind } from "../storage/index.ts";
-import { type AuthenticationConfig, authenticationOf } from "./authentication.ts";
-import { type CorruptionChecks, corruptionChecksOf } from "./corruption-checks.ts";
-import { type Discovery, discoveryOf, type SrvDiscovery, srvDiscoveryOf } from "./discovery.ts";
-import { type FailpointConfig, failpointsOf } from "./failpoints.ts";
 import {
   availableMemory,
   defaultQuotaBytes,
@@ -14,12 +10,16 @@ import {
   memoryBudgetOf,
   quotaBytesMax,
 } from "./memory-budget.ts";
-import { type AutoCompaction, parseAutoCompaction } from "./retention.ts";
-import { Settings } from "./settings.ts";
-import { type ConfigInput, resolveValues } from "./sources.ts";
-import { type TlsConfig, tlsConfigOf } from "./tls.ts";
-import { memberHostsOf, type Topology, topologyOf } from "./topology.ts";
-import { type TracingConfig, tracingOf } from "./tracing.ts";
+import { Settings } from "./parse/settings.ts";
+import { type ConfigInput, resolveValues } from "./parse/sources.ts";
+import { type AuthenticationConfig, authenticationOf } from "./sections/authentication.ts";
+import { type AutoCompaction, parseAutoCompaction } from "./sections/auto-compaction.ts";
+import { type CorruptionChecks, corruptionChecksOf } from "./sections/corruption-checks.ts";
+import { type Discovery, discoveryOf, type SrvDiscovery, srvDiscoveryOf } from "./sections/discovery.ts";
+import { type FailpointConfig, failpointsOf } from "./sections/failpoints.ts";
+import { type TlsConfig, tlsConfigOf } from "./sections/tls.ts";
+import { memberHostsOf, type Topology, topologyOf } from "./sections/topology.ts";
+import { type TracingConfig, tracingOf } from "./sections/tracing.ts";
 
 /** Everything that `metastore serve` can be told, checked. Times in milliseconds, sizes in bytes. */
 export interface Config extends Topology {

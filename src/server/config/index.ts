@@ -1,12 +1,8 @@
 /** The settings of a member: flags, environment, file. */
-export type { AuthenticationConfig } from "./authentication.ts";
+
 export { type Config, dataDirOf, loadConfig, storageOf } from "./config.ts";
-export type { Discovery, SrvDiscovery } from "./discovery.ts";
-export type { FailpointConfig } from "./failpoints.ts";
-export type { FlagSpec } from "./flag-spec.ts";
-export { defaultClusterToken, serveFlags } from "./flags.ts";
-export { readGoFlags } from "./go-flags.ts";
-export { type InitialMember, type InitialMembers, initialMembersOf } from "./members.ts";
+export type { FlagSpec } from "./flags/flag-spec.ts";
+export { defaultClusterToken, serveFlags } from "./flags/flags.ts";
 export {
   availableMemory,
   defaultQuotaBytes,
@@ -14,10 +10,15 @@ export {
   memoryAdvice,
   memoryBudgetOf,
 } from "./memory-budget.ts";
-export { Settings } from "./settings.ts";
-export { type ConfigInput, resolveValues } from "./sources.ts";
-export type { NamedFile, PairFiles, TlsConfig, TlsFiles } from "./tls.ts";
-export { clientUrlsOf } from "./topology.ts";
-export type { TracingConfig } from "./tracing.ts";
-export { comparableUrl, type ListenAddress, parseInitialCluster } from "./urls.ts";
-export { parseDurationMs } from "./values.ts";
+export { readGoFlags } from "./parse/go-flags.ts";
+export { Settings } from "./parse/settings.ts";
+export { type ConfigInput, resolveValues } from "./parse/sources.ts";
+export { comparableUrl, type ListenAddress, parseInitialCluster } from "./parse/urls.ts";
+export { parseDurationMs } from "./parse/values.ts";
+export type { AuthenticationConfig } from "./sections/authentication.ts";
+export type { Discovery, SrvDiscovery } from "./sections/discovery.ts";
+export type { FailpointConfig } from "./sections/failpoints.ts";
+export { type InitialMember, type InitialMembers, initialMembersOf } from "./sections/members.ts";
+export type { NamedFile, PairFiles, TlsConfig, TlsFiles } from "./sections/tls.ts";
+export { clientUrlsOf } from "./sections/topology.ts";
+export type { TracingConfig } from "./sections/tracing.ts";

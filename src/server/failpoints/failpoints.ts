@@ -1,6 +1,6 @@
 import type { Clock } from "../../lib/clock.ts";
 import type { Prng } from "../../lib/prng.ts";
-import { Term } from "./term.ts";
+import { Term } from "./failpoint-expression.ts";
 
 /** Where a member can be made to fail: as etcd names the place that does the same. */
 export const failpointNames = [

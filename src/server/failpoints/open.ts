@@ -1,11 +1,11 @@
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Log } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { FailpointConfig } from "../config/index.ts";
-import { FailingParts } from "./failing-parts.ts";
 import { FailpointServer } from "./failpoint-server.ts";
 import { Failpoints } from "./failpoints.ts";
+import { FailingParts } from "./wrappers.ts";
 
 /** Throws UsageError for what cannot be set, or cannot be listened on. */
 export async function openFailpoints(

@@ -1,4 +1,4 @@
-import type { Steps } from "../../lib/steps.ts";
+import type { Steps } from "../../lib/async/time-slicing.ts";
 
 /** Leases sorted, merged or copied at once: a millisecond or two. */
 const LEASES_PER_BITE = 2_000;

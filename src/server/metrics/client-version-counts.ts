@@ -1,5 +1,5 @@
 import { limits } from "../../lib/limits.ts";
-import type { CounterCell } from "../../lib/metrics.ts";
+import type { CounterCell } from "../../lib/metrics/registry.ts";
 
 /** What etcd's client sends: "X.Y" or "X.Y.Z", with what a build adds behind it. */
 const versionPattern = /^\d{1,4}\.\d{1,4}(?:\.\d{1,4})?(?:[-+][\w.+-]{1,16})?$/;

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from "node:v8";
-import type { MetricsRegistry } from "../../lib/metrics.ts";
+import type { MetricsRegistry } from "../../lib/metrics/registry.ts";
 import { availableMemory } from "../config/index.ts";
 
 /** Registers the use of the heap and of memory, relative to the limits at which the process would be terminated. */

@@ -1,6 +1,6 @@
 import type { Clock } from "../../lib/clock.ts";
-import { EventLoopLag } from "../../lib/event-loop-lag.ts";
-import { type CounterFamily, MetricsRegistry } from "../../lib/metrics.ts";
+import { EventLoopLag } from "../../lib/metrics/event-loop-lag.ts";
+import { type CounterFamily, MetricsRegistry } from "../../lib/metrics/registry.ts";
 import type { CheckKind, HealthObserver, MetricsPage } from "../api/http/index.ts";
 import type { TransportObserver } from "../api/index.ts";
 import type { PeerObserver } from "../peer/index.ts";

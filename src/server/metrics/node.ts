@@ -1,4 +1,4 @@
-import type { MetricsRegistry, Pull } from "../../lib/metrics.ts";
+import type { MetricsRegistry, Pull } from "../../lib/metrics/registry.ts";
 import type { OperationCounts } from "../mvcc/index.ts";
 import type { NodeStats, ServerNode } from "../node/index.ts";
 import { clusterVersionText } from "../state/index.ts";

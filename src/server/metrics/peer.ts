@@ -3,7 +3,7 @@ import {
   exponentialBuckets,
   type HistogramCell,
   type MetricsRegistry,
-} from "../../lib/metrics.ts";
+} from "../../lib/metrics/registry.ts";
 import type { PeerObserver } from "../peer/index.ts";
 
 /** What is counted of one peer: cells kept where the hot path finds them with one lookup. */

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import { exponentialBuckets, type HistogramCell, type MetricsRegistry } from "../../lib/metrics.ts";
+import { exponentialBuckets, type HistogramCell, type MetricsRegistry } from "../../lib/metrics/registry.ts";
 import type { StoreObserver } from "../mvcc/index.ts";
 import type { NodeObserver } from "../node/index.ts";
 import type { WalSync } from "../storage/index.ts";

@@ -1,6 +1,6 @@
 import type { GrpcCode } from "../../lib/errors.ts";
-import type { HistogramCell, Labels, MetricsRegistry, Sample } from "../../lib/metrics.ts";
-import { exponentialBuckets } from "../../lib/metrics.ts";
+import type { HistogramCell, Labels, MetricsRegistry, Sample } from "../../lib/metrics/registry.ts";
+import { exponentialBuckets } from "../../lib/metrics/registry.ts";
 import type { CallContext, MethodHandler, TransportObserver } from "../api/index.ts";
 import { ClientVersionCounts } from "./client-version-counts.ts";
 

@@ -1,6 +1,6 @@
 import { assert } from "../../lib/assert.ts";
+import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { createDeferred, type Deferred } from "../../lib/deferred.ts";
 import { RequestError, StorageFailure } from "../../lib/errors.ts";
 import type { Engine } from "../storage/index.ts";
 import { hashRecords } from "./hash.ts";

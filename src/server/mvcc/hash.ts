@@ -1,6 +1,6 @@
-import { crc32c } from "../../lib/crc32c.ts";
+import { crc32c } from "../../lib/hash/crc32c.ts";
 import type { Engine, EngineView, VersionedRecord } from "../storage/index.ts";
-import { type RecordPage, viewOf } from "./record-pages.ts";
+import { type RecordPage, viewOf } from "./range/pagination.ts";
 import { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 
 const BUFFER_BYTES = 65_536;

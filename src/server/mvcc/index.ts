@@ -2,14 +2,14 @@
 
 export type { CompactionHash, CompactionObserver } from "./compaction.ts";
 export type { OperationCounts } from "./operation-counts.ts";
+export { areKeysNow, wantsOfDeleteRange, wantsOfKeys, wantsOfPut, wantsOfTxn } from "./prefetch.ts";
 export * from "./quota-cost.ts";
+export { PageReader, type PageView, type RecordPage, viewOf } from "./range/pagination.ts";
 export { putRecord, tombstoneRecord } from "./record.ts";
-export { PageReader, type PageView, type RecordPage, viewOf } from "./record-pages.ts";
-export * from "./request-rules.ts";
+export * from "./request-validation.ts";
 export { FIRST_REVISION, NEVER_COMPACTED } from "./revision.ts";
 export { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 export * from "./store.ts";
-export { areKeysNow, wantsOfDeleteRange, wantsOfKeys, wantsOfPut, wantsOfTxn } from "./touched.ts";
 export * from "./types.ts";
 export {
   hasPrevious,

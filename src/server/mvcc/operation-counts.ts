@@ -1,5 +1,5 @@
 import type { PutRequest } from "../../codec/index.ts";
-import type { ChosenTxn } from "./txn.ts";
+import type { ChosenTxn } from "./txn/txn.ts";
 
 /**
  * Operations that a store has executed since it was made, reads and writes, for metrics (etcd http.md section 5):

@@ -9,13 +9,13 @@ import type {
   TxnResponse,
 } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
+import type { Eventual, EventualItems } from "../../lib/async/maybe-promise.ts";
+import { overTurns, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, compare, EMPTY } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { SortedMap } from "../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../lib/errors.ts";
-import type { Eventual, EventualItems } from "../../lib/eventual.ts";
 import { limits } from "../../lib/limits.ts";
-import { SortedMap } from "../../lib/sorted-map.ts";
-import { overTurns, type Steps } from "../../lib/steps.ts";
 import {
   type Engine,
   type EngineChange,
@@ -33,16 +33,16 @@ import {
 } from "./compaction.ts";
 import { type HashScope, hashRecords } from "./hash.ts";
 import { OperationCounts } from "./operation-counts.ts";
-import { readRange } from "./range-read.ts";
-import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./record-pages.ts";
+import { wantOfHistory, wantsOfRange, wantsOfTxn } from "./prefetch.ts";
+import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./range/pagination.ts";
+import { readRange } from "./range/range-read.ts";
 import { assertReadable, FIRST_REVISION, NEVER_COMPACTED, type RevisionWindow } from "./revision.ts";
-import { wantOfHistory, wantsOfRange, wantsOfTxn } from "./touched.ts";
-import { assertRunnable, chooseTxn, runReadTxn, runTxn, TxnPace } from "./txn.ts";
-import { isAffordable } from "./txn-budget.ts";
-import { TxnLoading } from "./txn-loading.ts";
+import { assertRunnable, chooseTxn, runReadTxn, runTxn, TxnPace } from "./txn/txn.ts";
+import { isAffordable } from "./txn/txn-budget.ts";
+import { TxnLoading } from "./txn/txn-prefetch.ts";
+import { assertPuttable, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
 import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
-import { assertPuttable, type WriteSteps, WriteTransaction } from "./write-transaction.ts";
 
 const DELETES_PER_TURN_MAX = 1_000;
 
@@ -101,7 +101,7 @@ interface HashUnderWay {
 /**
  * The multi-version store: every read and write of keys (semantics-kv-mvcc). DESIGN.md of this folder.
  *
- * Where the engine has a loader, reads are promises, and what a write touches (touched.ts) must have been loaded.
+ * Where the engine has a loader, reads are promises, and what a write touches (prefetch.ts) must have been loaded.
  */
 export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;

@@ -11,8 +11,8 @@ import type {
   WatchCreateRequest,
   WatchId,
 } from "../../codec/index.ts";
+import type { Eventual } from "../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import type { Eventual } from "../../lib/eventual.ts";
 import type { EngineStats, VersionedRecord } from "../storage/index.ts";
 
 /** A checksum over the history from `compactRevision` to `hashRevision`. */

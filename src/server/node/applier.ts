@@ -1,7 +1,7 @@
+import type { Eventual } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
-import type { Eventual } from "../../lib/eventual.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Log } from "../../lib/logger.ts";
 import { areKeysNow } from "../mvcc/index.ts";
 import { type ConfChange, type Entry, entryType } from "../raft/index.ts";
 import {
@@ -237,7 +237,7 @@ export class Applier {
     else this.#sink.reject(id.sequence, new RequestError("timeoutLeaderFailed"));
   }
 
-  /** It changes nothing, on every member alike (state/logged-entry.ts). */
+  /** It changes nothing, on every member alike (state/decode-entry.ts). */
   #sayMeaningless({ index, term, type, data }: Entry): void {
     this.#log.error("the log has an entry that no version can have written; it changes nothing", {
       index,

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Log } from "../../lib/logger.ts";
 import type { Entry } from "../raft/index.ts";
 import type { StateMachine } from "../state/index.ts";
 import { Applier, type ApplierSink } from "./applier.ts";

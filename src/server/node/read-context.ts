@@ -1,5 +1,5 @@
 import type { ReadState } from "../raft/index.ts";
-import type { ConfirmedRead } from "./reads.ts";
+import type { ConfirmedRead } from "./read-index.ts";
 
 const CONTEXT_BYTES = 12;
 

@@ -1,5 +1,5 @@
+import type { Eventual } from "../../lib/async/maybe-promise.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Eventual } from "../../lib/eventual.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
 import { costOf } from "../storage/index.ts";

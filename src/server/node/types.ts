@@ -10,7 +10,7 @@ import type {
   PutResponse,
   TxnResponse,
 } from "../../codec/index.ts";
-import type { Pending } from "../../lib/pending.ts";
+import type { Pending } from "../../lib/async/pending.ts";
 import type { Caller } from "../auth/index.ts";
 import type { KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";

@@ -4,7 +4,7 @@ export {
   type ClusterMembers,
   fetchMembers,
   findTwin,
-} from "./fetch-members.ts";
+} from "./admission/fetch-members.ts";
 export { type PeerLimits, peerLimits } from "./limits.ts";
 export { createPeerNetwork, type SocketPeerNetwork } from "./network.ts";
 export * from "./types.ts";

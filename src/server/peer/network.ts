@@ -5,18 +5,18 @@ import { certificateOf } from "../../tls/index.ts";
 import type { Peer, PeerHandler, PeerNetwork, StopReason } from "../node/index.ts";
 import { type Message, messageType } from "../raft/index.ts";
 import type { StateSnapshot } from "../state/index.ts";
-import { Admission, type Rejection } from "./admission.ts";
-import { NOT_EXECUTED } from "./calls.ts";
-import { credentialOf } from "./certificate.ts";
-import { Dialer } from "./dialer.ts";
-import { decodeHandshake, encodeHandshake, type Handshake, hexId } from "./headers.ts";
-import { textAnswer } from "./http-answers.ts";
+import { Admission, type Rejection } from "./admission/admission.ts";
+import { credentialOf } from "./admission/certificate-check.ts";
+import { Dialer } from "./http/dialer.ts";
+import { decodeHandshake, encodeHandshake, type Handshake, hexId } from "./http/headers.ts";
+import { textAnswer } from "./http/responses.ts";
 import { type PeerLimits, peerLimits } from "./limits.ts";
-import { isTravelling } from "./message-codec.ts";
-import { PeerLink } from "./peer-link.ts";
 import { type AdmissionResult, PeerServer } from "./peer-server.ts";
-import { SnapshotDoor } from "./snapshot-door.ts";
-import { SnapshotSends } from "./snapshot-sends.ts";
+import { SnapshotSends } from "./snapshot/send-scheduler.ts";
+import { SnapshotDoor } from "./snapshot/snapshot-handler.ts";
+import { NOT_EXECUTED } from "./stream/calls.ts";
+import { isTravelling } from "./stream/message-codec.ts";
+import { PeerLink } from "./stream/peer-link.ts";
 import type { PeerNetworkOptions } from "./types.ts";
 
 /** A network over sockets, listening. */

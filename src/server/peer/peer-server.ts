@@ -4,13 +4,15 @@ import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
-import { descriptorsMax } from "../../lib/descriptors.ts";
+import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
+import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
-import type { Log } from "../../lib/log.ts";
-import { freeSocketPath } from "../../lib/socket-path.ts";
+import type { Log } from "../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
 import { clusterVersionText } from "../state/index.ts";
-import type { UpgradedSocket } from "./connection.ts";
+import { encodeMembers } from "./admission/members-json.ts";
+import { PeerRoom } from "./connection-limiter.ts";
+import { HostLookup } from "./http/dns-cache.ts";
 import {
   CHANNEL_HEADER,
   CLUSTER_HEADER,
@@ -20,12 +22,10 @@ import {
   hexId,
   paths,
   STREAM_PROTOCOL,
-} from "./headers.ts";
-import { HostLookup } from "./host-lookup.ts";
-import { type Answer, jsonAnswer, send, sendRaw, textAnswer } from "./http-answers.ts";
+} from "./http/headers.ts";
+import { type Answer, jsonAnswer, send, sendRaw, textAnswer } from "./http/responses.ts";
 import type { PeerLimits } from "./limits.ts";
-import { encodeMembers } from "./members-json.ts";
-import { PeerRoom } from "./peer-room.ts";
+import type { UpgradedSocket } from "./stream/connection.ts";
 import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } from "./types.ts";
 
 /** The admitted sender with the handshake headers for the response, or the response that rejects the request. */

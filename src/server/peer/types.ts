@@ -1,6 +1,6 @@
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Log } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { PeerPast } from "../node/index.ts";

@@ -1,8 +1,8 @@
 import { assert } from "../../lib/assert.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Log } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
-import type { StableLog } from "./memory-log.ts";
-import { createRaftLogger, type RaftLogger } from "./raft-logger.ts";
+import type { StableLog } from "./log/memory-log.ts";
+import { createRaftLogger, type RaftLogger } from "./logger.ts";
 import { type ConfState, type HardState, LOCAL_APPEND, LOCAL_APPLY, NONE } from "./types.ts";
 
 /**

@@ -1,19 +1,19 @@
 import { assert } from "../../lib/assert.ts";
-import { stepCandidate } from "./candidate.ts";
-import { type ConfChange, type ConfChangeV2, encodeConfChange } from "./conf-change.ts";
+import { restoreMembership } from "./confchange/changer.ts";
+import { type ConfChange, type ConfChangeV2, encodeConfChange } from "./confchange/conf-change.ts";
 import type { RaftConfig } from "./config.ts";
-import { describeConfig, describeMessageType, hex } from "./description.ts";
-import { answerVote, hup, isTransferVote } from "./election.ts";
-import { entriesBytes, payloadBytes } from "./entry-run.ts";
-import { stepFollower } from "./follower.ts";
-import { stepLeader } from "./leader.ts";
-import { restoreMembership } from "./membership.ts";
+import { describeConfig, describeMessageType, hex } from "./describe.ts";
+import { entriesBytes, payloadBytes } from "./log/entry-buffer.ts";
 import { makeMessage } from "./messages.ts";
-import { propose, proposeData } from "./proposals.ts";
-import { applyConfChange, switchMembership } from "./reconfiguration.ts";
-import { becomeFollower } from "./roles.ts";
+import { stepCandidate } from "./protocol/candidate.ts";
+import { answerVote, hup, isTransferVote } from "./protocol/election.ts";
+import { stepFollower } from "./protocol/follower.ts";
+import { stepLeader } from "./protocol/leader.ts";
+import { propose, proposeData } from "./protocol/proposals.ts";
+import { applyConfChange, switchMembership } from "./protocol/reconfiguration.ts";
+import { becomeFollower } from "./protocol/roles.ts";
 import { RaftState } from "./state.ts";
-import { votersOf } from "./tracker.ts";
+import { votersOf } from "./tracker/tracker.ts";
 import {
   type ConfState,
   type Entry,

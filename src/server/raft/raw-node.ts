@@ -5,14 +5,14 @@ import {
   encodeConfChange,
   encodeConfChangeV2,
   isV2,
-} from "./conf-change.ts";
+} from "./confchange/conf-change.ts";
 import type { RaftConfig } from "./config.ts";
-import { describeMessageType, hex } from "./description.ts";
+import { describeMessageType, hex } from "./describe.ts";
+import { lossShownBy, objectionTo, withCommitTerm } from "./message-validation.ts";
 import { isLocalMessage, isResponseMessage, makeMessage } from "./messages.ts";
-import { lossShownBy, objectionTo, withCommitTerm } from "./objections.ts";
-import { hasPendingConfChange } from "./proposals.ts";
+import { hasPendingConfChange } from "./protocol/proposals.ts";
+import { flushAppends } from "./protocol/replication.ts";
 import { Raft } from "./raft.ts";
-import { flushAppends } from "./replication.ts";
 import type { RaftState } from "./state.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import {

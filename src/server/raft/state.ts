@@ -1,11 +1,11 @@
 import { AssertionError } from "../../lib/assert.ts";
 import { type RaftConfig, type RaftSettings, resolveConfig } from "./config.ts";
-import { describeMessageType } from "./description.ts";
-import { RaftLog } from "./log.ts";
+import { describeMessageType } from "./describe.ts";
+import { RaftLog } from "./log/log.ts";
+import type { RaftLogger } from "./logger.ts";
 import { type MessageFields, makeMessage } from "./messages.ts";
-import type { RaftLogger } from "./raft-logger.ts";
-import { ReadRounds } from "./read-rounds.ts";
-import { Tracker } from "./tracker.ts";
+import { ReadRounds } from "./protocol/read-rounds.ts";
+import { Tracker } from "./tracker/tracker.ts";
 import {
   type HardState,
   type Message,

@@ -1,5 +1,5 @@
-import type { ProgressView } from "./progress.ts";
 import type { RaftState } from "./state.ts";
+import type { ProgressView } from "./tracker/progress.ts";
 import { type ConfState, type HardState, role, type SoftState } from "./types.ts";
 
 /** What a leader knows of one member, itself included. */

@@ -13,7 +13,7 @@ import {
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { LeaseRecord } from "../lease/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
-import type { Session } from "./sessions.ts";
+import type { Session } from "./command-dedup.ts";
 
 /** What a state snapshot says beside leases and records; the first chunk carries it. */
 export interface StateMeta {

@@ -1,8 +1,14 @@
 import { alarmType } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
+import {
+  andThen,
+  type Eventual,
+  type EventualItems,
+  flatMap,
+  noteFailure,
+} from "../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
-import { andThen, type Eventual, type EventualItems, flatMap, noteFailure } from "../../lib/eventual.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Caller } from "../auth/index.ts";
 import type { LeaseRecord, LeaseView, Lessor } from "../lease/index.ts";
@@ -24,14 +30,14 @@ import {
   type VersionedRecord,
   type Want,
 } from "../storage/index.ts";
-import { Access } from "./access.ts";
 import { Alarms } from "./alarms.ts";
-import { ClusterMark } from "./cluster-mark.ts";
+import { Access } from "./authorizer.ts";
+import { ClusterMark } from "./cluster-fingerprint.ts";
 import { assertClusterVersionKnown, clusterVersionBaseline } from "./cluster-version.ts";
 import type { Command } from "./command.ts";
 import type { CommandId } from "./command-codec.ts";
+import { type Novelty, Sessions } from "./command-dedup.ts";
 import { Membership } from "./membership.ts";
-import { type Novelty, Sessions } from "./sessions.ts";
 import { decodeStateChunk, encodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
 
 const CHUNK_BYTES = 262_144;

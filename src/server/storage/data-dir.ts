@@ -1,10 +1,10 @@
 import { dirname, join, resolve } from "node:path";
 import { assert } from "../../lib/assert.ts";
-import { crc32 } from "../../lib/crc32.ts";
 import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
-import { readWhole, writeAtomically } from "../../lib/file-operations.ts";
-import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs.ts";
-import type { Log } from "../../lib/log.ts";
+import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
+import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
+import { crc32 } from "../../lib/hash/crc32.ts";
+import type { Log } from "../../lib/logger.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
 import { removeSnapshotDrafts } from "./snapshot/index.ts";
@@ -40,7 +40,7 @@ interface Metadata {
 
 /**
  * A member's data directory, locked for this process:
- *   <dir>/lock.*              the lock entry of the process that uses the directory (lib/file-lock.ts)
+ *   <dir>/lock.*              the lock entry of the process that uses the directory (lib/fs/file-lock.ts)
  *   <dir>/member/metadata     format version, cluster and member id, engine
  *   <dir>/member/db           the records, where the engine keeps them on disk
  *   <dir>/member/wal, snap    the log and the snapshots
@@ -241,7 +241,7 @@ export class DataDir {
   }
 }
 
-/** The lock, or what stands beside it (lib/file-lock.ts). */
+/** The lock, or what stands beside it (lib/fs/file-lock.ts). */
 function isOfLock(name: string): boolean {
   return name === lockName || name.startsWith(`${lockName}.`);
 }

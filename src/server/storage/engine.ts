@@ -1,5 +1,5 @@
+import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
-import type { Steps } from "../../lib/steps.ts";
 
 /**
  * One change of one key: what etcd stores under (main, sub), where main is modRevision. `tombstone` records carry no

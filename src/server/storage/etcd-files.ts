@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
-import type { Fs } from "../../lib/fs.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
 
 /** Ours is whole, and waits for etcd's `member` to make way. */
 const SUCCESSOR = "member.next";

@@ -1,5 +1,5 @@
 import { basename, join } from "node:path";
-import type { Fs } from "../../lib/fs.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
 import { parseSegmentName } from "./wal/index.ts";
 
 export interface MemberPaths {
@@ -9,9 +9,9 @@ export interface MemberPaths {
   readonly snapshots: string;
   /** Of the engine on disk, if that is what the member has. */
   readonly database: string;
-  /** There while the storage quota counts as full (server/quota-mark.ts). */
+  /** There while the storage quota counts as full (server/runtime/quota-marker.ts). */
   readonly quotaMark: string;
-  /** There when the member has begun anew after its disk was lost, and was told so (server/forgotten-past.ts). */
+  /** There when the member has begun anew after its disk was lost, and was told so (server/bootstrap/data-loss-marker.ts). */
   readonly forgottenMark: string;
 }
 

@@ -1,7 +1,7 @@
 import { assert } from "../../lib/assert.ts";
+import { atOnce, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
-import { SortedMap, type SortedMapCursor } from "../../lib/sorted-map.ts";
-import { atOnce, type Steps } from "../../lib/steps.ts";
+import { SortedMap, type SortedMapCursor } from "../../lib/collections/sorted-map.ts";
 import { alive } from "./disk/index.ts";
 import {
   type Engine,

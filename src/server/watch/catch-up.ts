@@ -4,8 +4,8 @@ import { limits } from "../../lib/limits.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { WatchSource } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
-import type { PassLimits, PassOutcome } from "./pass.ts";
-import { WatchPass } from "./pass.ts";
+import type { PassLimits, PassOutcome } from "./catch-up-pass.ts";
+import { WatchPass } from "./catch-up-pass.ts";
 import { isPastGone, type Watcher } from "./watcher.ts";
 
 export interface CatchUpLimits extends PassLimits {

@@ -1,6 +1,6 @@
-import type { ClusterModel, Series } from "../cluster-model.ts";
-import { formatMs, formatRate, formatShortCount, sparkline } from "../format.ts";
-import type { MemberModel } from "../member-model.ts";
+import type { ClusterModel, Series } from "../../monitor/model/cluster-model.ts";
+import { formatMs, formatRate, formatShortCount, sparkline } from "../../monitor/model/format.ts";
+import type { MemberModel } from "../../monitor/model/member-model.ts";
 import { type StyledLine, textWidth, toWidth } from "../styled-line.ts";
 
 const valueWidth = 9;

@@ -1,6 +1,6 @@
 import { countText } from "../../cli/index.ts";
-import type { ClusterHealth, ClusterModel } from "../cluster-model.ts";
-import { formatAge, formatClock, formatCount } from "../format.ts";
+import type { ClusterHealth, ClusterModel } from "../../monitor/model/cluster-model.ts";
+import { formatAge, formatClock, formatCount } from "../../monitor/model/format.ts";
 import { lineWidth, type Segment, type StyledLine, spread } from "../styled-line.ts";
 
 const healths: Record<ClusterHealth, Segment> = {

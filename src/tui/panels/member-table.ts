@@ -1,5 +1,12 @@
-import { bar, formatAge, formatCount, formatMs, formatShortCount, formatSize } from "../format.ts";
-import { highFsyncMs, type MemberModel } from "../member-model.ts";
+import {
+  bar,
+  formatAge,
+  formatCount,
+  formatMs,
+  formatShortCount,
+  formatSize,
+} from "../../monitor/model/format.ts";
+import { highFsyncMs, type MemberModel } from "../../monitor/model/member-model.ts";
 import { fitLine, lineWidth, type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
 import { roleWord, stateWord } from "./member-words.ts";
 

@@ -1,10 +1,10 @@
 import { EventEmitter } from "node:events";
 import { constants } from "node:os";
 import type { ReadStream, WriteStream } from "node:tty";
-import { createDeferred } from "../../lib/deferred.ts";
-import { advance } from "../advance.ts";
-import type { ClusterSample } from "../cluster-sample.ts";
-import { failureText } from "../failure-text.ts";
+import { createDeferred } from "../../lib/async/deferred.ts";
+import type { ClusterSample } from "../../monitor/cluster-sample.ts";
+import { failureText } from "../../monitor/failure-text.ts";
+import { advance } from "../../monitor/model/update-model.ts";
 import { headerLine } from "../panels/header.ts";
 import { type Disturbance, type KeyPress, press, type ScreenEffect, settle } from "../screen-state.ts";
 import { ScreenStore } from "../screen-store.ts";

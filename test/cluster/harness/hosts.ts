@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createWriteStream, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createDeferred } from "../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { repositoryRoot } from "../../harness/index.ts";
 import { reservePort } from "./member.ts";
 

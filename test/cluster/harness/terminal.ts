@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createDeferred, type Deferred } from "../../../src/lib/deferred.ts";
+import { createDeferred, type Deferred } from "../../../src/lib/async/deferred.ts";
 import { repositoryRoot } from "../../harness/index.ts";
 import { reservePort } from "./member.ts";
 

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { Metadata } from "@grpc/grpc-js";
-import type { Authenticator } from "../../../src/client/authenticator.ts";
-import type { DuplexCall } from "../../../src/client/connection.ts";
-import type { EndpointPool } from "../../../src/client/endpoint-pool.ts";
-import { KeepAliveStream } from "../../../src/client/keep-alive-stream.ts";
+import { KeepAliveStream } from "../../../src/client/lease/keep-alive-stream.ts";
 import { resolveOptions } from "../../../src/client/options.ts";
-import { ResumingStream } from "../../../src/client/resuming-stream.ts";
+import type { Authenticator } from "../../../src/client/transport/authenticator.ts";
+import type { DuplexCall } from "../../../src/client/transport/connection.ts";
+import type { EndpointPool } from "../../../src/client/transport/endpoint-pool.ts";
+import { ResumingStream } from "../../../src/client/transport/resuming-stream.ts";
 import { encodeLeaseKeepAliveResponse } from "../../../src/codec/index.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };

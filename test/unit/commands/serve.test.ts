@@ -4,7 +4,7 @@ import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
-import { heapGrowthPercentMax } from "../../../src/lib/heap-marking.ts";
+import { heapGrowthPercentMax } from "../../../src/lib/gc-tuning.ts";
 import { buildCli } from "./cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "./cli-process.ts";
 

@@ -1,5 +1,5 @@
 /** Keeps some objects, makes others that grow old and go, and prints how large the heap was at most, in bytes. */
-import { leaveMarkingToHelpers, limitHeapGrowth } from "../../../src/lib/heap-marking.ts";
+import { leaveMarkingToHelpers, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 
 const KEPT = 300_000;
 const GOING = 60_000;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../src/lib/errors.ts";
-import { silentLog } from "../../../src/lib/log.ts";
+import { silentLog } from "../../../src/lib/logger.ts";
 import { authChange } from "../../../src/server/auth/index.ts";
 import {
   type ConfChangeType,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { writeFully } from "../../../src/lib/file-operations.ts";
-import { errorCode, type FsFile } from "../../../src/lib/fs.ts";
+import { writeFully } from "../../../src/lib/fs/file-operations.ts";
+import { errorCode, type FsFile } from "../../../src/lib/fs/fs.ts";
 import { type CrashMode, SimFs } from "../../sim/disk.ts";
 
 const SEEDS = 60;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type TLSSocket } from "node:tls";
 import { SystemClock } from "../../../src/lib/clock.ts";
-import { silentLog } from "../../../src/lib/log.ts";
+import { silentLog } from "../../../src/lib/logger.ts";
 import {
   type CertifiedKey,
   closeRejectedConnections,

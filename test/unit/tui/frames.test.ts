@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { render } from "ink-testing-library";
 import { createElement } from "react";
-import type { ClusterModel } from "../../../src/tui/cluster-model.ts";
+import type { ClusterModel } from "../../../src/monitor/model/cluster-model.ts";
 import { Screen } from "../../../src/tui/screen/screen.tsx";
 import { firstScreenState, type ScreenState } from "../../../src/tui/screen-state.ts";
 import type { ScreenView } from "../../../src/tui/screen-store.ts";

@@ -1,12 +1,12 @@
-import { advance } from "../../../src/tui/advance.ts";
-import type { ClusterModel } from "../../../src/tui/cluster-model.ts";
 import type {
   ClusterSample,
   Histogram,
   MemberMetrics,
   MemberSample,
   MemberStatus,
-} from "../../../src/tui/cluster-sample.ts";
+} from "../../../src/monitor/cluster-sample.ts";
+import type { ClusterModel } from "../../../src/monitor/model/cluster-model.ts";
+import { advance } from "../../../src/monitor/model/update-model.ts";
 
 /** 2026-11-22 in the local zone, so that clocks on the screen do not depend on where the test runs. */
 export const startWallMs = new Date(2026, 10, 22, 16, 24, 7).getTime();

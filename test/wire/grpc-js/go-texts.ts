@@ -1,5 +1,5 @@
 import { type GrpcCode, grpcCode } from "../../../src/lib/errors.ts";
-import type { CallStatus } from "../../../src/server/api/status.ts";
+import type { CallStatus } from "../../../src/server/api/transport/status.ts";
 
 const tooLarge = /^Received message larger than max \((\d+) vs\.? (\d+)\)$/;
 

@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders } from "node:http2";
 import { type Metadata, ServerInterceptingCall, type ServerInterceptingCallInterface } from "@grpc/grpc-js";
 import { type GrpcCode, grpcCode } from "../../../src/lib/errors.ts";
-import type { CallStatus } from "../../../src/server/api/status.ts";
-import { toStatus } from "../../../src/server/api/status.ts";
-import type { CallContext, TransportOptions } from "../../../src/server/api/transport.ts";
+import type { CallStatus } from "../../../src/server/api/transport/status.ts";
+import { toStatus } from "../../../src/server/api/transport/status.ts";
+import type { CallContext, TransportOptions } from "../../../src/server/api/transport/transport.ts";
 import { inGoWords } from "./go-texts.ts";
 import { RequestMetadata } from "./request-metadata.ts";
 

@@ -11,16 +11,16 @@ import {
   type ServerMethodDefinition,
 } from "@grpc/grpc-js";
 import { assert } from "../../../src/lib/assert.ts";
-import { createDeferred } from "../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
-import { Listeners } from "../../../src/server/api/listener.ts";
+import { Listeners } from "../../../src/server/api/transport/listener.ts";
 import type {
   MethodHandler,
   MethodTable,
   Transport,
   TransportOptions,
-} from "../../../src/server/api/transport.ts";
-import { unknownPathText } from "../../../src/server/api/unknown-path.ts";
+} from "../../../src/server/api/transport/transport.ts";
+import { unknownPathText } from "../../../src/server/api/transport/unknown-path.ts";
 import { type Http2Seam, openHttp2Seam } from "./http2-seam.ts";
 import { enforcePingPolicy } from "./ping-policy.ts";
 import { SessionLiveness } from "./session-liveness.ts";

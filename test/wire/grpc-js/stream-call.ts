@@ -1,14 +1,14 @@
 import type { IncomingHttpHeaders } from "node:http2";
 import type { ServerInterceptingCallInterface } from "@grpc/grpc-js";
 import { grpcCode } from "../../../src/lib/errors.ts";
-import { SendBacklog } from "../../../src/server/api/send-backlog.ts";
-import { okStatus } from "../../../src/server/api/status.ts";
+import { SendBacklog } from "../../../src/server/api/transport/send-backlog.ts";
+import { okStatus } from "../../../src/server/api/transport/status.ts";
 import type {
   CallContext,
   DuplexStream,
   MethodHandler,
   TransportOptions,
-} from "../../../src/server/api/transport.ts";
+} from "../../../src/server/api/transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
 
 type StreamHandler = Exclude<MethodHandler, { kind: "unary" }>;

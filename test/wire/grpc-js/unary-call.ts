@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders } from "node:http2";
 import type { ServerInterceptingCallInterface } from "@grpc/grpc-js";
 import { grpcCode } from "../../../src/lib/errors.ts";
-import { okStatus } from "../../../src/server/api/status.ts";
-import type { TransportOptions, UnaryHandler } from "../../../src/server/api/transport.ts";
+import { okStatus } from "../../../src/server/api/transport/status.ts";
+import type { TransportOptions, UnaryHandler } from "../../../src/server/api/transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
 
 const nothing = (): void => {};

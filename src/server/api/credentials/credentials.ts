@@ -1,11 +1,11 @@
+import { andThen, type Eventual } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
-import { andThen, type Eventual } from "../../../lib/eventual.ts";
-import { secretBytes } from "../../../lib/secret.ts";
+import { secretBytes } from "../../../lib/secure-random.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../auth/index.ts";
 import type { ServerNode } from "../../node/index.ts";
-import type { CallContext } from "../transport.ts";
+import type { CallContext } from "../transport/transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
 import { type PasswordCall, Passwords } from "./passwords.ts";
 import { SimpleTokens } from "./simple-tokens.ts";

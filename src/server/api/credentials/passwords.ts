@@ -2,11 +2,11 @@ import { createHmac } from "node:crypto";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
-import { createDeferred, type Deferred } from "../../../lib/deferred.ts";
+import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import { secretBytes } from "../../../lib/secret.ts";
-import type { CallContext } from "../transport.ts";
+import { secretBytes } from "../../../lib/secure-random.ts";
+import type { CallContext } from "../transport/transport.ts";
 import { FairQueue } from "./fair-queue.ts";
 
 /** bcrypt looks at no more. */

@@ -2,16 +2,16 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import express, { type ErrorRequestHandler, type Request, type Response } from "express";
 import { AssertionError } from "../../../lib/assert.ts";
 import { grpcCode } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/log.ts";
+import type { Log } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
-import { corsHeaders, hostCheck } from "./access.ts";
+import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
 import { sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
-import { createGateway, type GatewayOptions } from "./gateway.ts";
+import { createGateway, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
-import { createPlainKeyRouter, keysPath, type PlainKeyOptions } from "./keys.ts";
-import { parseRequestTarget } from "./request-target.ts";
+import { parseRequestTarget } from "./io/request-target.ts";
+import { createPlainKeyRouter, keysPath, type PlainKeyOptions } from "./keys/key-routes.ts";
 import { startPage } from "./start-page.ts";
 
 /** The exposition of the metrics; rejects when a value cannot be had. */

@@ -1,5 +1,5 @@
 import { memoryUsage } from "node:process";
-import { descriptorsMax } from "../../../lib/descriptors.ts";
+import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
 import type { ServerNode } from "../../node/index.ts";
 
 /**

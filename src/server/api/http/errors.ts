@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/log.ts";
+import type { Log } from "../../../lib/logger.ts";
 
 /** An answer of the plain key API that is not a success. `message` says what happened, `hint` what to do. */
 export class HttpError extends Error {

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { alarmType, sortOrder, sortTarget } from "../../../codec/index.ts";
 import { AssertionError } from "../../../lib/assert.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
-import type { Log } from "../../../lib/log.ts";
+import type { Log } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
 

@@ -12,7 +12,6 @@ import {
   type RecordCursor,
   type VersionedRecord,
 } from "../engine.ts";
-import { CHANGE_BYTES_MAX, type ContentTotals, DiskContent, noTotals, type Seal } from "./content.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import {
   DiskLayout,
@@ -25,6 +24,7 @@ import {
   type Space,
   space,
 } from "./layout.ts";
+import { CHANGE_BYTES_MAX, type ContentTotals, DiskContent, noTotals, type Seal } from "./record-store.ts";
 import { undoBehind } from "./undo.ts";
 
 /**

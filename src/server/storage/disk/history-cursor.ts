@@ -1,5 +1,5 @@
+import type { Eventual } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import type { Eventual } from "../../../lib/eventual.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator } from "./database.ts";
 import type { DiskLayer } from "./layer.ts";

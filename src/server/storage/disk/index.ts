@@ -9,5 +9,5 @@ export type {
 } from "./database.ts";
 export { DiskEngine, type EngineSeal, type SideChange } from "./engine.ts";
 export { alive } from "./loaded-reads.ts";
-export { makeScratchCopy } from "./rocks-copy.ts";
-export { assertRocksModule, openRocksDatabase } from "./rocks-database.ts";
+export { makeScratchCopy } from "./rocks/rocks-copy.ts";
+export { assertRocksModule, openRocksDatabase } from "./rocks/rocks-database.ts";

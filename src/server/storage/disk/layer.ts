@@ -1,5 +1,5 @@
 import type { ByteString } from "../../../lib/bytes.ts";
-import { SortedMap } from "../../../lib/sorted-map.ts";
+import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { isBeforeEnd, type KeyInterval, type VersionedRecord } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
 import type { DiskOperation } from "./database.ts";

@@ -1,7 +1,7 @@
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
+import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import { SortedMap } from "../../../lib/sorted-map.ts";
 import {
   type EngineView,
   isBeforeEnd,

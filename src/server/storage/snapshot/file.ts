@@ -1,6 +1,6 @@
 import { dirname } from "node:path";
-import { freeInSteps, writeFully } from "../../../lib/file-operations.ts";
-import type { Fs, FsFile } from "../../../lib/fs.ts";
+import { freeInSteps, writeFully } from "../../../lib/fs/file-operations.ts";
+import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { SnapshotHeader } from "./layout.ts";
 import { encodeSnapshot, readSnapshot, type SnapshotContent } from "./stream.ts";

@@ -1,6 +1,6 @@
-import { crc32 } from "../../../lib/crc32.ts";
-import { digestBytes } from "../../../lib/digest.ts";
 import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
+import { crc32 } from "../../../lib/hash/crc32.ts";
+import { digestBytes } from "../../../lib/hash/sha256.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
 import {
   decodeRecords,

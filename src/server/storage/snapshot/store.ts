@@ -1,8 +1,8 @@
 import { join } from "node:path";
+import type { Pace } from "../../../lib/async/throttle.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
-import { freeInSteps, retire } from "../../../lib/file-operations.ts";
-import { errorCode, type Fs } from "../../../lib/fs.ts";
-import type { Pace } from "../../../lib/pace.ts";
+import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
+import { errorCode, type Fs } from "../../../lib/fs/fs.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
 import { checkRoom, openSnapshotFile, type SnapshotPlace, writeSnapshotFile } from "./file.ts";
 import { damagedSnapshot } from "./layout.ts";

@@ -1,5 +1,5 @@
 import { StorageFailure } from "../../../lib/errors.ts";
-import { errorCode } from "../../../lib/fs.ts";
+import { errorCode } from "../../../lib/fs/fs.ts";
 
 /** A failed operation on the files of the log in `directory` as the member's end. */
 export function walFailure(error: unknown, directory: string): StorageFailure {

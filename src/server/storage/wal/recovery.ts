@@ -1,11 +1,9 @@
 import { join } from "node:path";
 import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
-import { lastNonZero, readWhole, writeZeros } from "../../../lib/file-operations.ts";
-import type { Fs, FsFile } from "../../../lib/fs.ts";
-import type { Log } from "../../../lib/log.ts";
-import { slotBytes } from "./frame.ts";
-import type { LogReplay } from "./replay.ts";
-import { type SegmentScan, scanSegment } from "./scan.ts";
+import { lastNonZero, readWhole, writeZeros } from "../../../lib/fs/file-operations.ts";
+import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
+import type { Log } from "../../../lib/logger.ts";
+import { slotBytes } from "./format/frame.ts";
 import {
   damagedSegment,
   decodeSegmentHeader,
@@ -14,7 +12,9 @@ import {
   type SegmentName,
   segmentHeaderBytes,
   segmentSeed,
-} from "./segment.ts";
+} from "./format/segment.ts";
+import type { LogReplay } from "./replay.ts";
+import { type SegmentScan, scanSegment } from "./scan.ts";
 
 /** A segment as the running log knows it. */
 export interface LiveSegment {

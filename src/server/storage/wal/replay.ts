@@ -1,7 +1,7 @@
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
-import type { RecordSink } from "./record.ts";
-import { damagedSegment } from "./segment.ts";
+import type { RecordSink } from "./format/record.ts";
+import { damagedSegment } from "./format/segment.ts";
 
 /** A snapshot mark and the segment it was read from. */
 export interface PlacedMark {

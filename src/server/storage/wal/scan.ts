@@ -1,5 +1,5 @@
 import { DecodeError } from "../../../lib/errors.ts";
-import { isZero, lastNonZero } from "../../../lib/file-operations.ts";
+import { isZero, lastNonZero } from "../../../lib/fs/file-operations.ts";
 import {
   applyMask,
   chainOf,
@@ -11,10 +11,10 @@ import {
   frameType,
   isTrailer,
   slotBytes,
-} from "./frame.ts";
-import { sectorBytes } from "./layout.ts";
-import { decodeRecords, type RecordSink } from "./record.ts";
-import { damagedSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./segment.ts";
+} from "./format/frame.ts";
+import { sectorBytes } from "./format/layout.ts";
+import { decodeRecords, type RecordSink } from "./format/record.ts";
+import { damagedSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./format/segment.ts";
 
 /** Where a segment's whole frames end, and how. */
 export interface SegmentScan {

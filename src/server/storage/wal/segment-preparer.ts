@@ -1,7 +1,7 @@
 import { join } from "node:path";
-import { writeZeros } from "../../../lib/file-operations.ts";
-import type { Fs, FsFile } from "../../../lib/fs.ts";
-import type { Log } from "../../../lib/log.ts";
+import { writeZeros } from "../../../lib/fs/file-operations.ts";
+import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
+import type { Log } from "../../../lib/logger.ts";
 
 /** A file of zeros under a temporary name, open for durable writes. */
 export interface PreparedFile {

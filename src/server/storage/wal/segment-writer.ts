@@ -1,12 +1,12 @@
 import { join } from "node:path";
-import { writeFully } from "../../../lib/file-operations.ts";
-import type { Fs, FsFile } from "../../../lib/fs.ts";
+import { writeFully } from "../../../lib/fs/file-operations.ts";
+import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { HardState } from "../../raft/index.ts";
-import { dataFrameBytes, encodeMarker, frameHeaderBytes, frameType, slotBytes } from "./frame.ts";
-import type { FrameBuilder } from "./frame-builder.ts";
-import { sectorBytes } from "./layout.ts";
+import { dataFrameBytes, encodeMarker, frameHeaderBytes, frameType, slotBytes } from "./format/frame.ts";
+import type { FrameBuilder } from "./format/frame-builder.ts";
+import { sectorBytes } from "./format/layout.ts";
+import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./format/segment.ts";
 import type { LiveSegment } from "./recovery.ts";
-import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } from "./segment.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
 
 /** What every segment of one log has in common. */

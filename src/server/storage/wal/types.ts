@@ -1,7 +1,7 @@
 import type { Clock } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
-import type { Fs } from "../../../lib/fs.ts";
-import type { Log } from "../../../lib/log.ts";
+import type { Fs } from "../../../lib/fs/fs.ts";
+import type { Log } from "../../../lib/logger.ts";
 import type { Entry, HardState } from "../../raft/index.ts";
 import type { LiveSegment } from "./recovery.ts";
 

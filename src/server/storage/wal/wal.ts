@@ -1,13 +1,13 @@
 import { AssertionError, assert } from "../../../lib/assert.ts";
+import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
+import type { Pace } from "../../../lib/async/throttle.ts";
 import type { Timer } from "../../../lib/clock.ts";
-import { createDeferred, type Deferred } from "../../../lib/deferred.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
-import { freeInSteps, retire } from "../../../lib/file-operations.ts";
-import type { Pace } from "../../../lib/pace.ts";
+import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
 import type { HardState, SnapshotMetadata } from "../../raft/index.ts";
 import { walFailure } from "./failure.ts";
-import { FrameBuilder } from "./frame-builder.ts";
-import { entriesRecordBytes } from "./record.ts";
+import { FrameBuilder } from "./format/frame-builder.ts";
+import { entriesRecordBytes } from "./format/record.ts";
 import type { LiveSegment } from "./recovery.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
 import type { SegmentWriter } from "./segment-writer.ts";

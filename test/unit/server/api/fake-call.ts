@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { type errorTable, RequestError } from "../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import {
   type CallContext,
   createMethodTable,

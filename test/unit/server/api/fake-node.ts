@@ -5,12 +5,12 @@ import type {
   Member,
 } from "../../../../src/codec/index.ts";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
+import type { Eventual } from "../../../../src/lib/async/maybe-promise.ts";
+import { Pending } from "../../../../src/lib/async/pending.ts";
+import { atOnce } from "../../../../src/lib/async/time-slicing.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
-import type { Eventual } from "../../../../src/lib/eventual.ts";
-import { Pending } from "../../../../src/lib/pending.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { atOnce } from "../../../../src/lib/steps.ts";
 import type { Caller } from "../../../../src/server/auth/index.ts";
 import { Lessor } from "../../../../src/server/lease/index.ts";
 import {
@@ -24,7 +24,7 @@ import {
 } from "../../../../src/server/mvcc/index.ts";
 import type { ApplyResults, ClientCall, MemberAdded, ServerNode } from "../../../../src/server/node/index.ts";
 import { emptyConfState } from "../../../../src/server/raft/index.ts";
-import { Access } from "../../../../src/server/state/access.ts";
+import { Access } from "../../../../src/server/state/authorizer.ts";
 import { type Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { type Engine, MemoryEngine, type Want } from "../../../../src/server/storage/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../../../../src/server/watch/index.ts";

@@ -13,9 +13,9 @@ import {
 } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
-import { createKeyOperations } from "../../../../src/server/api/http/key-operations.ts";
+import { createKeyOperations } from "../../../../src/server/api/http/keys/key-operations.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
 import { FakeApi, FakeContext, type FakeStream, tableOptions, until } from "./fake-call.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { type Clock, SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
-import { Guard } from "../../../../src/server/api/guard.ts";
 import { LeaderMonitor } from "../../../../src/server/api/leader-monitor.ts";
+import { Guard } from "../../../../src/server/api/request-checks.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 

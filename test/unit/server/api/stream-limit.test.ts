@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { StreamLimit, streamsMaxOf, streamWeightOf } from "../../../../src/server/api/stream-limit.ts";
 import { startServer } from "../../../../src/server/server.ts";
 import { ServerWorld } from "../server-world.ts";

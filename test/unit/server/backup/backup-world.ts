@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
-import { encodeBackup } from "../../../../src/server/backup/etcd/index.ts";
+import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
 import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
 import { type BackupNote, encodePeerUrls, type StateMachine } from "../../../../src/server/state/index.ts";
 import type { SnapshotHeader } from "../../../../src/server/storage/index.ts";
 import { randomCommands } from "../../../sim/commands.ts";
 import { applyTo, createState } from "../../../sim/member.ts";
-import { sourceOf } from "./bolt/bolt-world.ts";
+import { sourceOf } from "../backup-format/bolt/bolt-world.ts";
 
 export const header: SnapshotHeader = {
   clusterId: 0xc1n,

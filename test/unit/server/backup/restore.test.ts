@@ -4,15 +4,15 @@ import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { BackupFile } from "../../../../src/server/backup/backup-file.ts";
-import { BoltReader, metaPageBytes } from "../../../../src/server/backup/bolt/index.ts";
 import { type RestoredMember, restoreSnapshot } from "../../../../src/server/backup/restore.ts";
-import { newClusterOf } from "../../../../src/server/cluster-bootstrap.ts";
+import { BoltReader, metaPageBytes } from "../../../../src/server/backup-format/bolt/index.ts";
+import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
+import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import type { ConfigInput } from "../../../../src/server/config/index.ts";
-import { openMemberStorage } from "../../../../src/server/member-storage.ts";
 import {
   clusterVersionKnown,
   clusterVersionText,

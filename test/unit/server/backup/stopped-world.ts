@@ -1,8 +1,8 @@
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
-import { createDeferred } from "../../../../src/lib/deferred.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
-import type { MemberState, MemberStorage } from "../../../../src/server/member-storage.ts";
-import { openMemberStorage } from "../../../../src/server/member-storage.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
+import type { MemberState, MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
+import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import {
   type ConfChange,
   confChangeType,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../src/lib/limits.ts";
-import { serveFlags } from "../../../../src/server/config/flags.ts";
+import { serveFlags } from "../../../../src/server/config/flags/flags.ts";
 import { load, saying } from "./config-world.ts";
 
 describe("The configuration", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { type LogFields, silentLog } from "../../../../src/lib/log.ts";
+import { type LogFields, silentLog } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FailpointConfig } from "../../../../src/server/config/index.ts";
 import { openFailpoints } from "../../../../src/server/failpoints/open.ts";

@@ -1,6 +1,6 @@
 import { strict as assert } from "node:assert";
 import fc from "fast-check";
-import { atOnce } from "../../../../src/lib/steps.ts";
+import { atOnce } from "../../../../src/lib/async/time-slicing.ts";
 import { idsInOrder } from "../../../../src/server/lease/lease-order.ts";
 
 const remainingMs = ({ leftMs }: { readonly leftMs: number }): number => leftMs;

@@ -1,8 +1,8 @@
 import { strict as assert } from "node:assert";
+import { atOnce } from "../../../../src/lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { atOnce } from "../../../../src/lib/steps.ts";
 import { LEASE_TIME_UNKNOWN, Lessor } from "../../../../src/server/lease/index.ts";
 
 function key(text: string): ByteString {

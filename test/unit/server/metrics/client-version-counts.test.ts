@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../src/lib/limits.ts";
-import type { CounterCell } from "../../../../src/lib/metrics.ts";
+import type { CounterCell } from "../../../../src/lib/metrics/registry.ts";
 import { ClientVersionCounts } from "../../../../src/server/metrics/client-version-counts.ts";
 
 describe("Calls by client version", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MetricsRegistry } from "../../../../src/lib/metrics.ts";
+import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerMemoryMetrics } from "../../../../src/server/metrics/memory.ts";
 
 describe("The memory metrics", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { alarmType } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { MetricsRegistry } from "../../../../src/lib/metrics.ts";
+import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerNodeMetrics } from "../../../../src/server/metrics/node.ts";
 import { FakeNode } from "../api/fake-node.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MetricsRegistry } from "../../../../src/lib/metrics.ts";
+import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerPeerMetrics } from "../../../../src/server/metrics/peer.ts";
 
 const local = 0xabcn;

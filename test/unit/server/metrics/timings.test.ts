@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MetricsRegistry } from "../../../../src/lib/metrics.ts";
+import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerTimings } from "../../../../src/server/metrics/timings.ts";
 
 describe("The timings", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { grpcCode } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { MetricsRegistry } from "../../../../src/lib/metrics.ts";
+import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { TransportMetrics } from "../../../../src/server/metrics/transport.ts";
 
 const methods = [

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { WatchEvent } from "../../../../src/server/mvcc/types.ts";
 import { DiskEngine, keysLoadedMin, MemoryEngine } from "../../../../src/server/storage/index.ts";

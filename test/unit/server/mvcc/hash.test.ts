@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { crc32c } from "../../../../src/lib/crc32c.ts";
-import { createDeferred } from "../../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { hashRecords } from "../../../../src/server/mvcc/hash.ts";
 import { encodedBytesMax, encodeRecord } from "../../../../src/server/mvcc/storage-encoding.ts";

@@ -9,13 +9,13 @@ import type {
   TxnResponse,
 } from "../../../../src/codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
-import { Store, type StoreOptions, type StoreSnapshot } from "../../../../src/server/mvcc/store.ts";
 import {
   wantsOfDeleteRange,
   wantsOfKeys,
   wantsOfPut,
   wantsOfTxn,
-} from "../../../../src/server/mvcc/touched.ts";
+} from "../../../../src/server/mvcc/prefetch.ts";
+import { Store, type StoreOptions, type StoreSnapshot } from "../../../../src/server/mvcc/store.ts";
 import type { KvReader, KvWriter, LeaseDirectory } from "../../../../src/server/mvcc/types.ts";
 import {
   type Engine,

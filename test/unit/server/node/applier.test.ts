@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { Applier } from "../../../../src/server/node/applier.ts";
 import {
   type ConfChange,

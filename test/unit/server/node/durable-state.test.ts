@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { DurableState } from "../../../../src/server/node/durable-state.ts";
-import { MemberChanges } from "../../../../src/server/node/member-changes.ts";
+import { MemberChanges } from "../../../../src/server/node/membership/member-changes.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import type { DiskEngine, EngineSeal, SideChange } from "../../../../src/server/storage/index.ts";
 import { randomCommands } from "../../../sim/commands.ts";

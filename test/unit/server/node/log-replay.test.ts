@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { type Entry, entryType } from "../../../../src/server/raft/index.ts";
 import { encodeCommand } from "../../../../src/server/state/index.ts";

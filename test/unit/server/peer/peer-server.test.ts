@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { unknownPast } from "../../../../src/server/node/index.ts";
-import { decodeMembers } from "../../../../src/server/peer/members-json.ts";
+import { decodeMembers } from "../../../../src/server/peer/admission/members-json.ts";
 import {
   CLUSTER_ID,
   memberHeaders,

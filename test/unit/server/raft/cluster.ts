@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { asV2, confChangeOf } from "../../../../src/server/raft/conf-change.ts";
+import { asV2, confChangeOf } from "../../../../src/server/raft/confchange/conf-change.ts";
 import {
   type ConfState,
   confChangeType,
@@ -20,7 +20,7 @@ import {
   type ReadState,
   type Snapshot,
 } from "../../../../src/server/raft/index.ts";
-import { objectionTo } from "../../../../src/server/raft/objections.ts";
+import { objectionTo } from "../../../../src/server/raft/message-validation.ts";
 
 /** What a member keeps over a crash: what it has made durable. */
 interface Disk {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { dataFormatOf } from "../../../../src/server/member-storage.ts";
+import { dataFormatOf } from "../../../../src/server/bootstrap/open-storage.ts";
 import {
   clusterVersionBaseline,
   clusterVersionKnown,

@@ -3,8 +3,8 @@ import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
-import { NodeFs } from "../../../../src/lib/fs.ts";
-import { silentLog } from "../../../../src/lib/log.ts";
+import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
 import {
   createWal,
   DataDir,

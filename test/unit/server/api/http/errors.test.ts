@@ -8,7 +8,7 @@ import {
   RequestError,
   StatusError,
 } from "../../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../../src/lib/log.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
 import { badRequest, sendError, toHttpError } from "../../../../../src/server/api/http/errors.ts";
 
 describe("An error within an answer", () => {

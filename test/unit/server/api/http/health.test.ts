@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { alarmType } from "../../../../../src/codec/index.ts";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
-import { createDeferred } from "../../../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../../src/lib/log.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
 import { FakeNode } from "../fake-node.ts";
 import { HealthRecorder, HttpWorld } from "./http-world.ts";

@@ -1,7 +1,7 @@
 import { type IncomingHttpHeaders, type RequestOptions, request } from "node:http";
 import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
-import type { Log, LogFields } from "../../../../../src/lib/log.ts";
+import type { Log, LogFields } from "../../../../../src/lib/logger.ts";
 import { createHttpApp } from "../../../../../src/server/api/http/app.ts";
 import {
   type CheckKind,

@@ -3,8 +3,8 @@ import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
-import { silentLog } from "../../../../../src/lib/log.ts";
-import { HttpEndpoint } from "../../../../../src/server/api/http/endpoint.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import { HttpEndpoint } from "../../../../../src/server/api/http/http-server.ts";
 import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
 import { until } from "../fake-call.ts";
 

@@ -1,6 +1,6 @@
 import type { ByteString } from "../../../../../src/lib/bytes.ts";
 import { fromBytes, toBytes } from "../../../../../src/lib/bytes.ts";
-import { SortedMap } from "../../../../../src/lib/sorted-map.ts";
+import { SortedMap } from "../../../../../src/lib/collections/sorted-map.ts";
 import type {
   DiskDatabase,
   DiskIterator,

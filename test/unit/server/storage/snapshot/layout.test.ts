@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { crc32 } from "../../../../../src/lib/crc32.ts";
-import { createDigest } from "../../../../../src/lib/digest.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
+import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
+import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { openSnapshotFile } from "../../../../../src/server/storage/snapshot/file.ts";
 import {
   chunkHeaderBytes,

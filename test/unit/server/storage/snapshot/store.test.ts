@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { createDeferred } from "../../../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { DecodeError, isShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { FileSnapshotStore } from "../../../../../src/server/storage/index.ts";

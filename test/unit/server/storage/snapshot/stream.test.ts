@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { createDigest } from "../../../../../src/lib/digest.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
+import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { encodeSnapshot, readSnapshot } from "../../../../../src/server/storage/index.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { emptyHardState } from "../../../../../src/server/raft/index.ts";
 import { createWal, openWal } from "../../../../../src/server/storage/index.ts";
+import { encodeSegmentHeader } from "../../../../../src/server/storage/wal/format/segment.ts";
 import { LogReplay } from "../../../../../src/server/storage/wal/replay.ts";
-import { encodeSegmentHeader } from "../../../../../src/server/storage/wal/segment.ts";
 import { SimFs, SimFsError } from "../../../../sim/disk.ts";
 import {
   appended,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Log, silentLog } from "../../../../../src/lib/log.ts";
+import { type Log, silentLog } from "../../../../../src/lib/logger.ts";
 import { SegmentPreparer } from "../../../../../src/server/storage/wal/segment-preparer.ts";
 import { SimFs } from "../../../../sim/disk.ts";
 

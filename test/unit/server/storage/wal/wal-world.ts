@@ -1,7 +1,7 @@
-import { createDeferred } from "../../../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
-import type { Fs } from "../../../../../src/lib/fs.ts";
-import { silentLog } from "../../../../../src/lib/log.ts";
+import type { Fs } from "../../../../../src/lib/fs/fs.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import {
   type ConfState,

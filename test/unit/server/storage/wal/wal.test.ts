@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../src/lib/deferred.ts";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { createWal, openWal, type WalSync } from "../../../../../src/server/storage/index.ts";
 import { SimFs } from "../../../../sim/disk.ts";

@@ -1,0 +1,151 @@
+import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from "node:http";
+import {
+  createServer as createHttp2Server,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
+import { createServer, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer, type SecureVersion } from "node:tls";
+import { SystemClock } from "../../lib/clock.ts";
+import { limits } from "../../lib/limits.ts";
+import { silentLog } from "../../lib/logger.ts";
+import {
+  closeRejectedConnections,
+  listeningOptions,
+  secure,
+  type TlsMaterial,
+  type TlsRules,
+} from "../../tls/index.ts";
+import { listenOn } from "../input/listen-address.ts";
+import { SESSION_MEGABYTES_MAX } from "./proxy-upstream.ts";
+
+export interface ProxyTls {
+  readonly cert: Buffer;
+  readonly key: Buffer;
+  /** Clients must have a certificate of these authorities. */
+  readonly ca: Buffer | undefined;
+  readonly minVersion: SecureVersion;
+  readonly maxVersion: SecureVersion;
+}
+
+export interface ProxyListenerOptions {
+  /** Undefined: it speaks plainly. */
+  readonly tls: ProxyTls | undefined;
+  /** `fields`: names and values in turn, as they came. */
+  readonly onCall: (
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    fields: readonly string[],
+  ) => void;
+  readonly onRequest: RequestListener;
+  /** Maximum number of client connections. Further connections are closed immediately. */
+  readonly connectionsMax: number;
+  /** Called for the first connection that exceeds `connectionsMax`. */
+  readonly onLimitReached: () => void;
+}
+
+type StreamEvent = [
+  call: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+  flags: number,
+  fields: readonly string[],
+];
+
+const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967_295 };
+/**
+ * So many calls may be cancelled at once, and so many a second, before the connection ends. A Node that does not know these options
+ * ends one with a thousand, and its client connects again.
+ */
+const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
+
+/** File descriptors that are left for the process itself. */
+const RESERVED_DESCRIPTORS = 64;
+
+/** Returns the connection limit of a proxy. Each client takes two file descriptors, one of them for its connection to a member. */
+export function proxyConnectionsMax(descriptors: number): number {
+  return Math.max(
+    1,
+    Math.min(limits.proxyConnectionsMax, Math.floor((descriptors - RESERVED_DESCRIPTORS) / 2)),
+  );
+}
+
+/** HTTP/2 and HTTP/1.1 on one port. */
+export class ProxyListener {
+  readonly #http: HttpServer;
+  readonly #http2: Http2Server;
+  readonly #server: Server;
+  readonly #sockets = new Set<Socket>();
+  readonly #clock = new SystemClock();
+  #source: { readonly rules: TlsRules; material: TlsMaterial } | undefined;
+
+  constructor({ tls, onCall, onRequest, connectionsMax, onLimitReached }: ProxyListenerOptions) {
+    this.#http = createHttpServer(onRequest);
+    // Node enforces its header and request timeouts only on a server that has emitted this event.
+    this.#http.emit("listening");
+    const options = { ...{ settings, maxSessionMemory: SESSION_MEGABYTES_MAX }, ...resets };
+    this.#http2 = createHttp2Server(options);
+    const onStream = (...[call, headers, , fields]: StreamEvent): void => onCall(call, headers, fields);
+    this.#http2.on("stream", onStream);
+    this.#server =
+      tls === undefined
+        ? createServer({ noDelay: true }, (socket) => this.#serveByFirstBytes(socket))
+        : this.#createTlsServer(tls);
+    this.#server.maxConnections = connectionsMax;
+    this.#server.once("drop", onLimitReached);
+    this.#server.on("connection", (socket: Socket) => {
+      this.#sockets.add(socket);
+      socket.on("error", () => {}); // 'close' follows
+      socket.once("close", () => this.#sockets.delete(socket));
+    });
+  }
+
+  #createTlsServer(tls: ProxyTls): Server {
+    const rules = {
+      isClientCertRequired: tls.ca !== undefined,
+      versionMin: tls.minVersion,
+      versionMax: tls.maxVersion,
+    };
+    const source = { rules, material: tls };
+    this.#source = source;
+    const handshakeMsMax = limits.protocolSniffMsMax;
+    const server = createTlsServer(
+      { ...listeningOptions(source, handshakeMsMax), ALPNProtocols: ["h2", "http/1.1"] },
+      (socket) => (socket.alpnProtocol === "h2" ? this.#http2 : this.#http).emit("connection", socket),
+    );
+    return secure(server, { source, endpoint: "client", handshakeMsMax, clock: this.#clock, log: silentLog });
+  }
+
+  #serveByFirstBytes(socket: Socket): void {
+    // A client that sends nothing must not occupy one of the limited connections forever.
+    const timer = this.#clock.after(limits.protocolSniffMsMax, () => socket.destroy());
+    socket.once("close", () => timer.cancel());
+    socket.once("data", (first) => {
+      timer.cancel();
+      socket.pause();
+      socket.unshift(first);
+      const isHttp2 = first.toString("latin1", 0, 3) === "PRI";
+      (isHttp2 ? this.#http2 : this.#http).emit("connection", socket);
+      if (!isHttp2) socket.resume();
+    });
+  }
+
+  /** Rejects with the system's error (EADDRINUSE); answers the port. */
+  listen(host: string, port: number): Promise<number> {
+    return listenOn(this.#server, host, port);
+  }
+
+  /** Uses `tls` for new connections, and closes the open ones that its CA rejects. Does nothing on a plain-text listener. */
+  async setTls(tls: ProxyTls): Promise<void> {
+    if (this.#source === undefined) return;
+    const previous = this.#source.material;
+    this.#source.material = tls;
+    await closeRejectedConnections(this.#source, previous, this.#clock);
+  }
+
+  close(): void {
+    this.#server.close();
+    this.#http.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}

@@ -1,0 +1,37 @@
+import { isIP } from "node:net";
+import { createSecureContext } from "node:tls";
+import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
+import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
+import type { TlsOptions } from "../options.ts";
+
+/** The part of grpc-js's own connector that we reach into. */
+interface NamingConnector {
+  readonly connectionOptions: { servername?: string };
+}
+
+/**
+ * Credentials for TLS. grpc-js names the server in the handshake, be it by an address, which RFC 6066 forbids: Node would
+ * print a warning in every process. An address is left out; the certificate is checked against it all the same.
+ */
+export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials {
+  const made = createCredentials(tls ?? {});
+  const create = made._createSecureConnector.bind(made);
+  made._createSecureConnector = (target, ...given) => {
+    const connector = create(target, ...given);
+    const host = target.path.replace(/:\d+$/, "").replace(/^\[|\]$/g, "");
+    if (isIP(host) !== 0) delete (connector as unknown as NamingConnector).connectionOptions.servername;
+    return connector;
+  };
+  return made;
+}
+
+function createCredentials({ ca, cert, key, insecureSkipVerify }: TlsOptions): ChannelCredentials {
+  const verification = { rejectUnauthorized: insecureSkipVerify !== true };
+  // createSsl() supplies gRPC's default roots and rejects half of a key pair, but it cannot trust an intermediate CA.
+  if (ca === undefined || (cert === undefined) !== (key === undefined)) {
+    return credentials.createSsl(ca, key, cert, verification);
+  }
+  const ciphers = process.env["GRPC_SSL_CIPHER_SUITES"];
+  const context = createSecureContext({ cert, key, ciphers, ...trustAnchorOptions(ca) });
+  return credentials.createFromSecureContext(context, verification);
+}

@@ -1,0 +1,226 @@
+import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { connect, createServer, type Server } from "node:net";
+import { basename, dirname, join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { errorCode } from "../errors.ts";
+import { crc32 } from "../hash/crc32.ts";
+import { secretUint32 } from "../secure-random.ts";
+
+/**
+ * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a lock entry with a
+ * unique name and then lists the directory. It holds the lock if no other entry belongs to a live process.
+ *
+ * An entry is a Unix socket on which its owner listens. The kernel closes the socket when the process exits, and finds it by
+ * its inode, so the check also works between containers. If the file system has no sockets, the entry is an empty file, and
+ * the process id and start time in its name decide.
+ */
+
+const POLL_INTERVAL_MS = 10;
+/** Maximum number of times that a process waits for competitors that started later to withdraw. */
+const POLLS_MAX = 200;
+/** Name of an entry after the prefix: creation time, random part, process id, process start, directory id. */
+const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
+const UNKNOWN_START = "0";
+
+/** The lock belongs to a live process. */
+export class DirectoryLocked extends Error {
+  override readonly name = "DirectoryLocked";
+  readonly pid: number;
+
+  constructor(path: string, pid: number) {
+    super(`${path} is held by process ${pid}`);
+    this.pid = pid;
+  }
+}
+
+/** A lock that this process has taken. */
+export interface HeldLock {
+  /** Returns false if the entry is gone. A process on another host cannot see that this one is alive, and removes it. */
+  isHeld(): Promise<boolean>;
+  release(): Promise<void>;
+}
+
+interface LockEntry {
+  readonly path: string;
+  readonly pid: number;
+  readonly isLive: boolean;
+}
+
+/** Names of the entries that this process owns. Any other entry with this process id was left by an earlier process. */
+const ownEntries = new Set<string>();
+
+/**
+ * Locks the directory of `prefix` with an entry named `prefix.*`, and removes stale entries.
+ *
+ * @throws {@link DirectoryLocked} if a live process holds the lock.
+ */
+export async function lockFile(prefix: string, platform = process.platform): Promise<HeldLock> {
+  const path = await newEntryPath(prefix);
+  const lock = await createEntry(path, platform);
+  try {
+    for (let polls = 0; ; polls++) {
+      const others = (await listEntries(prefix, platform)).filter((entry) => entry.path !== path);
+      for (const entry of others) if (!entry.isLive) await rm(entry.path, { force: true });
+      const rival = others.find((entry) => entry.isLive);
+      if (rival === undefined) break;
+      // The oldest entry stays and the others withdraw, so that one of several concurrent processes succeeds.
+      if (rival.path < path || polls === POLLS_MAX) throw new DirectoryLocked(prefix, rival.pid);
+      await sleep(POLL_INTERVAL_MS);
+    }
+    if (await lock.isHeld()) return lock;
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+  // A competitor probed the socket between bind(2) and listen(2) and removed it as stale.
+  await lock.release();
+  return await lockFile(prefix, platform);
+}
+
+/** Throws {@link DirectoryLocked} if a live process holds the lock. Writes nothing to the directory. */
+export async function assertUnlocked(prefix: string, platform = process.platform): Promise<void> {
+  const holder = (await listEntries(prefix, platform)).find((entry) => entry.isLive);
+  if (holder !== undefined) throw new DirectoryLocked(prefix, holder.pid);
+}
+
+async function newEntryPath(prefix: string): Promise<string> {
+  const parts = [
+    Date.now().toString(16).padStart(12, "0"),
+    secretUint32().toString(16).padStart(8, "0"),
+    process.pid,
+    await processStart(process.pid),
+    await directoryId(dirname(prefix)),
+  ];
+  return join(dirname(prefix), `${basename(prefix)}.${parts.join("-")}`);
+}
+
+async function createEntry(path: string, platform: string): Promise<HeldLock> {
+  const server = createServer((probe) => probe.on("error", () => undefined).destroy()).unref();
+  const release = async (): Promise<void> => {
+    server.close();
+    ownEntries.delete(basename(path));
+    await rm(path, { force: true });
+  };
+  ownEntries.add(basename(path));
+  try {
+    // If the cause is not a lack of socket support, creating the file fails too and reports it.
+    await withSocketAddress(path, platform, (address) => listen(server, address)).catch(() =>
+      writeFile(path, "", { mode: 0o600 }),
+    );
+  } catch (error) {
+    ownEntries.delete(basename(path));
+    throw error;
+  }
+  return { isHeld: async () => (await statIfPresent(path)) !== undefined, release };
+}
+
+/** Returns the entries, oldest first. */
+async function listEntries(prefix: string, platform: string): Promise<LockEntry[]> {
+  const directory = dirname(prefix);
+  const namePrefix = `${basename(prefix)}.`;
+  const ownDirectoryId = await directoryId(directory);
+  const entries: LockEntry[] = [];
+  for (const name of (await readdir(directory)).sort()) {
+    const match = name.startsWith(namePrefix) ? ENTRY_NAME.exec(name.slice(namePrefix.length)) : null;
+    if (match === null) continue;
+    const [path, pid] = [join(directory, name), Number(match[1])];
+    // An entry that was copied from another directory locks nothing here, even if it is a hard link to a live socket.
+    const isLive = match[3] === ownDirectoryId && (await isOwnerAlive(path, pid, match[2]!, platform));
+    entries.push({ path, pid, isLive });
+  }
+  return entries;
+}
+
+async function isOwnerAlive(path: string, pid: number, start: string, platform: string): Promise<boolean> {
+  const entry = await statIfPresent(path);
+  if (entry === undefined) return false;
+  if (entry.isSocket()) {
+    const code = await withSocketAddress(path, platform, probeSocket).then(() => "connected", errorCode);
+    // EAGAIN means that the owner is alive and its backlog is full.
+    if (code === "connected" || code === "EAGAIN") return true;
+    if (code === "ECONNREFUSED") return false;
+  }
+  if (pid === process.pid) return ownEntries.has(basename(path));
+  if (!processExists(pid)) return false;
+  const actualStart = await processStart(pid);
+  return start === UNKNOWN_START || actualStart === UNKNOWN_START || actualStart === start;
+}
+
+/** Calls `use` with a short alias of `path`, because a socket address is limited to about 100 bytes. */
+async function withSocketAddress(
+  path: string,
+  platform: string,
+  use: (address: string) => Promise<void>,
+): Promise<void> {
+  if (platform === "win32") throw new Error("Node does not support Unix sockets on Windows");
+  if (platform === "linux") {
+    const directory = await open(dirname(path), "r");
+    return await use(`/proc/self/fd/${directory.fd}/${basename(path)}`).finally(() => directory.close());
+  }
+  // The per-user temporary directory of macOS is too long for this.
+  const scratch = await mkdtemp("/tmp/metastore-");
+  try {
+    await symlink(resolve(dirname(path)), join(scratch, "d"));
+    await use(join(scratch, "d", basename(path)));
+  } finally {
+    await rm(scratch, { recursive: true });
+  }
+}
+
+function listen(server: Server, path: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    // The listener stays, so that a failed accept(2) is ignored. The probing process has its result by then.
+    server.on("error", reject);
+    // Any user who can reach the directory must be able to probe the socket.
+    server.listen({ path, writableAll: true }, resolve);
+  });
+}
+
+function probeSocket(address: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(address, () => {
+      socket.destroy();
+      resolve();
+    });
+    socket.on("error", reject);
+  });
+}
+
+function processExists(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch (error) {
+    // EPERM means that the process exists and belongs to another user.
+    return errorCode(error) !== "ESRCH";
+  }
+}
+
+/** Returns a hash of the boot id and the start time of a process, which distinguishes processes with the same id. */
+async function processStart(pid: number): Promise<string> {
+  try {
+    const bootId = await readFile("/proc/sys/kernel/random/boot_id", "latin1");
+    const status = await readFile(`/proc/${pid}/stat`, "latin1");
+    // The state and the start time are fields 3 and 22 in proc(5). Field 2, the command, can contain spaces.
+    const fields = status.slice(status.lastIndexOf(")") + 2).split(" ");
+    return fields[0] === "Z" ? "zombie" : shortHash(`${bootId} ${fields[19]}`);
+  } catch {
+    return UNKNOWN_START;
+  }
+}
+
+async function directoryId(directory: string): Promise<string> {
+  const { dev, ino } = await stat(directory, { bigint: true });
+  return shortHash(`${dev} ${ino}`);
+}
+
+function shortHash(text: string): string {
+  return crc32(Buffer.from(text)).toString(16);
+}
+
+function statIfPresent(path: string) {
+  return stat(path).catch((error: unknown) => {
+    if (errorCode(error) === "ENOENT") return undefined;
+    throw error;
+  });
+}

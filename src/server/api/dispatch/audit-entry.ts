@@ -1,0 +1,84 @@
+import type { TxnRequest, TxnResponse } from "../../../codec/index.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import type { LogFields } from "../../../lib/logger.ts";
+import { clip, describeOperations, describeRequest, type RequestDescription } from "./audit-fields.ts";
+
+/** Receives the lines of the audit log. */
+export interface AuditSink {
+  write(fields: LogFields): void;
+}
+
+/**
+ * The audit record of one request. The code that executes the request fills it in, so the log shows the request that was
+ * executed and the user that was authorized, not a second interpretation of the client's bytes.
+ */
+export class AuditEntry {
+  /** The user that authorization used. Empty if the request was not authenticated. */
+  user = "";
+  /** Details of a successful request, such as the revision of a write. */
+  result: LogFields | undefined;
+  readonly #method: string;
+  readonly #peer: string;
+  readonly #sink: AuditSink;
+  readonly #clock: Clock;
+  #startMs: number;
+  #request: RequestDescription | undefined;
+  /** A transaction that does not fit in one line. If it is executed, its operations get lines of their own. */
+  #longTxn: { readonly request: TxnRequest; isExecuted?: true; response?: TxnResponse } | undefined;
+
+  constructor(method: string, peer: string, sink: AuditSink, clock: Clock) {
+    this.#method = clip(method);
+    this.#peer = peer;
+    this.#sink = sink;
+    this.#clock = clock;
+    this.#startMs = clock.nowMs();
+  }
+
+  /**
+   * Records the decoded request, which must not contain a password. Only the first one counts: a Lock call, for example,
+   * goes on to execute transactions of its own.
+   */
+  setRequest(request: object): void {
+    if (this.#request !== undefined) return;
+    this.#request = describeRequest(request, this.#method.startsWith("/v3"));
+    if (this.#request.isTruncated && "compare" in request) this.#longTxn = { request: request as TxnRequest };
+  }
+
+  /** Records that the request passed every check and is being executed. */
+  setExecuted(): void {
+    if (this.#longTxn !== undefined) this.#longTxn.isExecuted = true;
+  }
+
+  /** Records that a command was proposed, and its result once it is applied. */
+  async track<T>(proposal: PromiseLike<T>): Promise<T> {
+    this.setExecuted();
+    const response = await proposal;
+    const { header, succeeded, deleted } = response as Partial<TxnResponse & { deleted: number }>;
+    this.result = { revision: header?.revision, succeeded, deleted };
+    if (this.#longTxn !== undefined) this.#longTxn.response = response as TxnResponse;
+    return response;
+  }
+
+  /** Writes the record with its outcome, then resets it for the next request of the same stream. */
+  finish(outcome: LogFields): void {
+    const common = { msg: this.#method, user: clip(this.user), from: this.#peer };
+    this.#sink.write({
+      ...{ ...common, request: this.#request?.json, truncated: this.#request?.isTruncated || undefined },
+      ...{ ...outcome, result: this.result, tookMs: this.#clock.nowMs() - this.#startMs },
+    });
+    if (this.#longTxn?.isExecuted) {
+      for (const operations of describeOperations(this.#longTxn.request, this.#longTxn.response))
+        this.#sink.write({ ...common, request: { operations } });
+    }
+    this.restart();
+  }
+
+  /** Discards what was recorded and starts the timer again. */
+  restart(): void {
+    this.user = "";
+    this.result = undefined;
+    this.#request = undefined;
+    this.#longTxn = undefined;
+    this.#startMs = this.#clock.nowMs();
+  }
+}

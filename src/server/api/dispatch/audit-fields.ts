@@ -1,0 +1,114 @@
+import { isUtf8 } from "node:buffer";
+import { createHash } from "node:crypto";
+import type { TxnRequest, TxnResponse } from "../../../codec/index.ts";
+import { limits } from "../../../lib/limits.ts";
+
+/** Maximum size of the request in a line, as JSON. The rest of the line is at most 4 KiB. */
+const REQUEST_BYTES_MAX = limits.auditLineBytesMax / 2;
+/** Maximum number of bytes of a key that are shown. JSON escapes can make them six times as long. */
+const KEY_BYTES_MAX = 512;
+const TEXT_LENGTH_MAX = 256;
+/** Fields that hold stored values. `union` is the operand of a comparison. */
+const VALUE_FIELDS: ReadonlySet<string> = new Set(["value", "union"]);
+const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd"]);
+
+/** A decoded request as the audit log shows it. */
+export interface RequestDescription {
+  readonly json: unknown;
+  /** True if fields were left out to keep the line within its limit. */
+  readonly isTruncated: boolean;
+}
+
+/**
+ * Converts a decoded request to JSON of bounded size, without values and without fields that have their default.
+ *
+ * @param isNameKey - Whether `name` is a byte string, as in the Lock and Election services, rather than text.
+ */
+export function describeRequest(request: object, isNameKey = false): RequestDescription {
+  let bytesLeft = REQUEST_BYTES_MAX;
+  const convert = (value: unknown, field: string): unknown => {
+    bytesLeft -= field.length + 8;
+    if (typeof value !== "object" || value === null) {
+      const shown = showScalar(value, KEY_FIELDS.has(field) || (isNameKey && field === "name"));
+      bytesLeft -= Buffer.byteLength(JSON.stringify(shown));
+      return bytesLeft < 0 ? undefined : shown;
+    }
+    const fields: [string, unknown][] = [];
+    for (const [name, inner] of fieldsOf(value)) {
+      const shown = bytesLeft < 0 ? undefined : convert(inner, name);
+      if (shown === undefined) break;
+      fields.push([name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), shown]);
+    }
+    return Array.isArray(value) ? fields.map(([, shown]) => shown) : Object.fromEntries(fields);
+  };
+  const json = convert(request, "");
+  return { json, isTruncated: bytesLeft < 0 };
+}
+
+/**
+ * Describes every operation of a transaction, in groups that each fit in a line. With a response, only the branches that were taken
+ * are included. Without one, both branches are.
+ */
+export function* describeOperations(
+  request: TxnRequest,
+  response: TxnResponse | undefined,
+): Generator<unknown[]> {
+  let group: unknown[] = [];
+  let groupBytes = 0;
+  for (const operation of operationsOf(request, response)) {
+    const { json } = describeRequest(operation);
+    const bytes = Buffer.byteLength(JSON.stringify(json)) + 1;
+    if (groupBytes + bytes > REQUEST_BYTES_MAX) {
+      yield group;
+      [group, groupBytes] = [[], 0];
+    }
+    group.push(json);
+    groupBytes += bytes;
+  }
+  if (group.length > 0) yield group;
+}
+
+/** Shortens text that a client controls. */
+export function clip(text: string): string {
+  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}...` : text;
+}
+
+function* operationsOf(
+  { success, failure }: TxnRequest,
+  response: TxnResponse | undefined,
+): Generator<object> {
+  const operations =
+    response === undefined ? [...success, ...failure] : response.succeeded ? success : failure;
+  for (const [i, operation] of operations.entries()) {
+    const nested = response?.responses[i];
+    if (operation.case === "txn")
+      yield* operationsOf(operation.request, nested?.case === "txn" ? nested.response : undefined);
+    else if (operation.case !== undefined) yield operation;
+  }
+}
+
+/** Yields the fields to show. An operation `{ case: "put", request }` has the single field `put`. */
+function* fieldsOf(value: object): Generator<[string, unknown]> {
+  if (Array.isArray(value)) for (const element of value) yield ["", element];
+  else if ("case" in value && "request" in value) yield [String(value.case), value.request];
+  else {
+    for (const [name, inner] of Object.entries(value)) {
+      const isDefault = Array.isArray(inner) ? inner.length === 0 : !inner;
+      if (!isDefault && !VALUE_FIELDS.has(name)) yield [name, inner];
+    }
+  }
+}
+
+function showScalar(value: unknown, isKey: boolean): unknown {
+  if (typeof value === "bigint") return value.toString();
+  if (typeof value !== "string") return value ?? null;
+  return isKey ? showKey(Buffer.from(value, "latin1")) : clip(value);
+}
+
+/** Returns a form of the key that no other key has: text, base64 if it is not UTF-8, or a prefix and a digest if it is long. */
+function showKey(key: Buffer): unknown {
+  if (key.length <= KEY_BYTES_MAX)
+    return isUtf8(key) ? key.toString("utf8") : { base64: key.toString("base64") };
+  const sha256 = createHash("sha256").update(key).digest("hex");
+  return { prefix: showKey(key.subarray(0, KEY_BYTES_MAX)), bytes: key.length, sha256 };
+}

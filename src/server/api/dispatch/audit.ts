@@ -1,0 +1,25 @@
+import type { Clock } from "../../../lib/clock.ts";
+import { codeNameOf, grpcCode } from "../../../lib/errors.ts";
+import type { CallContext, MethodHandler } from "../transport/transport.ts";
+import { AuditEntry, type AuditSink } from "./audit-entry.ts";
+import { observedCall } from "./observed-call.ts";
+
+/** Wraps a handler so that each call has an audit entry, which is written when the handler finishes. */
+export function audited(path: string, handler: MethodHandler, sink: AuditSink, clock: Clock): MethodHandler {
+  if (path.startsWith("/grpc.health.")) return handler;
+  return observedCall(handler, (_bytes, call) => {
+    const entry = new AuditEntry(path, call.peer, sink, clock);
+    call.audit = entry;
+    return (code) => {
+      // Watch writes a line for each watcher that it creates. Lease renewals would flood the log, so only failures appear.
+      const isRoutine = handler.kind === "duplex" && (code === grpcCode.ok || code === grpcCode.canceled);
+      if (!isRoutine) entry.finish({ code: codeNameOf(code) });
+    };
+  });
+}
+
+/** Records a decoded request in the call's audit entry, if there is one, and returns the request. */
+export function recorded<T extends object>(request: T, call: CallContext): T {
+  call.audit?.setRequest(request);
+  return request;
+}

@@ -1,0 +1,134 @@
+import {
+  authenticateRequest,
+  authenticateResponse,
+  authStatusResponse,
+  encodeHeaderOnlyResponse,
+  nameRequest,
+  type Permission,
+  permissionType,
+  roleGetResponse,
+  roleGrantPermissionRequest,
+  roleRequest,
+  roleRevokePermissionRequest,
+  rolesResponse,
+  userAddRequest,
+  userChangePasswordRequest,
+  userGrantRoleRequest,
+  userListResponse,
+  userRevokeRoleRequest,
+} from "../../../codec/index.ts";
+import type { Eventual } from "../../../lib/async/maybe-promise.ts";
+import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import { RequestError } from "../../../lib/errors.ts";
+import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
+import { enabling } from "../credentials/credentials.ts";
+import { recorded } from "../dispatch/audit.ts";
+import { completeHeader, headerAt } from "../response-header.ts";
+import type { CallContext, MethodHandler, UnaryHandler } from "../transport/transport.ts";
+import type { ServiceContext } from "./shared/service-context.ts";
+
+/** What the role `root` is said to have. */
+const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
+/**
+ * etcdserverpb.Auth (semantics-cluster-maintenance-auth, part C). Questions are answered after a read barrier; changes go through
+ * the log, where whoever asks must be root once authentication is on. Passwords go no further than this.
+ */
+export function createAuthService(context: ServiceContext): Record<string, MethodHandler> {
+  const handlers = { ...questions(context), ...changes(context) };
+  return Object.fromEntries(
+    Object.entries(handlers).map(([method, handle]) => [method, { kind: "unary", handle }]),
+  );
+}
+
+function questions({ node, guard, credentials }: ServiceContext): Record<string, UnaryHandler> {
+  const { access } = node;
+  const { users } = access;
+  const header = () => headerAt(node.kv.currentRevision, node);
+  const answered =
+    (answer: (request: Buffer, caller: Caller | undefined, call: CallContext) => Buffer): UnaryHandler =>
+    async (bytes, call) => {
+      guard.admit(call, false);
+      await node.readBarrier();
+      return answer(bytes, await credentials.callerOf(call), call);
+    };
+  return {
+    AuthStatus: async (_bytes, call) => {
+      guard.admit(call, false);
+      await node.readBarrier();
+      const { isEnabled: enabled, revision: authRevision } = users;
+      return authStatusResponse.encode({ header: header(), enabled, authRevision });
+    },
+    // Not an async function, which would keep the request's bytes in memory while the login waits for its turn.
+    Authenticate: (bytes, call) => {
+      const { name, password } = authenticateRequest.decode(bytes);
+      call.audit?.setRequest({ name });
+      guard.admit(call, false);
+      return credentials
+        .authenticate(name, password, call)
+        .then((token) => authenticateResponse.encode({ header: header(), token }));
+    },
+    UserGet: answered((bytes, caller, call) => {
+      const { name } = recorded(nameRequest.decode(bytes), call);
+      if (name !== caller?.user) access.assertRoot(caller);
+      const user = users.user(name);
+      if (user === undefined) throw new RequestError("userNotFound");
+      return rolesResponse.encode({ header: header(), roles: [...user.roles] });
+    }),
+    UserList: answered(() => userListResponse.encode({ header: header(), users: users.userNames() })),
+    RoleGet: answered((bytes, caller, call) => {
+      const { role: name } = recorded(roleRequest.decode(bytes), call);
+      const isOwn = users.user(caller?.user ?? "")?.roles.includes(name) === true;
+      if (!isOwn) access.assertRoot(caller);
+      const role = users.role(name);
+      if (role === undefined) throw new RequestError("roleNotFound");
+      const perm = name === ROOT ? [rootPermission] : [...role.permissions];
+      return roleGetResponse.encode({ header: header(), perm });
+    }),
+    RoleList: answered(() => rolesResponse.encode({ header: header(), roles: users.roleNames() })),
+  };
+}
+
+function changes(context: ServiceContext): Record<string, UnaryHandler> {
+  const { node, guard, credentials, operations } = context;
+  const changed =
+    (change: (bytes: Buffer, call: CallContext) => Eventual<AuthChange>): UnaryHandler =>
+    async (bytes, call) => {
+      guard.admit(call, false);
+      const command = { kind: "auth", change: await change(bytes, call) } as const;
+      const { name, role, permission, hasNoPassword } = command.change;
+      call.audit?.setRequest({ name, role, permission, hasNoPassword });
+      const response = await operations.ask<"auth">(command, call);
+      return encodeHeaderOnlyResponse(completeHeader(response, node));
+    };
+  return {
+    AuthEnable: changed(enabling),
+    AuthDisable: changed(() => authChange("disable")),
+    UserAdd: changed(async (bytes, call) => {
+      const { name, password, options } = userAddRequest.decode(bytes);
+      if (options?.noPassword === true) return authChange("userAdd", { name, hasNoPassword: true });
+      return authChange("userAdd", { name, passwordHash: await credentials.hash(password, call) });
+    }),
+    UserDelete: changed((bytes) => authChange("userDelete", nameRequest.decode(bytes))),
+    UserChangePassword: changed(async (bytes, call) => {
+      const { name, password, hashedPassword } = userChangePasswordRequest.decode(bytes);
+      const given = Buffer.from(hashedPassword, "base64").toString("latin1");
+      const passwordHash = password === "" ? given : await credentials.hash(password, call);
+      return authChange("userChangePassword", { name, passwordHash });
+    }),
+    UserGrantRole: changed((bytes) => {
+      const { user: name, role } = userGrantRoleRequest.decode(bytes);
+      return authChange("userGrantRole", { name, role });
+    }),
+    UserRevokeRole: changed((bytes) => authChange("userRevokeRole", userRevokeRoleRequest.decode(bytes))),
+    RoleAdd: changed((bytes) => authChange("roleAdd", { role: nameRequest.decode(bytes).name })),
+    RoleDelete: changed((bytes) => authChange("roleDelete", roleRequest.decode(bytes))),
+    RoleGrantPermission: changed((bytes) => {
+      const { name: role, perm: permission } = roleGrantPermissionRequest.decode(bytes);
+      return authChange("roleGrantPermission", { role, permission });
+    }),
+    RoleRevokePermission: changed((bytes) => {
+      const { role, ...range } = roleRevokePermissionRequest.decode(bytes);
+      return authChange("roleRevokePermission", { role, permission: { permType: 0, ...range } });
+    }),
+  };
+}

@@ -1,0 +1,300 @@
+import {
+  type Compare,
+  compareResult,
+  compareTarget,
+  eventType,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResponseHeader,
+  sortOrder,
+  sortTarget,
+  type TxnRequest,
+  type TxnResponse,
+} from "../../../../codec/index.ts";
+import { AssertionError } from "../../../../lib/assert.ts";
+import { type ByteString, EMPTY, fromUtf8, prefixEnd } from "../../../../lib/bytes.ts";
+import { grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
+import { type Caller, memberItself } from "../../../auth/index.ts";
+import { completeHeader } from "../../response-header.ts";
+import type { CallContext } from "../../transport/transport.ts";
+import type { ServiceContext } from "../shared/service-context.ts";
+import { EventReader } from "./event-reader.ts";
+
+/** Of a lease that is granted because the caller has none: as long as a session of etcd's clients. */
+const OWN_LEASE_SECONDS = 60;
+
+/** Somebody's place among those who want a name. */
+export interface Claim {
+  readonly key: ByteString;
+  readonly createRevision: number;
+}
+
+interface MadeClaim extends Claim {
+  /** The revision at which this call wrote the key. */
+  readonly modRevision: number;
+  /** None was older. */
+  readonly isFirst: boolean;
+  readonly header: ResponseHeader | undefined;
+}
+
+/** The result of waiting for a lock or for leadership. */
+export interface Acquisition extends Claim {
+  readonly lease: bigint;
+  /** The header of the transaction that created or found the key. */
+  readonly claimHeader: ResponseHeader | undefined;
+  /** The header of the request that showed that no older key is left. */
+  readonly header: ResponseHeader | undefined;
+}
+
+export interface AcquireRequest {
+  readonly name: ByteString;
+  /** If 0, a new lease is granted, which the client has to keep alive. */
+  readonly lease: bigint;
+  /** The value of the key. If undefined, an existing key keeps its value. */
+  readonly value: ByteString | undefined;
+  /** The error message if the key is deleted while the call waits. */
+  readonly expiredMessage: string;
+}
+
+/**
+ * Who has a name, and who waits for it, as etcd's clients keep it (Go's concurrency package), so that they stand in one queue with the
+ * callers of our services: a claim is the key `name/` and its lease in hex, which goes with the lease; the oldest one has the name.
+ */
+export class Claims {
+  readonly #context: ServiceContext;
+
+  constructor(context: ServiceContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Creates the client's key, or finds the existing one, and resolves when no older key is left. A call that fails removes the
+   * key, which would otherwise block the queue until its lease ends.
+   *
+   * The user is identified once, so the wait may outlast the token. Permissions are checked again at every read.
+   */
+  async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
+    const { name, value } = request;
+    this.#context.guard.admit(call, false);
+    const caller = await this.#context.credentials.callerOf(call);
+    const isOwnLease = request.lease === 0n;
+    const lease = isOwnLease ? await this.#grant(call) : request.lease;
+    let claim: MadeClaim | undefined;
+    try {
+      claim = await this.#make(name, lease, value, call);
+      const header = claim.isFirst ? claim.header : await this.#untilFirst(request, claim, caller, call);
+      // The client could neither renew nor revoke a lease whose id it never receives.
+      if (isOwnLease && call.isAbandoned) throw new RequestError("timeout");
+      return {
+        key: claim.key,
+        createRevision: claim.createRevision,
+        lease,
+        claimHeader: claim.header,
+        header,
+      };
+    } catch (error) {
+      if (isOwnLease) await this.#revoke(lease, error);
+      // If the first transaction has an unknown outcome, nothing is deleted: a retry with the same lease may hold the key by now.
+      else if (claim !== undefined) await this.#remove(name, claim);
+      throw error;
+    }
+  }
+
+  /**
+   * Creates the key of `lease`, or writes the existing one again. The second write changes the key's mod revision, which stops an
+   * earlier call with the same lease, perhaps on a stalled member, from deleting the key when that call fails.
+   */
+  async #make(
+    name: ByteString,
+    lease: bigint,
+    value: ByteString | undefined,
+    call: CallContext,
+  ): Promise<MadeClaim> {
+    const key = `${prefixOf(name)}${fromUtf8(lease.toString(16))}` as ByteString;
+    const put = { key, value: value ?? EMPTY, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
+    const rewrite = { ...put, ignoreValue: value === undefined };
+    const oldest: RequestOp = { case: "range", request: oldestOf(name) };
+    const request: TxnRequest = {
+      compare: [isCreatedAt(key, 0)],
+      success: [{ case: "put", request: put }, oldest],
+      failure: [{ case: "put", request: rewrite }, oldest, { case: "range", request: range({ key }) }],
+    };
+    const response = await this.#txn(request, call);
+    const found = response.succeeded ? undefined : firstOf(response, 2);
+    const modRevision = response.header?.revision ?? 0;
+    const createRevision = found?.createRevision ?? modRevision;
+    const isFirst = firstOf(response, 1)?.createRevision === createRevision;
+    return { key, createRevision, modRevision, isFirst, header: response.header };
+  }
+
+  /** Resolves when no older key is left. Rejects if the call is cancelled or the key has been deleted. */
+  async #untilFirst(
+    { name, expiredMessage }: AcquireRequest,
+    { key, createRevision }: Claim,
+    caller: Caller | undefined,
+    call: CallContext,
+  ): Promise<ResponseHeader | undefined> {
+    const prefix = prefixOf(name);
+    const newest = { sortOrder: sortOrder.descend, sortTarget: sortTarget.create, limit: 1, keysOnly: true };
+    const older = { key: prefix, rangeEnd: prefixEnd(prefix), maxCreateRevision: createRevision - 1 };
+    for (;;) {
+      // Each waiter watches only its predecessor, so that a release wakes one waiter and not all.
+      const { kvs, header } = await this.#read(range({ ...newest, ...older }), caller, call);
+      if (kvs[0] === undefined) break;
+      await this.#untilDeleted(kvs[0].key, header?.revision ?? 0, call);
+    }
+    const { kvs, header } = await this.#read(range({ key }), caller, call);
+    if (kvs[0]?.createRevision !== createRevision) throw new StatusError(grpcCode.unknown, expiredMessage);
+    return header;
+  }
+
+  async #untilDeleted(key: ByteString, revision: number, call: CallContext): Promise<void> {
+    const events = new EventReader(this.#context.node.watchHub, { key, startRevision: revision + 1 }, call);
+    call.onCancel(events.callerLeft);
+    try {
+      let event = await events.next();
+      while (event !== undefined && event.type !== eventType.delete) event = await events.next();
+    } finally {
+      events.close();
+    }
+  }
+
+  /** Changes the value of the key and keeps its lease. Rejects with "election: not leader" if the key no longer exists. */
+  async setValue({ key, createRevision }: Claim, value: ByteString, call: CallContext): Promise<TxnResponse> {
+    const put = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: true };
+    // The first comparison alone would also hold for revision 0 and a missing key.
+    const compare = [
+      isCreatedAt(key, createRevision),
+      { ...isCreatedAt(key, 0), result: compareResult.greater },
+    ];
+    const response = await this.#txn(
+      { compare, success: [{ case: "put", request: put }], failure: [] },
+      call,
+    );
+    if (!response.succeeded) throw new StatusError(grpcCode.unknown, "election: not leader");
+    return response;
+  }
+
+  /** Deletes the key, if it still exists, with the permissions of the client. */
+  async withdraw(claim: Claim, call: CallContext): Promise<TxnResponse> {
+    const { node, operations } = this.#context;
+    return completeHeader(
+      await operations.ask<"txn">({ kind: "txn", request: removalOf(claim) }, call),
+      node,
+    );
+  }
+
+  /** Reads the oldest key of `name` at `revision`, or at the current revision if that is 0. */
+  oldest(
+    name: ByteString,
+    revision: number,
+    caller: Caller | undefined,
+    call: CallContext,
+  ): Promise<RangeResponse> {
+    return this.#read({ ...oldestOf(name), revision }, caller, call);
+  }
+
+  /** Performs a linearizable read with the current permissions of `caller`. */
+  async #read(request: RangeRequest, caller: Caller | undefined, call: CallContext): Promise<RangeResponse> {
+    const { node, guard } = this.#context;
+    guard.admit(call, false);
+    await node.readBarrier();
+    node.access.assertRead(request, caller);
+    return completeHeader(await node.kv.range(request), node);
+  }
+
+  async #grant(call: CallContext): Promise<bigint> {
+    return (await this.#context.operations.leaseGrant({ id: 0n, ttl: OWN_LEASE_SECONDS }, call)).id;
+  }
+
+  /** Deletes the key of a failed call. The member does this itself, because the client may have left or lost its permission. */
+  async #remove(name: ByteString, claim: MadeClaim): Promise<void> {
+    const { node, log } = this.#context;
+    try {
+      await node.propose<"txn">({ kind: "txn", request: cleanupOf(name, claim) }, memberItself);
+    } catch (error) {
+      log.warn(
+        "could not delete the key of a failed Lock or Campaign call; it may remain until its lease ends",
+        { error },
+      );
+    }
+  }
+
+  /** Revokes the lease that was granted for a call that failed with `error`. This also deletes the key, if it was created. */
+  async #revoke(lease: bigint, error: unknown): Promise<void> {
+    try {
+      await this.#context.node.propose<"leaseRevoke">(
+        { kind: "leaseRevoke", request: { id: lease } },
+        memberItself,
+      );
+    } catch {
+      // It is left: the answer must not say that nothing was changed.
+      if (error instanceof RequestError) throw new StatusError(error.grpc, error.message);
+    }
+  }
+
+  async #txn(request: TxnRequest, call: CallContext): Promise<TxnResponse> {
+    const { node, operations } = this.#context;
+    const neverRead = (): never => {
+      throw new AssertionError("a claim is written, not read");
+    };
+    const response = await operations.txn(request, call, neverRead, (answer: TxnResponse) => answer);
+    return completeHeader(response, node);
+  }
+}
+
+export function prefixOf(name: ByteString): ByteString {
+  return `${name}/` as ByteString;
+}
+
+function removalOf({ key, createRevision }: Claim): TxnRequest {
+  const success: RequestOp[] = [{ case: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: false } }];
+  return { compare: [isCreatedAt(key, createRevision)], success, failure: [] };
+}
+
+/**
+ * Returns the transaction that deletes the key of a failed call, unless another call with the same lease may hold the lock. That is
+ * possible if a later call has written the key, or if an earlier call created the key and it is now the oldest.
+ */
+function cleanupOf(name: ByteString, claim: MadeClaim): TxnRequest {
+  const { key, createRevision, modRevision } = claim;
+  const union = { case: "modRevision", value: modRevision } as const;
+  const isUnchanged = { ...isCreatedAt(key, 0), target: compareTarget.mod, union };
+  const removal = { ...removalOf(claim), compare: [isUnchanged] };
+  if (modRevision === createRevision) return removal;
+  const prefix = prefixOf(name);
+  const isOldest = {
+    ...isCreatedAt(prefix, createRevision - 1),
+    rangeEnd: prefixEnd(prefix),
+    result: compareResult.greater,
+  };
+  return { compare: [isOldest], success: [], failure: [{ case: "txn", request: removal }] };
+}
+
+export function oldestOf(name: ByteString): RangeRequest {
+  const key = prefixOf(name);
+  const order = { sortOrder: sortOrder.ascend, sortTarget: sortTarget.create, limit: 1 };
+  return range({ key, rangeEnd: prefixEnd(key), ...order });
+}
+
+function range(fields: Partial<RangeRequest>): RangeRequest {
+  return {
+    ...{ key: EMPTY, rangeEnd: EMPTY, limit: 0, revision: 0, sortOrder: 0, sortTarget: 0 },
+    ...{ serializable: false, keysOnly: false, countOnly: false },
+    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+    ...fields,
+  };
+}
+
+/** `revision` 0: it does not exist. */
+function isCreatedAt(key: ByteString, revision: number): Compare {
+  const union = { case: "createRevision", value: revision } as const;
+  return { result: compareResult.equal, target: compareTarget.create, key, rangeEnd: EMPTY, union };
+}
+
+function firstOf({ responses }: TxnResponse, at: number): KeyValue | undefined {
+  const response = responses[at];
+  return response?.case === "range" ? response.response.kvs[0] : undefined;
+}

@@ -1,0 +1,61 @@
+import {
+  decodeLeaseGrantRequest,
+  decodeLeaseRevokeRequest,
+  decodeLeaseTimeToLiveRequest,
+  encodeLeaseGrantResponse,
+  encodeLeaseRevokeResponse,
+  encodeLeaseTimeToLiveResponse,
+} from "../../../../codec/index.ts";
+import { converted } from "../../operations.ts";
+import { completeHeader, headerAt } from "../../response-header.ts";
+import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
+import { areLongKeys, partsOfTimeToLive } from "../shared/chunked-encoder.ts";
+import { LongAnswers } from "../shared/large-response-queue.ts";
+import type { ServiceContext } from "../shared/service-context.ts";
+import { KeepAliveCall } from "./keep-alive.ts";
+import { LeaseListings } from "./lease-list.ts";
+
+/** etcdserverpb.Lease (semantics-watch-lease, part B). */
+export function createLeaseService(context: ServiceContext): Record<string, MethodHandler> {
+  const { node, operations } = context;
+  const long = new LongAnswers(context.clock);
+  const listings = new LeaseListings(context.clock, long);
+  const keepAlives = { pendingCount: 0 };
+
+  const grant: UnaryHandler = (bytes, call) => {
+    const request = decodeLeaseGrantRequest(bytes);
+    return operations
+      .leaseGrant(request, call)
+      .then((response) => encodeLeaseGrantResponse(completeHeader(response, node)));
+  };
+
+  const revoke: UnaryHandler = (bytes, call) =>
+    converted(operations.leaseRevoke(decodeLeaseRevokeRequest(bytes), call), (response) =>
+      encodeLeaseRevokeResponse(completeHeader(response, node)),
+    );
+
+  const timeToLive: UnaryHandler = (bytes, call) =>
+    operations.leaseTimeToLive(decodeLeaseTimeToLiveRequest(bytes), call).then(async (response) => {
+      completeHeader(response, node);
+      if (!areLongKeys(response.keys)) return encodeLeaseTimeToLiveResponse(response);
+      return long.make(() => partsOfTimeToLive(response), call);
+    });
+
+  const leases: UnaryHandler = (_bytes, call) =>
+    operations
+      .leases(call)
+      .then(async (ids) => listings.encode(headerAt(node.kv.currentRevision, node), ids, call));
+
+  return {
+    LeaseGrant: { kind: "unary", handle: grant },
+    LeaseRevoke: { kind: "unary", handle: revoke },
+    LeaseKeepAlive: {
+      kind: "duplex",
+      handle: (stream) => {
+        new KeepAliveCall(stream, context, keepAlives).open();
+      },
+    },
+    LeaseTimeToLive: { kind: "unary", handle: timeToLive },
+    LeaseLeases: { kind: "unary", handle: leases },
+  };
+}

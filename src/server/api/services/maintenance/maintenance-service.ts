@@ -1,0 +1,166 @@
+import {
+  type AlarmMember,
+  type AlarmRequest,
+  alarmAction,
+  alarmType,
+  type DowngradeRequest,
+  type DowngradeResponse,
+  decodeAlarmRequest,
+  decodeDowngradeRequest,
+  decodeHashKvRequest,
+  decodeMoveLeaderRequest,
+  downgradeAction,
+  encodeAlarmResponse,
+  encodeDefragmentResponse,
+  encodeDowngradeResponse,
+  encodeHashKvResponse,
+  encodeHashResponse,
+  encodeHeaderOnlyResponse,
+  encodeStatusResponse,
+  type StatusResponse,
+} from "../../../../codec/index.ts";
+import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../../lib/errors.ts";
+import type { ServerNode } from "../../../node/index.ts";
+import { clusterVersionText } from "../../../state/index.ts";
+import { recorded } from "../../dispatch/audit.ts";
+import { converted } from "../../operations.ts";
+import { headerAt } from "../../response-header.ts";
+import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
+import { ETCD_API_VERSION } from "../../version.ts";
+import type { ServiceContext } from "../shared/service-context.ts";
+import { createSnapshotStream } from "./snapshot-stream.ts";
+
+/** What an empty store weighs. Never 0: etcd's tools divide by the size, and leave a size of 0 out of their JSON. */
+export const EMPTY_STORE_BYTES = 4_096;
+
+/** etcdserverpb.Maintenance (semantics-cluster-maintenance-auth, part B). Long: its RPCs one after the other, a few lines each. */
+export function createMaintenanceService(context: ServiceContext): Record<string, MethodHandler> {
+  const { node, guard, operations } = context;
+  const currentHeader = () => headerAt(node.kv.currentRevision, node);
+
+  const alarm: UnaryHandler = (bytes, call) => {
+    const request = recorded(decodeAlarmRequest(bytes), call);
+    guard.admit(call, false);
+    const assertPossible = (): void => {
+      if (request.action === alarmAction.activate) assertRaisable(request, node);
+    };
+    return converted(operations.ask<"alarm">({ kind: "alarm", request }, call, assertPossible), (alarms) =>
+      encodeAlarmResponse({ header: currentHeader(), alarms }),
+    );
+  };
+
+  const status: UnaryHandler = (_bytes, call) => {
+    guard.admit(call, true);
+    return encodeStatusResponse(statusOf(node));
+  };
+
+  const defragment: UnaryHandler = (_bytes, call) => {
+    guard.admit(call, false);
+    return node.defragment().then(
+      () => encodeDefragmentResponse({ header: undefined }),
+      (error: Error) => {
+        throw isDiskFull(error) ? new StatusError(grpcCode.resourceExhausted, error.message) : error;
+      },
+    );
+  };
+
+  /** etcd hashes its file here; any value that is equal on equal members serves clients as well. */
+  const hash: UnaryHandler = (_bytes, call) => {
+    guard.admit(call, false);
+    return node.kv.hashKv(0).then((read) => encodeHashResponse({ header: currentHeader(), hash: read.hash }));
+  };
+
+  const hashKv: UnaryHandler = (bytes, call) => {
+    const request = recorded(decodeHashKvRequest(bytes), call);
+    guard.admit(call, false);
+    return node.kv
+      .hashKv(request.revision)
+      .then((read) => encodeHashKvResponse({ header: currentHeader(), ...read }));
+  };
+
+  /** Whoever is not the leader cannot hand leadership over, not even by asking it. */
+  const moveLeader: UnaryHandler = (bytes, call) => {
+    const request = recorded(decodeMoveLeaderRequest(bytes), call);
+    guard.admit(call, false);
+    if (node.leaderId !== node.memberId) throw new RequestError("notLeader");
+    return node.moveLeader(request.targetId).then(() => encodeHeaderOnlyResponse({ header: undefined }));
+  };
+
+  const downgrade: UnaryHandler = (bytes, call) => {
+    const request = recorded(decodeDowngradeRequest(bytes), call);
+    guard.admit(call, false);
+    return encodeDowngradeResponse(downgraded(request, node));
+  };
+
+  return {
+    Alarm: { kind: "unary", handle: alarm },
+    Status: { kind: "unary", handle: status },
+    Defragment: { kind: "unary", handle: defragment },
+    Hash: { kind: "unary", handle: hash },
+    HashKV: { kind: "unary", handle: hashKv },
+    Snapshot: createSnapshotStream(context),
+    MoveLeader: { kind: "unary", handle: moveLeader },
+    Downgrade: { kind: "unary", handle: downgrade },
+  };
+}
+
+/**
+ * No earlier release of etcd reads the data of a member: whoever wants to go back to one restores a backup there. To cancel is
+ * always done, as in etcd.
+ */
+function downgraded({ action, version }: DowngradeRequest, node: ServerNode): DowngradeResponse {
+  if (action === downgradeAction.cancel) {
+    const [minor = ""] = /^\d+\.\d+/.exec(clusterVersionText(node.clusterVersion)) ?? [];
+    return { header: headerAt(node.kv.currentRevision, node), version: minor };
+  }
+  if (!Object.values<number>(downgradeAction).includes(action))
+    throw new StatusError(grpcCode.unknown, "etcdserver: unknown method");
+  const isVersion = /^\d+\.\d+(\.\d+([-+][\w.+-]+)?)?$/.test(version);
+  throw new RequestError(isVersion ? "downgradeVersionInvalid" : "downgradeVersionMalformed");
+}
+
+/**
+ * etcd keeps whatever alarm it is told of, for good; here its member and type must exist. Member 0 stands for none of them:
+ * members that differ, and nobody knows which is right.
+ */
+function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): void {
+  if (!Object.values<number>(alarmType).includes(alarm)) throw new RequestError("alarmTypeUnknown");
+  if (memberId !== 0n && !node.members().some(({ id }) => id === memberId))
+    throw new RequestError("memberNotFound");
+}
+
+function statusOf(node: ServerNode): StatusResponse {
+  const stats = node.kv.stats();
+  const besideBytes = EMPTY_STORE_BYTES + node.usedBytes - stats.sizeBytes;
+  return {
+    header: headerAt(node.kv.currentRevision, node),
+    version: ETCD_API_VERSION,
+    dbSize: besideBytes + node.kv.storedBytes(),
+    leader: node.leaderId,
+    raftIndex: node.raftIndex,
+    raftTerm: node.term,
+    raftAppliedIndex: node.appliedIndex,
+    errors: statusErrors(node),
+    dbSizeInUse: besideBytes + stats.sizeInUseBytes,
+    isLearner: node.isLearner,
+    storageVersion: clusterVersionText(node.clusterVersion),
+    dbSizeQuota: node.quotaBytes,
+    downgradeInfo: { enabled: false, targetVersion: "" },
+  };
+}
+
+/** "etcdserver: no leader" and the alarms in protobuf's text form. */
+function statusErrors(node: ServerNode): string[] {
+  const errors: string[] = node.leaderId === 0n ? [errorTable.noLeader.text] : [];
+  for (const alarm of node.alarms()) errors.push(alarmText(alarm));
+  return errors;
+}
+
+function alarmText({ memberId, alarm }: AlarmMember): string {
+  const fields: string[] = [];
+  if (memberId !== 0n) fields.push(`memberID:${memberId}`);
+  if (alarm === alarmType.noSpace) fields.push("alarm:NOSPACE");
+  else if (alarm === alarmType.corrupt) fields.push("alarm:CORRUPT");
+  else if (alarm !== alarmType.none) fields.push(`alarm:${alarm}`);
+  return fields.join(" ");
+}

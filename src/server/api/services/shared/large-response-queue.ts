@@ -1,0 +1,47 @@
+import type { Eventual } from "../../../../lib/async/maybe-promise.ts";
+import { type Clock, turnEnd } from "../../../../lib/clock.ts";
+import { unreadAnswers } from "../../transport/response-budget.ts";
+import type { CallContext } from "../../transport/transport.ts";
+import { type AnswerParts, joined } from "./chunked-encoder.ts";
+
+const NOTHING = Buffer.alloc(0);
+
+export type Call = Pick<CallContext, "isCancelled">;
+
+/**
+ * Makes long answers one at a time and over many turns: a million keys at once would keep heartbeats waiting for most of a
+ * second. None is begun while clients leave unreadAnswerBytesMax unread.
+ */
+export class LongAnswers {
+  readonly #clock: Clock;
+  /** Resolves when the long answers so far are made. */
+  #made: Promise<void> = Promise.resolve();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** What comes of a call that is cancelled meanwhile is of no use to anybody, and empty. */
+  make(begin: () => Eventual<AnswerParts>, call: Call): Promise<Buffer> {
+    const answer = this.#made.then(() => this.#make(begin, call));
+    // Not the answer: it would stay in memory until the next one.
+    this.#made = answer.then(
+      () => {},
+      () => {},
+    );
+    return answer;
+  }
+
+  async #make(begin: () => Eventual<AnswerParts>, call: Call): Promise<Buffer> {
+    if (call.isCancelled) return NOTHING;
+    if (unreadAnswers.isFull) await unreadAnswers.room();
+    if (call.isCancelled) return NOTHING;
+    const answer = joined(await begin());
+    for (;;) {
+      const step = answer.next();
+      if (step.done === true) return step.value;
+      await turnEnd(this.#clock);
+      if (call.isCancelled) return NOTHING;
+    }
+  }
+}

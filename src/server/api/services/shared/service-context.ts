@@ -1,0 +1,23 @@
+import type { Clock } from "../../../../lib/clock.ts";
+import type { Log } from "../../../../lib/logger.ts";
+import type { ServerNode } from "../../../node/index.ts";
+import type { Credentials } from "../../credentials/credentials.ts";
+import type { Operations } from "../../operations.ts";
+import type { Guard } from "../../request-checks.ts";
+import type { BackupSpace } from "./spill-files.ts";
+
+/** What every service works with. */
+export interface ServiceContext {
+  readonly node: ServerNode;
+  readonly guard: Guard;
+  readonly operations: Operations;
+  readonly credentials: Credentials;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Largest command (--max-request-bytes). */
+  readonly requestBytesMax: number;
+  /** Operations per list of a transaction (--max-txn-ops). */
+  readonly txnOpsMax: number;
+  /** Undefined: backups wait for their clients, however slow these are. */
+  readonly backupSpace?: BackupSpace | undefined;
+}

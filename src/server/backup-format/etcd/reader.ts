@@ -1,0 +1,191 @@
+import { type AlarmMember, decodeAlarmMember, decodeKeyValue, type Member } from "../../../codec/index.ts";
+import { DecodeError } from "../../../lib/errors.ts";
+import type { FsFile } from "../../../lib/fs/fs.ts";
+import type { LeaseRecord } from "../../lease/index.ts";
+import { FIRST_REVISION, NEVER_COMPACTED, putRecord, tombstoneRecord } from "../../mvcc/index.ts";
+import { emptyConfState } from "../../raft/index.ts";
+import {
+  clusterVersionBaseline,
+  clusterVersionKnown,
+  clusterVersions,
+  type StateMeta,
+} from "../../state/index.ts";
+import type { SnapshotHeader, VersionedRecord } from "../../storage/index.ts";
+import { type BoltPair, BoltReader } from "../bolt/index.ts";
+import { authRecordsOf } from "./auth.ts";
+import {
+  bucketName,
+  clusterVersionKey,
+  leaseKey,
+  metaKey,
+  type Pair,
+  revisionBytes,
+  tombstoneMark,
+} from "./schema.ts";
+import { decodeLease, decodeMember, decodeOrigin, idOf, type Origin, toLeaseRecord } from "./values.ts";
+
+/** What a backup says beside leases and records. */
+export interface EtcdFacts {
+  /** Of a real etcd's the cluster and its member are not known: 0. */
+  readonly header: SnapshotHeader;
+  readonly meta: StateMeta;
+  /** "" when it has none: etcd before 3.6. */
+  readonly storageVersion: string;
+  /** Undefined unless MetaStore has written the file. */
+  readonly origin: Origin | undefined;
+}
+
+/** Reads what etcd 3.5 to 3.7, or we, have saved. All methods throw DecodeError, and what the file throws. */
+export class EtcdReader {
+  readonly facts: EtcdFacts;
+  readonly #bolt: BoltReader;
+
+  private constructor(bolt: BoltReader, facts: EtcdFacts) {
+    this.#bolt = bolt;
+    this.facts = facts;
+  }
+
+  /** `sizeBytes`: without the digest. `pageBytesMax`: the largest record, and some more. */
+  static async open(
+    file: Pick<FsFile, "read">,
+    sizeBytes: number,
+    pageBytesMax: number,
+  ): Promise<EtcdReader> {
+    const bolt = await BoltReader.open(file, sizeBytes, pageBytesMax);
+    return new EtcdReader(bolt, await readFacts(bolt));
+  }
+
+  async *leases(): AsyncGenerator<LeaseRecord[], void> {
+    const { meta, origin } = this.facts;
+    for await (const pairs of this.#bolt.entries(bucketName.lease)) {
+      yield pairs.map(({ key, value }) => {
+        const lease = decodeLease(value, origin !== undefined);
+        if (leaseKey(lease.id) !== key.toString("latin1"))
+          throw new DecodeError("a lease stands under another one's id");
+        return toLeaseRecord(lease, meta.leaseTimeMs);
+      });
+    }
+  }
+
+  async *records(): AsyncGenerator<VersionedRecord[], void> {
+    for await (const pairs of this.#bolt.entries(bucketName.key)) {
+      // `etcdutl snapshot restore --bump-revision` leaves a revision without a record.
+      yield pairs.filter(({ value }) => value.length > 0).map(decodeRecord);
+    }
+  }
+}
+
+async function readFacts(bolt: BoltReader): Promise<EtcdFacts> {
+  const found = new Map((await pairsIn(bolt, bucketName.meta)).map(([key, value]) => [textOf(key), value]));
+  const revisionAt = (name: string): number => {
+    const bytes = found.get(name);
+    return bytes === undefined ? NEVER_COMPACTED : decodeRevision(bytes).modRevision;
+  };
+  const numberAt = (name: string): number => numberOf(found.get(name) ?? Buffer.alloc(8), 0);
+  const finishedCompactRevision = revisionAt(metaKey.finishedCompaction);
+  const compactRevision = Math.max(finishedCompactRevision, revisionAt(metaKey.scheduledCompaction));
+  const last = await bolt.last(bucketName.key);
+  const lastRevision = last === undefined ? FIRST_REVISION : decodeRevision(last.key).modRevision;
+  const currentRevision = Math.max(lastRevision, compactRevision);
+  const index = numberAt(metaKey.index);
+  const origin = originOf(found.get(metaKey.origin), index, currentRevision);
+  const members = await membersIn(bolt);
+  const voters = members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
+  return {
+    header: {
+      clusterId: origin?.clusterId ?? 0n,
+      memberId: origin?.memberId ?? 0n,
+      // A log begins with entry 1 of term 1, and what a restore makes goes on behind this one.
+      metadata: {
+        index: Math.max(1, index),
+        term: Math.max(1, numberAt(metaKey.term)),
+        confState: { ...emptyConfState, voters },
+      },
+    },
+    meta: {
+      ...{ currentRevision, compactRevision, finishedCompactRevision },
+      leaseTimeMs: origin?.leaseTimeMs ?? 0,
+      alarms: await alarmsIn(bolt),
+      members,
+      removed: (await pairsIn(bolt, bucketName.membersRemoved)).map(([key]) => idOf(textOf(key))),
+      votersToBe: [],
+      clusterVersion: await clusterVersionIn(bolt),
+      sessions: [],
+      clusterMark: "",
+      auth: authRecordsOf({
+        auth: await pairsIn(bolt, bucketName.auth),
+        authRoles: await pairsIn(bolt, bucketName.authRoles),
+        authUsers: await pairsIn(bolt, bucketName.authUsers),
+      }),
+    },
+    storageVersion: textOf(found.get(metaKey.storageVersion) ?? Buffer.alloc(0)),
+    origin,
+  };
+}
+
+/** Undefined where etcd has gone on from our backup: what it says is of another time. */
+function originOf(bytes: Buffer | undefined, index: number, revision: number): Origin | undefined {
+  const origin = bytes === undefined ? undefined : decodeOrigin(bytes);
+  return origin?.index === index && origin.revision === revision ? origin : undefined;
+}
+
+async function membersIn(bolt: BoltReader): Promise<Member[]> {
+  const pairs = await pairsIn(bolt, bucketName.members);
+  return pairs.map(([key, value]) => decodeMember(idOf(textOf(key)), value));
+}
+
+async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
+  return (await pairsIn(bolt, bucketName.alarm)).map(([key]) => decodeAlarmMember(key));
+}
+
+/** Returns the backup's cluster version: the baseline if it is older, and an unsupported version if it is newer. */
+async function clusterVersionIn(bolt: BoltReader): Promise<number> {
+  const pairs = await pairsIn(bolt, bucketName.cluster);
+  const version = pairs.find(([key]) => textOf(key) === clusterVersionKey)?.[1];
+  const [major = 0, minor = 0] = textOf(version ?? Buffer.alloc(0))
+    .split(".")
+    .map(Number);
+  const known = clusterVersions.findLastIndex((each) => each.startsWith(`${major}.${minor}.`));
+  if (known >= 0) return clusterVersionBaseline + known;
+  const [newestMajor = 0, newestMinor = 0] = clusterVersions.at(-1)!.split(".").map(Number);
+  const isNewer = major > newestMajor || (major === newestMajor && minor > newestMinor);
+  return isNewer ? clusterVersionKnown + 1 : clusterVersionBaseline;
+}
+
+/** Of a bucket that is small. */
+async function pairsIn(bolt: BoltReader, bucket: string): Promise<(readonly [Buffer, Buffer])[]> {
+  const found: (readonly [Buffer, Buffer])[] = [];
+  for await (const pairs of bolt.entries(bucket))
+    for (const { key, value } of pairs) found.push([key, value] satisfies Pair);
+  return found;
+}
+
+function decodeRecord({ key: storageKey, value }: BoltPair): VersionedRecord {
+  const { modRevision, sub, isTombstone } = decodeRevision(storageKey);
+  const found = decodeKeyValue(value);
+  if (isTombstone) return tombstoneRecord(found.key, modRevision, sub);
+  const { createRevision, version } = found;
+  const isSound =
+    createRevision > 0 && createRevision <= modRevision && version > 0 && version <= modRevision;
+  if (!isSound || found.modRevision !== modRevision) {
+    throw new DecodeError(`record ${modRevision}/${sub} says that it is of revision ${found.modRevision}`);
+  }
+  return putRecord({ ...found, sub });
+}
+
+function decodeRevision(key: Buffer): { modRevision: number; sub: number; isTombstone: boolean } {
+  const isTombstone = key.length === revisionBytes + 1 && key[revisionBytes] === tombstoneMark;
+  if (key.length !== revisionBytes && !isTombstone) throw new DecodeError("a revision is none");
+  return { modRevision: numberOf(key, 0), sub: numberOf(key, 9), isTombstone };
+}
+
+function numberOf(bytes: Buffer, at: number): number {
+  if (bytes.length < at + 8) throw new DecodeError("a number is cut off");
+  const value = Number(bytes.readBigUInt64BE(at));
+  if (!Number.isSafeInteger(value)) throw new DecodeError(`the number ${value} is out of range`);
+  return value;
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("utf8");
+}

@@ -1,0 +1,230 @@
+import { encodeAlarmMember } from "../../../codec/index.ts";
+import type { EventualItems } from "../../../lib/async/maybe-promise.ts";
+import { SortedMap } from "../../../lib/collections/sorted-map.ts";
+import { createDigest, digestBytes } from "../../../lib/hash/sha256.ts";
+import type { LeaseView } from "../../lease/index.ts";
+import { encodedBytesMax, encodeRecord, FIRST_REVISION } from "../../mvcc/index.ts";
+import { type BackupNote, clusterVersionText, type StateMeta, type StateView } from "../../state/index.ts";
+import { contentBytesOf, type SnapshotHeader, type VersionedRecord } from "../../storage/index.ts";
+import { type BoltBucket, type BoltEntry, type BoltFile, bytesEntry, encodeBolt } from "../bolt/index.ts";
+import { authBuckets } from "./auth.ts";
+import {
+  bucketName,
+  clusterVersionKey,
+  encodeRevision,
+  encodeUint64,
+  leaseKey,
+  metaKey,
+  type Pair,
+  removedMark,
+  revisionBytes,
+} from "./schema.ts";
+import {
+  encodeConfState,
+  encodeLease,
+  encodeMember,
+  encodeOrigin,
+  leaseBytesMax,
+  type StoredLease,
+  toStoredLease,
+} from "./values.ts";
+
+/** To put one in order takes a microsecond. */
+const LEASES_PER_TURN = 1_000;
+/** Of the file, between two turns. */
+const TURN_BYTES = 1 << 18;
+const leaseKeyBytes = 8;
+
+export interface BackupContent {
+  readonly header: SnapshotHeader;
+  readonly state: StateView;
+  readonly note: BackupNote;
+}
+
+/**
+ * The state as `etcdctl snapshot save` has it from etcd 3.7: its database file, and the SHA-256 of that behind it. Read once,
+ * as the bytes are taken.
+ */
+export function encodeBackup(content: BackupContent, yieldTurn: () => Promise<void>): BoltFile {
+  const { header, state } = content;
+  const { meta, leases, pages, stats } = state;
+  const version = clusterVersionText(meta.clusterVersion);
+  const auth = authBuckets(meta.auth);
+  const memberKey = (id: bigint): Buffer => Buffer.from(id.toString(16));
+  const { sizeBytes, pieces } = encodeBolt([
+    bucketOf(
+      bucketName.alarm,
+      meta.alarms.map((alarm) => [encodeAlarmMember(alarm), noBytes]),
+    ),
+    bucketOf(bucketName.auth, auth.auth),
+    bucketOf(bucketName.authRoles, auth.authRoles),
+    bucketOf(bucketName.authUsers, auth.authUsers),
+    bucketOf(bucketName.cluster, [[Buffer.from(clusterVersionKey), Buffer.from(version)]]),
+    leaseBucket(leases, meta.leaseTimeMs, yieldTurn),
+    bucketOf(
+      bucketName.members,
+      meta.members.map((member) => [memberKey(member.id), encodeMember(member)]),
+    ),
+    bucketOf(
+      bucketName.membersRemoved,
+      meta.removed.map((id) => [memberKey(id), Buffer.from(removedMark)]),
+    ),
+    bucketOf(bucketName.meta, metaPairs(header, meta, content.note)),
+    keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }),
+  ]);
+  return { sizeBytes: sizeBytes + digestBytes, pieces: withDigest(pieces, yieldTurn) };
+}
+
+const noBytes = Buffer.alloc(0);
+
+/** Who takes the bytes may have room for many of them at once: a turn has a few milliseconds of work all the same. */
+async function* withDigest(
+  pieces: AsyncIterable<Uint8Array>,
+  yieldTurn: () => Promise<void>,
+): AsyncGenerator<Uint8Array, void> {
+  const digest = createDigest();
+  let turnBytes = 0;
+  for await (const piece of pieces) {
+    digest.update(piece);
+    yield piece;
+    turnBytes += piece.length;
+    if (turnBytes < TURN_BYTES) continue;
+    turnBytes = 0;
+    await yieldTurn();
+  }
+  yield digest.finish();
+}
+
+function metaPairs(
+  { clusterId, memberId, metadata }: SnapshotHeader,
+  meta: StateMeta,
+  note: BackupNote,
+): Pair[] {
+  const { index, term, confState } = metadata;
+  const { currentRevision: revision, compactRevision, finishedCompactRevision, leaseTimeMs } = meta;
+  const { memberName, productVersion, takenAtMs } = note;
+  const pairs: [string, Uint8Array][] = [
+    [metaKey.confState, encodeConfState(confState)],
+    [metaKey.index, encodeUint64(BigInt(index))],
+    [metaKey.term, encodeUint64(BigInt(term))],
+    [metaKey.storageVersion, Buffer.from(note.storageVersion)],
+    [
+      metaKey.origin,
+      encodeOrigin({
+        ...{ clusterId, memberId, memberName, productVersion },
+        takenAtMs,
+        leaseTimeMs,
+        index,
+        revision,
+      }),
+    ],
+  ];
+  if (compactRevision > 0) pairs.push([metaKey.scheduledCompaction, encodeRevision(compactRevision)]);
+  if (finishedCompactRevision > 0)
+    pairs.push([metaKey.finishedCompaction, encodeRevision(finishedCompactRevision)]);
+  return pairs.map(([key, value]) => [Buffer.from(key), value]);
+}
+
+/** A few entries, in any order. */
+function bucketOf(name: string, pairs: readonly Pair[]): BoltBucket {
+  const sorted = [...pairs].sort(([left], [right]) => Buffer.compare(left, right));
+  const bytes = pairs.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  const keyBytes = pairs.reduce((most, [key]) => Math.max(most, key.length), 0);
+  return {
+    name,
+    sizeMax: { entries: pairs.length, bytes, keyBytes },
+    pages: [sorted.map(([key, value]) => bytesEntry(key, value))],
+  };
+}
+
+function leaseBucket(leases: LeaseView, leaseTimeMs: number, yieldTurn: () => Promise<void>): BoltBucket {
+  const { count: entries } = leases;
+  return {
+    name: bucketName.lease,
+    sizeMax: { entries, bytes: entries * (leaseKeyBytes + leaseBytesMax), keyBytes: leaseKeyBytes },
+    pages: leasePages(leases, leaseTimeMs, yieldTurn),
+  };
+}
+
+/** There may be a million, and they come in the order in which they were granted. */
+async function* leasePages(
+  leases: LeaseView,
+  leaseTimeMs: number,
+  yieldTurn: () => Promise<void>,
+): AsyncGenerator<BoltEntry[]> {
+  const sorted = new SortedMap<StoredLease>();
+  for (const lease of leases.leases) {
+    sorted.set(leaseKey(lease.id), toStoredLease(lease, leaseTimeMs));
+    if (sorted.size % LEASES_PER_TURN === 0) await yieldTurn();
+  }
+  let page: BoltEntry[] = [];
+  for (const cursor = sorted.seek(leaseKey(0n)); !cursor.isDone; cursor.advance()) {
+    page.push(bytesEntry(Buffer.from(cursor.key, "latin1"), encodeLease(cursor.value)));
+    if (page.length < LEASES_PER_TURN) continue;
+    yield page;
+    page = [];
+    await yieldTurn();
+  }
+  yield page;
+}
+
+interface RecordTotals {
+  readonly records: number;
+  readonly contentBytes: number;
+}
+
+function keyBucket(
+  pages: EventualItems<readonly VersionedRecord[]>,
+  currentRevision: number,
+  { records, contentBytes }: RecordTotals,
+): BoltBucket {
+  const keyBytes = revisionBytes + 1;
+  // Six tags, three numbers up to the revision, a lease, and the first byte of two lengths, whose others are below a 128th.
+  const fieldsMax = 6 + 3 * varintBytes(currentRevision) + 10 + 2;
+  const bytes = records * (keyBytes + fieldsMax) + Math.ceil((contentBytes * 129) / 128);
+  return {
+    name: bucketName.key,
+    sizeMax: { entries: records + 1, bytes: bytes + keyBytes, keyBytes },
+    pages: entriesOf(pages, currentRevision),
+  };
+}
+
+/**
+ * etcdutl takes the revision of a backup from its last key. If no record has the current revision, as after a restore with a
+ * revision bump, an entry without a value is appended. etcdutl's own --bump-revision writes the same entry.
+ */
+async function* entriesOf(
+  pages: EventualItems<readonly VersionedRecord[]>,
+  currentRevision: number,
+): AsyncGenerator<BoltEntry[]> {
+  let lastRevision = FIRST_REVISION;
+  for await (const page of pages) {
+    lastRevision = page.at(-1)?.modRevision ?? lastRevision;
+    yield page.map((record) => new RecordEntry(record));
+  }
+  if (lastRevision < currentRevision) yield [bytesEntry(encodeRevision(currentRevision), noBytes)];
+}
+
+class RecordEntry implements BoltEntry {
+  readonly #record: VersionedRecord;
+
+  constructor(record: VersionedRecord) {
+    this.#record = record;
+  }
+
+  get keyBytes(): number {
+    return this.#record.tombstone ? revisionBytes + 1 : revisionBytes;
+  }
+
+  get bytesMax(): number {
+    return encodedBytesMax(this.#record);
+  }
+
+  write(into: Buffer, at: number): number {
+    return encodeRecord(this.#record, into, at);
+  }
+}
+
+function varintBytes(value: number): number {
+  return value < 0x80 ? 1 : 1 + varintBytes(Math.floor(value / 0x80));
+}

@@ -1,0 +1,104 @@
+import { type Clock, SystemClock, turnEnd } from "../../lib/clock.ts";
+import { UsageError } from "../../lib/errors.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
+import { limits } from "../../lib/limits.ts";
+import { silentLog } from "../../lib/logger.ts";
+import { PRODUCT_VERSION } from "../api/index.ts";
+import { encodeBackup } from "../backup-format/etcd/index.ts";
+import { createMemberState } from "../bootstrap/create-state.ts";
+import { type MemberState, recover } from "../bootstrap/open-storage.ts";
+import { replayLog } from "../node/index.ts";
+import { clusterVersionText } from "../state/index.ts";
+import {
+  DataDir,
+  type EngineKind,
+  FileSnapshotStore,
+  makeScratchCopy,
+  readWal,
+  usedByEtcd,
+} from "../storage/index.ts";
+
+/**
+ * Yields a backup of a stopped member. It includes the log entries that are not known to be committed, because they may have
+ * been acknowledged. The data directory is neither changed nor locked. If a server starts on it meanwhile, the backup is
+ * either consistent or fails.
+ *
+ * @throws {@link UsageError} if there is no member or a server is using it, StorageFailure if its data is corrupt.
+ */
+export async function* readStoppedMember(options: {
+  readonly fs: Fs;
+  readonly clock: Clock;
+  readonly path: string;
+  /** Opens a disposable copy of the database at `path`. */
+  readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
+}): AsyncGenerator<Uint8Array> {
+  const { fs, clock, path, openState } = options;
+  const member = await DataDir.describe(fs, path);
+  if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
+  await DataDir.assertUnlocked(fs, path);
+  const { identity, engine, paths } = member;
+  const wal = await readWal({ fs, log: silentLog, directory: paths.wal, ...identity });
+  const snapshotMark = wal.snapshots.at(-1);
+  const entries = wal.entries.filter(({ index }) => index > (snapshotMark?.index ?? 0));
+  const { state, durable, close } = await openState(paths.database, engine);
+  try {
+    const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
+    await recover(state, durable, snapshots, { entries, snapshotMark }, { log: silentLog });
+    await replayLog({ state, entries, clock, log: silentLog });
+    if (state.appliedIndex === 0) throw noMember(path);
+    const view = state.openView();
+    const note = {
+      storageVersion: clusterVersionText(state.clusterVersion),
+      productVersion: PRODUCT_VERSION,
+      takenAtMs: Math.floor(clock.wallMs()),
+      memberName: state.membership.get(identity.memberId)?.name ?? "",
+    };
+    try {
+      const header = { ...identity, metadata: state.position };
+      yield* encodeBackup({ header, state: view, note }, () => turnEnd(clock)).pieces;
+    } finally {
+      view.close();
+    }
+  } finally {
+    await close(false);
+  }
+}
+
+/**
+ * Yields a backup of the stopped member at `path`. For RocksDB, the log is applied to a temporary copy of the database, which
+ * is made below `scratchParent`.
+ */
+export async function* backupOfStopped(
+  fs: Fs,
+  path: string,
+  scratchParent: string,
+): AsyncGenerator<Uint8Array> {
+  const clock = new SystemClock();
+  const hold = clock.holdProcess();
+  let failure: Error | undefined;
+  let scratch: string | undefined;
+  const openState = async (database: string, kind: EngineKind): Promise<MemberState> => {
+    if (kind === "rocksdb") scratch = await makeScratchCopy(fs, database, scratchParent);
+    return await createMemberState({
+      ...{ kind, path: scratch ?? database, cacheSizeBytes: limits.storageCacheBytesMin, clock },
+      observer: { hashed() {}, compactionPaused() {}, compactionFinished() {} },
+      onFailure: (error) => {
+        failure ??= error;
+      },
+    });
+  };
+  try {
+    yield* readStoppedMember({ fs, clock, path, openState });
+  } finally {
+    hold.cancel();
+    if (scratch !== undefined) await fs.removeTree(scratch);
+  }
+  if (failure !== undefined) throw failure;
+}
+
+function noMember(path: string): UsageError {
+  return new UsageError(
+    `no member's data is in ${path}`,
+    "Name the --data-dir that the server had; NAME.metastore in its working directory unless it was told another.",
+  );
+}

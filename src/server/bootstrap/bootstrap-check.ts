@@ -1,0 +1,104 @@
+import type { Clock, Timer } from "../../lib/clock.ts";
+import { RequestError } from "../../lib/errors.ts";
+import type { Log } from "../../lib/logger.ts";
+import { defaultClusterToken, type InitialMembers } from "../config/index.ts";
+import type { MemberNode } from "../node/index.ts";
+import { hasStarted } from "../state/index.ts";
+import {
+  areSameMembers,
+  type ClusterStart,
+  decideClusterStart,
+  type FetchMembers,
+  newClusterOf,
+  refuseSecondBootstrap,
+} from "./cluster-bootstrap.ts";
+
+const POLL_INTERVAL_MS = 500;
+const LOG_INTERVAL_MS = 5_000;
+/** A first election is normally over by then. */
+const RECHECK_INTERVAL_MS = 3_000;
+
+const waitingText =
+  "this member waits and serves nothing: it has no data, and has already been bootstrapped in another cluster than its flags " +
+  "make (cluster ID mismatch)";
+const hint =
+  "To begin anew, without any of the data: start each of the others with this --initial-cluster-token and an empty data " +
+  "directory too. Otherwise stop this one and name its --data-dir; if its data is lost: metastore member replace.";
+
+/**
+ * Compares the flags of a member without data with the member lists at the other members' URLs.
+ *
+ * A conflict is an error, except that a cluster may be re-created member by member with a new token. A member that finds the
+ * old cluster then waits until every other member has been re-created. Silence is not enough, because this member may instead
+ * have lost its disk while the member with the data is down.
+ */
+export class BootstrapCheck {
+  readonly #initial: InitialMembers;
+  readonly #fetchMembers: FetchMembers;
+  #oldClusterId: bigint | undefined;
+
+  constructor(initial: InitialMembers, fetchMembers: FetchMembers) {
+    this.#initial = initial;
+    this.#fetchMembers = fetchMembers;
+  }
+
+  /** Decides how the member starts. Call {@link outwait} afterwards. Throws UsageError for a conflict. */
+  async decide(): Promise<ClusterStart> {
+    const initial = this.#initial;
+    const mayRecreate = initial.state === "new" && initial.token !== defaultClusterToken;
+    if (mayRecreate) await this.#poll(true);
+    const fetchMembers = mayRecreate
+      ? () => Promise.reject(new Error("already checked"))
+      : this.#fetchMembers;
+    return await decideClusterStart({ initial, onDisk: undefined, fetchMembers });
+  }
+
+  /**
+   * Waits until an old cluster that was found is gone. Call this with the peer port open, so that the others can see this
+   * member, and before it can vote. Throws UsageError for a conflict, and RequestError `stopped` if `signal` fires.
+   */
+  async outwait(
+    { clock, log }: { readonly clock: Clock; readonly log: Log },
+    signal?: AbortSignal,
+  ): Promise<void> {
+    let loggedMs = Number.NEGATIVE_INFINITY;
+    while (this.#oldClusterId !== undefined) {
+      const waitsFor = await this.#poll(true);
+      if (signal?.aborted === true) throw new RequestError("stopped");
+      if (waitsFor.length === 0) return;
+      if (clock.nowMs() - loggedMs >= LOG_INTERVAL_MS) {
+        loggedMs = clock.nowMs();
+        log.warn(waitingText, { oldCluster: this.#oldClusterId.toString(16), waitsFor, hint });
+      }
+      await new Promise<void>((resolve) => clock.after(POLL_INTERVAL_MS, resolve));
+    }
+  }
+
+  /** Repeats the check while the node waits for its first leader, because the others may have started later. */
+  repeatWhileWaiting(node: MemberNode, clock: Clock): Timer {
+    const isWaiting = (): boolean => node.hasPromisedNothing && node.leaderId === 0n;
+    return clock.every(RECHECK_INTERVAL_MS, () => {
+      if (isWaiting()) this.#poll(false, node).catch((error: Error) => isWaiting() && node.fail(error));
+    });
+  }
+
+  /** Queries all other members, and returns the names of those that are not in the new cluster. Throws UsageError. */
+  async #poll(mayRecreate: boolean, identity = newClusterOf(this.#initial).identity): Promise<string[]> {
+    const initial = this.#initial;
+    const others = initial.members.filter((member) => member !== initial.self);
+    const responses = await Promise.all(
+      others.map(({ peerUrls }) => this.#fetchMembers(peerUrls).catch(() => undefined)),
+    );
+    for (const remote of responses) {
+      if (remote === undefined) continue;
+      // A cluster with further members would survive in those. A cluster with an unstarted member waits for this one.
+      const isOld =
+        remote.clusterId !== identity.clusterId &&
+        areSameMembers(initial.members, remote.members) &&
+        remote.members.every(hasStarted);
+      if (isOld && mayRecreate) this.#oldClusterId = remote.clusterId;
+      else refuseSecondBootstrap(remote, identity, initial);
+    }
+    return others.filter((_, i) => responses[i]?.clusterId !== identity.clusterId).map(({ name }) => name);
+  }
+}

@@ -1,0 +1,110 @@
+import type { Member } from "../../codec/index.ts";
+import type { Log } from "../../lib/logger.ts";
+import { ETCD_API_VERSION } from "../api/index.ts";
+import { MemberNode, unknownPast } from "../node/index.ts";
+import { createPeerNetwork, type SocketPeerNetwork } from "../peer/index.ts";
+import { clusterVersionKnown } from "../state/index.ts";
+import { WatchHub, watchCatchUpLimits } from "../watch/index.ts";
+import { newClusterOf } from "./cluster-bootstrap.ts";
+import { markForgottenPast } from "./data-loss-marker.ts";
+import type { OpenedMember } from "./first-start.ts";
+import type { RecoveredLog } from "./force-new-cluster.ts";
+import { runtimeMemberIdOf } from "./ids.ts";
+import type { MemberStorage } from "./open-storage.ts";
+import type { StartContext } from "./start-context.ts";
+
+/** Less log than this is replayed in a moment: no snapshot is worth it. */
+const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
+
+/** Listens for other members. `node`: undefined until there is one. Rejects as createPeerNetwork. */
+export function openNetwork(
+  { config, clock, fs, prng, log, metrics, tls }: StartContext,
+  { identity, state, paths }: MemberStorage,
+  node: () => MemberNode | undefined,
+): Promise<SocketPeerNetwork> {
+  const members = (): readonly Member[] => node()?.members() ?? [];
+  return createPeerNetwork({
+    ...{ identity, clock, prng, log: log.forModule("peer"), tls: tls.peer },
+    listen: config.peers.listeners,
+    isBegunByFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
+    markSuperseded: () =>
+      markForgottenPast(fs, paths).catch((error: unknown) =>
+        log.warn("could not mark the data directory as begun after its member's data was lost", { error }),
+      ),
+    ownUrls: config.peers.self.peerUrls,
+    hostWhitelist: config.hostWhitelist.includes("*") ? undefined : config.keyApiHosts,
+    serverVersion: ETCD_API_VERSION,
+    versionKnown: clusterVersionKnown,
+    status: () => ({
+      members,
+      isRemoved: (id) => node()?.isRemoved(id) ?? false,
+      clusterVersion: state.clusterVersion,
+      past: node()?.past ?? unknownPast,
+      isHealthy: (node()?.leaderId ?? 0n) !== 0n,
+      hasLeaderContact: node()?.hasLeaderContact ?? false,
+    }),
+    observer: metrics.observePeers(identity.memberId),
+  });
+}
+
+/** Who reads along wants to know who leads, not of each vote. */
+function withoutDetails(log: Log): Log {
+  return { ...log, info: log.debug };
+}
+
+/** The member over its data and its network, not started yet. `onFatal`: it must not go on. */
+export function createNode(
+  { config, clock, prng, log, metrics, failing }: StartContext,
+  { storage, begin }: OpenedMember,
+  { hardState, entries }: RecoveredLog,
+  network: SocketPeerNetwork,
+  onFatal: (error: Error) => void,
+): MemberNode {
+  const { opened, identity, state, durable } = storage;
+  const { store } = state;
+  const { quotaBytes, memory, peers } = config;
+  const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = peers;
+  const watchHub = new WatchHub({
+    ...{ source: store.watchSource, clock, prng, catchUp: watchCatchUpLimits },
+    ...{ progressIntervalMs: config.watchProgressIntervalMs, watcherBytesMax: config.memory.storeBytes / 2 },
+  });
+  if (failing !== undefined) store.onCommit(() => failing.revisionWritten());
+  store.onCommit((revision, records) => watchHub.notify(revision, records));
+  const node = new MemberNode({
+    ...identity,
+    ...{ name: config.name, clock, prng, log: log.forModule("node"), network, state, watchHub },
+    ...(config.log.format === "console" ? { raftLog: withoutDetails(log.forModule("raft")) } : {}),
+    ...(durable === undefined ? {} : { durable }),
+    wal: failing?.log(opened.wal) ?? opened.wal,
+    snapshots: failing?.snapshots(storage.snapshots) ?? storage.snapshots,
+    ...(failing === undefined
+      ? {}
+      : {
+          ...{ beforeApply: failing.beforeApply, beforeDefragment: failing.beforeDefragment },
+          ...{ beforeReady: failing.beforeReady, beforeRenewal: failing.beforeRenewal },
+        }),
+    recovered: { hardState, entries, snapshot: opened.snapshotMark },
+    bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
+    initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
+    newMemberId: (urls) => runtimeMemberIdOf(urls, Math.floor(clock.wallMs() / 1e3)),
+    reconfiguration: { isStrict: isStrictReconfig, learnersMax },
+    ...{ isPreVote, isElectionTickAdvanced, catchUpEntries: snapshotCatchUpEntries },
+    onRestored: () => watchHub.storeReplaced(),
+    heartbeatMs: config.heartbeatIntervalMs,
+    electionMs: config.electionTimeoutMs,
+    requestSizeBytesMax: config.requestSizeBytesMax,
+    ...{ quotaBytes, memory, appliedLogBytesMax: memory.appliedLogBytes },
+    snapshotEntriesMin: config.snapshotCount,
+    snapshotLogBytesMin: SNAPSHOT_LOG_BYTES_MIN,
+    slowApplyMs: config.slowApplyMs,
+    observer: metrics.timings,
+    onFatal,
+  });
+  metrics.attach({
+    node,
+    counters: () => node.stats(),
+    watch: () => watchHub.metrics(),
+    operations: () => store.operations,
+  });
+  return node;
+}

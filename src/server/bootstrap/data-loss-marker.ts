@@ -1,0 +1,29 @@
+import type { Fs } from "../../lib/fs/fs.ts";
+import { pastForgotten } from "../node/index.ts";
+import type { MemberPaths } from "../storage/index.ts";
+
+/**
+ * Marks the data directory of a single member that exits because it has lost its data (peer/admission/admission.ts). Without the marker, a
+ * service manager could restart the member while the others are down, and it would serve an empty cluster. A marked directory
+ * starts only with --force-new-cluster.
+ */
+export async function markForgottenPast(fs: Fs, { member, forgottenMark }: MemberPaths): Promise<void> {
+  await (await fs.open(forgottenMark, { access: "create" })).close();
+  await fs.syncDirectory(member);
+}
+
+/**
+ * Throws UsageError where the directory is marked. `self`: as its flags name it. With `isForced` (--force-new-cluster) the mark is
+ * removed instead.
+ */
+export async function refuseForgottenPast(
+  fs: Fs,
+  { member, forgottenMark }: MemberPaths,
+  self: Parameters<typeof pastForgotten>[0],
+  isForced: boolean,
+): Promise<void> {
+  if ((await fs.stat(forgottenMark)) === undefined) return;
+  if (!isForced) throw pastForgotten(self);
+  await fs.removeTree(forgottenMark);
+  await fs.syncDirectory(member);
+}

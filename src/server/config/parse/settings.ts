@@ -1,0 +1,77 @@
+import { UsageError } from "../../../lib/errors.ts";
+import type { FlagSpec } from "../flags/flag-spec.ts";
+import { serveFlags } from "../flags/flags.ts";
+import {
+  parseBoolean,
+  parseChoice,
+  parseDurationMs,
+  parseInteger,
+  parseList,
+  type RawValue,
+} from "./values.ts";
+
+/** Reads flags by name from what was given, else from their defaults. */
+export class Settings {
+  readonly #values: ReadonlyMap<string, RawValue>;
+
+  constructor(values: ReadonlyMap<string, RawValue>) {
+    this.#values = values;
+  }
+
+  isSet(name: string): boolean {
+    return this.#values.has(name);
+  }
+
+  raw(name: string): RawValue {
+    return this.#values.get(name) ?? { text: specOf(name).default, source: `--${name}` };
+  }
+
+  text(name: string): string {
+    return this.raw(name).text;
+  }
+
+  boolean(name: string): boolean {
+    return parseBoolean(this.raw(name));
+  }
+
+  integer(name: string, bounds: { min: number; max: number }): number {
+    return parseInteger(this.raw(name), bounds);
+  }
+
+  durationMs(name: string): number {
+    return parseDurationMs(this.raw(name));
+  }
+
+  list(name: string): string[] {
+    return parseList(this.raw(name));
+  }
+
+  choice(name: string): string {
+    return parseChoice(this.raw(name), specOf(name));
+  }
+
+  /** What counts, by the names of the flags, for the log: given or not, and not what has no effect. */
+  shown(): Record<string, unknown> {
+    const counting = serveFlags.filter(
+      // The user may have a password behind the name; the log leaves other secrets out by their names.
+      ({ name, support }) => (support === "served" || support === "legacy") && name !== "discovery-user",
+    );
+    const shown = counting.map((spec): [string, unknown] => {
+      const value = spec.support === "legacy" ? { text: spec.default, source: "" } : this.raw(spec.name);
+      return [spec.name, value.text === "" ? undefined : typedValue(value, spec)];
+    });
+    return Object.fromEntries(shown.filter(([, value]) => value !== undefined));
+  }
+}
+
+function typedValue(value: RawValue, { type }: FlagSpec): unknown {
+  if (type === "boolean") return parseBoolean(value);
+  if (type === "integer") return Number(value.text);
+  return type === "urls" ? parseList(value) : value.text;
+}
+
+function specOf(name: string): FlagSpec {
+  const spec = serveFlags.find((flag) => flag.name === name);
+  if (spec === undefined) throw new UsageError(`--${name} is no flag of serve`, "metastore serve --help");
+  return spec;
+}

@@ -1,3 +1,0 @@
-/** The log for people and machines. */
-export { AuditLog } from "./audit-log.ts";
-export { createServerLog, type ServerLog } from "./server-log.ts";

@@ -1,0 +1,83 @@
+import type { Clock } from "../../lib/clock.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { LogFile } from "../../lib/log-file.ts";
+import type { Log, LogFields } from "../../lib/logger.ts";
+import { LogTime } from "./timestamp.ts";
+
+/** Minimum interval between two reports of the same problem in the server's log. */
+const REPORT_INTERVAL_MS = 10_000;
+
+/** The outputs of `--audit-log`. Writes JSON lines, reopens its files on SIGHUP, and counts and logs failures. */
+export class AuditLog {
+  writeErrors = 0;
+  linesDropped = 0;
+  readonly #files = new Map<string, LogFile>();
+  readonly #time: LogTime;
+  readonly #clock: Clock;
+  readonly #logger: Log;
+  readonly #reportedAtMs = new Map<string, number>();
+
+  /** @throws {@link UsageError} if an output cannot be opened. */
+  constructor(outputs: readonly string[], clock: Clock, logger: Log) {
+    this.#time = new LogTime(clock);
+    this.#clock = clock;
+    this.#logger = logger;
+    try {
+      for (const output of new Set(outputs)) this.#files.set(output, this.#open(output));
+    } catch (error) {
+      this.close();
+      const hint = "Set --audit-log to a file that this user owns, or can create.";
+      throw new UsageError(`cannot open the audit log: ${(error as Error).message}`, hint);
+    }
+    process.on("SIGHUP", this.#reopen);
+  }
+
+  write(fields: LogFields): void {
+    const record = { level: "info", ts: this.#time.now(), caller: "audit", ...fields };
+    const line = Buffer.from(`${JSON.stringify(record)}\n`);
+    for (const file of this.#files.values()) file.write(line);
+  }
+
+  close(): void {
+    process.off("SIGHUP", this.#reopen);
+    this.#reportedAtMs.clear();
+    for (const file of this.#files.values()) file.close();
+  }
+
+  #open(output: string): LogFile {
+    return new LogFile(output, this.#clock, {
+      writeFailed: (error) => {
+        this.writeErrors++;
+        this.#report("failed to write the audit log; requests are still served", { output, error });
+      },
+      dropped: (lineCount) => {
+        this.linesDropped += lineCount;
+        this.#report("dropped audit log lines that could not be written", {
+          output,
+          total: this.linesDropped,
+        });
+      },
+    });
+  }
+
+  readonly #reopen = (): void => {
+    for (const [output, file] of this.#files) {
+      try {
+        file.reopen();
+      } catch (error) {
+        this.writeErrors++;
+        this.#logger.error("failed to reopen the audit log; still writing to the previous file", {
+          output,
+          error,
+        });
+      }
+    }
+  };
+
+  #report(message: string, fields: LogFields): void {
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - (this.#reportedAtMs.get(message) ?? Number.NEGATIVE_INFINITY) < REPORT_INTERVAL_MS) return;
+    this.#reportedAtMs.set(message, nowMs);
+    this.#logger.error(message, fields);
+  }
+}

@@ -1,0 +1,201 @@
+import type { LeaseTimeToLiveResponse, Member } from "../../../codec/index.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { RequestError } from "../../../lib/errors.ts";
+import type { Log } from "../../../lib/logger.ts";
+import { minTtlSeconds } from "../../lease/index.ts";
+import type { ConfChangeType, RawNode } from "../../raft/index.ts";
+import {
+  decodeAskedChange,
+  encodeProposedChange,
+  type MemberChange,
+  type StateMachine,
+} from "../../state/index.ts";
+import { VotersToBe } from "../membership/learner-auto-promotion.ts";
+import { MemberChanges, type MemberChangesOptions } from "../membership/member-changes.ts";
+import type { PeerNetwork } from "../peer-network.ts";
+import type { Proposer } from "../proposals/proposer.ts";
+import type { ClientCall, MemberAdded, ServerNode } from "../types.ts";
+import { LeaderOnly } from "./leader-forwarding.ts";
+import { LeaderTransfer } from "./leader-transfer.ts";
+import { LeaseKeeper } from "./lease-manager.ts";
+import { type LeaderWork, RemoteLeader } from "./peer-rpc.ts";
+
+export interface LeadershipOptions {
+  readonly memberId: bigint;
+  readonly raw: RawNode;
+  readonly state: StateMachine;
+  readonly network: PeerNetwork;
+  readonly proposer: Proposer;
+  readonly reconfiguration: Pick<MemberChangesOptions, "isStrict" | "learnersMax">;
+  readonly newMemberId: MemberChangesOptions["newMemberId"];
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly heartbeatMs: number;
+  readonly electionTicks: number;
+  /** Of everything that is asked of the leader. */
+  readonly timeoutMs: number;
+  readonly requestSizeBytesMax: number;
+  readonly propose: ServerNode["propose"];
+  readonly proposeAsLeader: ServerNode["propose"];
+  readonly readBarrier: () => Promise<void>;
+  readonly wake: () => void;
+  readonly isEnded: () => boolean;
+  /** NodeOptions.beforeRenewal */
+  readonly beforeRenewal: (() => Promise<void>) | undefined;
+}
+
+/** What only a leader can do, done here while this member leads, else asked of the one that does: leases, members, handing over. */
+export class Leadership {
+  readonly leases: LeaseKeeper;
+  readonly #options: LeadershipOptions;
+  readonly #changes: MemberChanges;
+  readonly #votersToBe: VotersToBe;
+  readonly #transfer: LeaderTransfer;
+  readonly #only: LeaderOnly;
+  readonly #remote: RemoteLeader;
+
+  constructor(options: LeadershipOptions) {
+    const { memberId, raw, state, network, clock, log, timeoutMs, heartbeatMs, wake, isEnded } = options;
+    const { membership } = state;
+    const connectedSinceMs = (member: bigint): number | undefined => network.connectedSinceMs(member);
+    this.#options = options;
+    this.leases = newLeaseKeeper(options);
+    this.#changes = new MemberChanges({
+      ...{ memberId, membership, newMemberId: options.newMemberId },
+      ...options.reconfiguration,
+      connectedForMs: (member) => {
+        const sinceMs = connectedSinceMs(member);
+        return sinceMs === undefined ? undefined : clock.nowMs() - sinceMs;
+      },
+      raftStatus: () => raw.status(),
+      propose: (type, id, change, call) => this.#askForChange(type, id, change, call),
+    });
+    this.#votersToBe = new VotersToBe({
+      ...{ raw, membership, log },
+      isConnected: (member) => connectedSinceMs(member) !== undefined,
+      promote: (member) => this.#changes.promote(member),
+    });
+    const pollMs = Math.max(1, Math.floor(heartbeatMs / 10));
+    this.#transfer = new LeaderTransfer({ memberId, raw, membership, clock, wake, connectedSinceMs, pollMs });
+    this.#only = new LeaderOnly({ raw, clock, timeoutMs, retryMs: heartbeatMs, isEnded });
+    this.#remote = new RemoteLeader(network, timeoutMs);
+  }
+
+  get promotedTotal(): number {
+    return this.#changes.promotedTotal;
+  }
+
+  /** To be called when another member leads, or none. */
+  leaderChanged(): void {
+    this.#only.leaderChanged();
+  }
+
+  /** Each heartbeat: a learner that is to vote may have caught up. */
+  look(): void {
+    this.#votersToBe.look();
+  }
+
+  /** To the connected voter that has the most of the log; nothing to do without one. Rejects as LeaderTransfer.to. */
+  handOver(timeoutMs: number): Promise<void> {
+    return this.#transfer.away(timeoutMs);
+  }
+
+  moveTo(target: bigint): Promise<void> {
+    return this.#transfer.to(target, this.#options.timeoutMs);
+  }
+
+  add(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
+    return this.#changes.add(peerUrls, isLearner, call);
+  }
+
+  /**
+   * A leader that is removed hands over first: the others could not be sure to learn from it, before it goes, that its
+   * removal is committed, and of two the one that is left could not elect itself.
+   */
+  async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
+    this.#changes.assertRemovable(id);
+    if (id === this.#options.raw.leader) {
+      await this.#only.done(
+        () => this.#transfer.away(this.#options.timeoutMs),
+        (leader) => this.#remote.leaderResign(leader),
+        call,
+      );
+    }
+    return await this.#changes.remove(id, call);
+  }
+
+  update(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
+    return this.#changes.update(id, peerUrls, call);
+  }
+
+  promote(id: bigint, call?: ClientCall): Promise<Member[]> {
+    return this.#only.doneOnce(
+      () => this.#changes.promote(id, call),
+      (leader) => this.#remote.memberPromote(leader, id),
+      call,
+    );
+  }
+
+  renewLease(id: bigint): Promise<number> {
+    return this.#only.doneAgain(
+      () => this.leases.renew(id),
+      (leader) => this.#remote.leaseRenew(leader, id),
+    );
+  }
+
+  leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse> {
+    return this.#only.doneAgain(
+      () => this.leases.timeToLive(id, keys),
+      (leader) => this.#remote.leaseTimeToLive(leader, id, keys),
+    );
+  }
+
+  /** What other members ask for, who take this one for the leader. */
+  get work(): LeaderWork {
+    const only = this.#only;
+    return {
+      leaseRenew: (id) => only.here(() => this.leases.renew(id)),
+      leaseTimeToLive: (id, keys) => only.here(() => this.leases.timeToLive(id, keys)),
+      memberPromote: (id) => only.here(() => this.#changes.promote(id)),
+      memberChange: (change) =>
+        only.here(() => this.#proposeChange(change.type, change.nodeId, decodeAskedChange(change))),
+      leaderResign: () => only.here(() => this.#transfer.away(this.#options.timeoutMs)),
+    };
+  }
+
+  /** The leader alone knows whether another change is under way. */
+  async #askForChange(
+    type: ConfChangeType,
+    nodeId: bigint,
+    change: Omit<MemberChange, "id">,
+    call: ClientCall | undefined,
+  ): Promise<Member[]> {
+    const here = (): Promise<Member[]> => this.#proposeChange(type, nodeId, change);
+    const context = encodeProposedChange(change);
+    return await this.#only.doneOnce(
+      here,
+      (leader) => this.#remote.memberChange(leader, { type, nodeId, context }),
+      call,
+    );
+  }
+
+  #proposeChange(wanted: ConfChangeType, nodeId: bigint, as: Omit<MemberChange, "id">): Promise<Member[]> {
+    // A new leader does not know the current membership yet. LeaderOnly retries on this error.
+    if (this.#options.raw.isApplyingEarlierTerms) return Promise.reject(new RequestError("leaderChanged"));
+    const { type, change } = this.#changes.asProposed(wanted, nodeId, as);
+    return this.#options.proposer.proposeChange(type, nodeId, change);
+  }
+}
+
+function newLeaseKeeper(options: LeadershipOptions): LeaseKeeper {
+  const { memberId, raw, state, clock, log, timeoutMs, requestSizeBytesMax } = options;
+  const { propose, proposeAsLeader, readBarrier, beforeRenewal, electionTicks, heartbeatMs } = options;
+  return new LeaseKeeper({
+    ...{ lessor: state.lessor, clock, log, memberId, timeoutMs, requestSizeBytesMax },
+    ...{ propose, proposeAsLeader, readBarrier, beforeRenewal },
+    isLeaderOf: (term) => raw.isLeader && raw.term === term,
+    loggedIndex: () => raw.lastIndex,
+    appliedIndex: () => state.appliedIndex,
+    minTtlSeconds: minTtlSeconds({ electionTicks, heartbeatIntervalMs: heartbeatMs }),
+  });
+}

@@ -1,0 +1,133 @@
+import {
+  decodeHashKvRequest,
+  decodeHashKvResponse,
+  decodeLeaseKeepAliveRequest,
+  decodeLeaseKeepAliveResponse,
+  decodeLeaseTimeToLiveRequest,
+  decodeLeaseTimeToLiveResponse,
+  decodeMembersResponse,
+  encodeHashKvRequest,
+  encodeHashKvResponse,
+  encodeLeaseKeepAliveRequest,
+  encodeLeaseKeepAliveResponse,
+  encodeLeaseTimeToLiveRequest,
+  encodeLeaseTimeToLiveResponse,
+  encodeMembersResponse,
+  type LeaseTimeToLiveResponse,
+  type Member,
+} from "../../../codec/index.ts";
+import { DecodeError } from "../../../lib/errors.ts";
+import type { ContentHash } from "../../mvcc/index.ts";
+import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
+import type { PeerNetwork } from "../peer-network.ts";
+
+/** What only the leader can answer, and other members ask it for. */
+export interface LeaderWork {
+  leaseRenew(id: bigint): Promise<number>;
+  leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
+  memberPromote(id: bigint): Promise<Member[]>;
+  /** One that the member that asks has checked: `change` without who waits for it. */
+  memberChange(change: ConfChange): Promise<Member[]>;
+  /** Hands leadership to somebody else. */
+  leaderResign(): Promise<void>;
+}
+
+/** What other members ask of this one. */
+export interface PeerWork extends LeaderWork {
+  /** HashKV, once what was committed when it was asked for is applied here. */
+  hashKv(revision: number): Promise<ContentHash>;
+}
+
+const methods = {
+  leaseRenew: "lease-renew",
+  leaseTimeToLive: "lease-time-to-live",
+  memberPromote: "member-promote",
+  memberChange: "member-change",
+  leaderResign: "leader-resign",
+  hashKv: "hash-kv",
+} as const;
+
+/** The leader's work done by another member, over the network. Rejections are the leader's RequestErrors. */
+export class RemoteLeader {
+  readonly #network: PeerNetwork;
+  readonly #timeoutMs: number;
+
+  constructor(network: PeerNetwork, timeoutMs: number) {
+    this.#network = network;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async leaseRenew(leader: bigint, id: bigint): Promise<number> {
+    const bytes = await this.#call(leader, methods.leaseRenew, encodeLeaseKeepAliveRequest({ id }));
+    return decodeLeaseKeepAliveResponse(bytes).ttl;
+  }
+
+  async leaseTimeToLive(leader: bigint, id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse> {
+    const request = encodeLeaseTimeToLiveRequest({ id, keys });
+    return decodeLeaseTimeToLiveResponse(await this.#call(leader, methods.leaseTimeToLive, request));
+  }
+
+  async memberPromote(leader: bigint, id: bigint): Promise<Member[]> {
+    const request = encodeLeaseKeepAliveRequest({ id: BigInt.asIntN(64, id) });
+    return [...decodeMembersResponse(await this.#call(leader, methods.memberPromote, request)).members];
+  }
+
+  async memberChange(leader: bigint, change: ConfChange): Promise<Member[]> {
+    const bytes = await this.#call(leader, methods.memberChange, encodeConfChange(change));
+    return [...decodeMembersResponse(bytes).members];
+  }
+
+  async leaderResign(leader: bigint): Promise<void> {
+    await this.#call(leader, methods.leaderResign, new Uint8Array(0));
+  }
+
+  #call(leader: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
+    return this.#network.call(leader, method, body, this.#timeoutMs);
+  }
+}
+
+/** HashKV of another member. Rejects with what it answers, and where it knows no such question. */
+export async function hashOf(
+  network: PeerNetwork,
+  member: bigint,
+  revision: number,
+  timeoutMs: number,
+): Promise<ContentHash> {
+  const request = encodeHashKvRequest({ revision });
+  return decodeHashKvResponse(await network.call(member, methods.hashKv, request, timeoutMs));
+}
+
+/** Answers what another member asks of this one. Throws DecodeError for what nobody asks. */
+export async function answerCall(work: PeerWork, method: string, body: Uint8Array): Promise<Uint8Array> {
+  switch (method) {
+    case methods.leaseRenew: {
+      const { id } = decodeLeaseKeepAliveRequest(body);
+      return encodeLeaseKeepAliveResponse({ header: undefined, id, ttl: await work.leaseRenew(id) });
+    }
+    case methods.leaseTimeToLive: {
+      const { id, keys } = decodeLeaseTimeToLiveRequest(body);
+      return encodeLeaseTimeToLiveResponse(await work.leaseTimeToLive(id, keys));
+    }
+    case methods.memberPromote: {
+      const { id } = decodeLeaseKeepAliveRequest(body);
+      return encodeMembersResponse({
+        header: undefined,
+        members: await work.memberPromote(BigInt.asUintN(64, id)),
+      });
+    }
+    case methods.memberChange:
+      return encodeMembersResponse({
+        header: undefined,
+        members: await work.memberChange(decodeConfChange(body)),
+      });
+    case methods.leaderResign:
+      await work.leaderResign();
+      return new Uint8Array(0);
+    case methods.hashKv: {
+      const { revision } = decodeHashKvRequest(body);
+      return encodeHashKvResponse({ header: undefined, ...(await work.hashKv(revision)) });
+    }
+    default:
+      throw new DecodeError(`members do not ask each other for ${method}`);
+  }
+}

@@ -1,0 +1,108 @@
+import type { Member } from "../../../codec/index.ts";
+import type { Entry, MemoryLog } from "../../raft/index.ts";
+import {
+  firstMarkIn,
+  hasStarted,
+  type Membership,
+  membershipInLog,
+  pastInLog,
+  type StateMachine,
+} from "../../state/index.ts";
+import type { PeerPast } from "../peer-network.ts";
+
+export interface PastOptions {
+  readonly memberId: bigint;
+  readonly state: StateMachine;
+  /** The durable log. */
+  readonly log: Pick<MemoryLog, "firstIndex" | "lastIndex" | "entries">;
+  readonly recovered: {
+    readonly hardState: { readonly commit: number };
+    readonly entries: readonly Entry[];
+    readonly snapshot: { readonly index: number } | undefined;
+  };
+}
+
+/** Supplies what peer admission needs to know about this member's log and state (`peer/admission/admission.ts`). */
+export class Past implements PeerPast {
+  readonly #options: Omit<PastOptions, "recovered">;
+  readonly #snapshotIndex: number;
+  /** Until the log is applied, which takes a while, and a quorum for its end. */
+  readonly #loggedMark: string;
+  readonly #startedInLog: ReadonlySet<bigint>;
+  /**
+   * What the log held beyond that when it was found may have been replaced since; until that is applied, members may be looked
+   * for where they were before a move.
+   */
+  readonly #commitFound: number;
+
+  constructor({ recovered, ...options }: PastOptions) {
+    this.#options = options;
+    const { hardState, entries, snapshot } = recovered;
+    const { members, clusterMark } = pastInLog(options.state, entries, hardState.commit);
+    this.#snapshotIndex = snapshot?.index ?? 0;
+    this.#loggedMark = clusterMark;
+    this.#commitFound = hardState.commit;
+    this.#startedInLog = new Set(members.filter(hasStarted).map(({ id }) => id));
+  }
+
+  get clusterMark(): string {
+    const { state } = this.#options;
+    return state.isAtBeginning ? this.#loggedMark : state.clusterMark;
+  }
+
+  get markHeld(): string | undefined {
+    const { state, log } = this.#options;
+    if (!state.isAtBeginning) return state.clusterMark;
+    return firstMarkIn(log.entries(log.firstIndex(), log.lastIndex() + 1, Number.POSITIVE_INFINITY));
+  }
+
+  get lastIndex(): number {
+    return this.#options.log.lastIndex();
+  }
+
+  get isRestored(): boolean {
+    return this.#options.state.isAtBeginning && this.#snapshotIndex > 0;
+  }
+
+  /** What has come in since the start counts too before it is known to be committed: its leader may be the one that forgot. */
+  hasStarted(peer: bigint): boolean {
+    const { state, log } = this.#options;
+    const isNamed = (member: Member | undefined): boolean => member !== undefined && hasStarted(member);
+    // Asked with each call to a peer: the log is looked at only for who has yet to serve.
+    if (this.#startedInLog.has(peer) || isNamed(state.membership.get(peer))) return true;
+    const from = Math.max(state.appliedIndex, this.#commitFound) + 1;
+    const last = log.lastIndex();
+    if (from > last) return false;
+    return isNamed(membershipInLog(state, log.entries(from, last + 1, Number.POSITIVE_INFINITY)).get(peer));
+  }
+
+  get isReplayed(): boolean {
+    return this.#options.state.appliedIndex >= this.#commitFound;
+  }
+
+  get hasRemovedMembers(): boolean {
+    return this.#membershipInLog().state().removed.length > 0;
+  }
+
+  get isEmpty(): boolean {
+    const { state, log } = this.#options;
+    return state.appliedIndex >= log.lastIndex() && state.store.currentRevision <= 1;
+  }
+
+  isOnlyVoterWithout(peer: bigint): boolean {
+    const { state, log, memberId } = this.#options;
+    // While a snapshot is installed, the state is older than the start of the log.
+    if (state.appliedIndex + 1 < log.firstIndex()) return false;
+    const membership = this.#membershipInLog();
+    const { voters } = membership.confState();
+    const isOnlyVoter = voters.length === 1 && voters[0] === memberId;
+    return isOnlyVoter && membership.get(peer) === undefined && !membership.isRemoved(peer);
+  }
+
+  /** Returns the membership as it will be when the whole log is applied. */
+  #membershipInLog(): Membership {
+    const { state, log } = this.#options;
+    const [from, last] = [state.appliedIndex + 1, log.lastIndex()];
+    return membershipInLog(state, from > last ? [] : log.entries(from, last + 1, Number.POSITIVE_INFINITY));
+  }
+}

@@ -1,0 +1,54 @@
+import type { PeerCertificate } from "node:tls";
+import { objectionToHost, type TlsSource } from "../../../tls/index.ts";
+import type { Credential } from "./admission.ts";
+
+const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
+
+/** What a certificate of a member may be made out to. */
+export interface CertificateOwner {
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+}
+
+/**
+ * Classifies the certificate of an incoming connection whose chain the TLS listener has already verified.
+ *
+ * @param certificate undefined on a plain-text listener, where the operator has chosen to trust every sender.
+ * @param claimed the member that the sender claims to be.
+ */
+export function credentialOf(
+  tls: TlsSource | undefined,
+  certificate: PeerCertificate | undefined,
+  claimed: CertificateOwner,
+): Credential {
+  if (tls?.rules.isClientCertRequired !== true || tls.rules.isAnyNameTaken === true) return "member";
+  if (certificate === undefined) return "member";
+  const { allowedNames = [], allowedHosts = [] } = tls.rules;
+  // The listener accepts only the certificates on these lists, and the operator has named members there.
+  const isListed = allowedNames.length + allowedHosts.length > 0;
+  const canServe = certificate.ext_key_usage?.includes(SERVER_AUTH_OID) ?? true;
+  // With --peer-client-cert-file, members themselves present certificates that are for client authentication only.
+  if (!isListed && !canServe && tls.material.dialling === undefined) {
+    // The common name of such a certificate is a user name. A subject alternative name still identifies a member that uses the flag.
+    const withoutCommonName = { ...certificate, subject: { ...certificate.subject, CN: "" } };
+    return isCertificateOf(withoutCommonName, claimed) ? "member" : "client";
+  }
+  if (isCertificateOf(certificate, claimed)) return "member";
+  const namesHost = /(^|, )(DNS|IP Address):/.test(certificate.subjectaltname ?? "");
+  return isListed || namesHost ? "host" : "client";
+}
+
+/**
+ * Whether the certificate may be the member's: made out to its name, or to the host of one of its peer URLs, as others that
+ * dial it ask for anyway. Where the connection comes from says nothing: there may be a NAT or a proxy between.
+ */
+export function isCertificateOf(certificate: PeerCertificate, { name, peerUrls }: CertificateOwner): boolean {
+  if (name !== "" && certificate.subject?.CN === name) return true;
+  return peerUrls.some((url) => {
+    if (!URL.canParse(url)) return false;
+    const host = new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
+    return (
+      (host !== "" && certificate.subject?.CN === host) || objectionToHost(host, certificate) === undefined
+    );
+  });
+}

@@ -1,0 +1,194 @@
+import type { Socket } from "node:net";
+import type { Clock, Timer } from "../../../lib/clock.ts";
+import { DecodeError } from "../../../lib/errors.ts";
+import type { Log } from "../../../lib/logger.ts";
+import type { PeerHandler } from "../../node/index.ts";
+import { type Message, messageType } from "../../raft/index.ts";
+import { hexId } from "../http/headers.ts";
+import { type PeerLimits, queueBytesMaxOf } from "../limits.ts";
+import type { Channel, PeerObserver } from "../types.ts";
+import { Calls } from "./calls.ts";
+import { type CallFrame, decodeFrame, encodeFrame } from "./frame.ts";
+import { FrameReader } from "./frame-reader.ts";
+import { StreamWriter } from "./stream-writer.ts";
+
+/** A socket on which the handshake has succeeded. */
+export interface UpgradedSocket {
+  readonly socket: Socket;
+  /** Bytes that arrived together with the handshake. */
+  readonly head: Buffer;
+  readonly channel: Channel;
+  /** The newest cluster version that the process at the other end supports. */
+  readonly versionKnown: number;
+  /** The URL that this member dialled, or undefined if the peer dialled. */
+  readonly url: string | undefined;
+}
+
+export interface ConnectionOptions extends UpgradedSocket {
+  readonly peer: bigint;
+  readonly self: bigint;
+  readonly clock: Clock;
+  readonly limits: PeerLimits;
+  readonly log: Log;
+  readonly observer: PeerObserver;
+  readonly handler: Pick<PeerHandler, "receive" | "answer">;
+  readonly onOversized: (message: Message) => void;
+  /** Called once. `isViolation` means that the peer sent something corrupt or forbidden. */
+  readonly onClosed: (reason: string, isViolation: boolean) => void;
+}
+
+/** Message types that a member may forward to the leader on behalf of another member. */
+const forwardedTypes = new Set<number>([messageType.prop, messageType.readIndex, messageType.transferLeader]);
+
+/**
+ * One connection to a peer, which carries Raft messages and calls in both directions.
+ *
+ * The end that dialled sends pings. Either end closes the connection if nothing arrives for `linkSilenceHeartbeatsMax`
+ * heartbeats, or at the first frame that is corrupt or forbidden.
+ */
+export class Connection {
+  readonly calls: Calls;
+  readonly url: string | undefined;
+  readonly versionKnown: number;
+  readonly sinceMs: number;
+  /** When data last arrived. */
+  heardMs: number;
+  /** Whether a valid frame has arrived, which proves that the connection works. */
+  hasWorked = false;
+  readonly #options: ConnectionOptions;
+  readonly #writer: StreamWriter;
+  readonly #reader: FrameReader;
+  readonly #heartbeat: Timer;
+  #state: "open" | "ending" | "closed" = "open";
+  /** Silence is counted in heartbeats, not in time, so that a pause of this process does not close the connection. */
+  #silentHeartbeats = 0;
+  #pingsSent = 0;
+  /** When the ping was sent that has no response yet. */
+  #pingedAtMs: number | undefined;
+  #lastPingReceived = 0;
+
+  constructor(options: ConnectionOptions) {
+    const { socket, peer, clock, limits, channel, log, observer, handler, onOversized } = options;
+    this.#options = options;
+    this.url = options.url;
+    this.versionKnown = options.versionKnown;
+    this.sinceMs = clock.nowMs();
+    this.heardMs = this.sinceMs;
+    this.#writer = new StreamWriter(socket, {
+      ...{ limits, queueBytesMax: queueBytesMaxOf(channel, limits), onOversized },
+      onSent: (bytes) => observer.sent(peer, bytes),
+    });
+    this.#reader = new FrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
+    this.calls = new Calls({
+      ...{ clock, limits, write: (frame) => this.#writeCall(frame) },
+      execute: (method, body) => handler.answer(peer, method, body),
+      onFailure: (method, error) =>
+        log.error("a call from a peer failed", { peer: hexId(peer), method, error }),
+    });
+    this.#heartbeat = clock.every(limits.linkHeartbeatMs, () => this.#onHeartbeat());
+    socket.setNoDelay(true);
+    socket.setTimeout(0);
+    socket.on("error", (error) => this.close(error.message));
+    for (const event of ["end", "close"])
+      socket.on(event, () => this.close("the peer closed the connection"));
+  }
+
+  /** Starts to deliver what arrives. */
+  start(): void {
+    const { socket, head } = this.#options;
+    if (head.length > 0) this.#onData(head);
+    socket.on("data", (chunk: Buffer) => this.#onData(chunk));
+    this.#ping();
+  }
+
+  /** Queues the message. Returns false if the queue is full or the connection is ending. */
+  send(message: Message): boolean {
+    return this.#state === "open" && this.#writer.enqueue(message);
+  }
+
+  /** Stops delivering, and sends what is queued. The peer then closes the connection. */
+  end(): void {
+    if (this.#state !== "open") return;
+    this.#state = "ending";
+    this.calls.abort("stopped");
+    this.#writer.end();
+  }
+
+  close(reason: string, isViolation = false): void {
+    if (this.#state === "closed") return;
+    this.#state = "closed";
+    this.#heartbeat.cancel();
+    this.#options.socket.destroy();
+    this.calls.abort();
+    this.#options.onClosed(reason, isViolation);
+  }
+
+  #writeCall(call: CallFrame): boolean {
+    const { socket, limits, observer, peer } = this.#options;
+    if (this.#state !== "open" || socket.writableLength > limits.callQueueBytesMax) return false;
+    const frame = encodeFrame({ messages: [], ping: 0, pong: 0, call });
+    socket.write(frame);
+    observer.sent(peer, frame.length);
+    return true;
+  }
+
+  #onHeartbeat(): void {
+    if (this.#state === "open") {
+      // A ping cannot overtake a long frame on a slow link, so the arrival of any data is acknowledged too.
+      if (this.#silentHeartbeats === 0) this.#writer.acknowledge(this.#lastPingReceived);
+      this.#ping();
+    }
+    this.#silentHeartbeats++;
+    if (this.#silentHeartbeats >= this.#options.limits.linkSilenceHeartbeatsMax)
+      this.close("the peer did not respond in time");
+  }
+
+  #ping(): void {
+    if (this.url === undefined || this.#pingedAtMs !== undefined) return;
+    this.#pingedAtMs = this.#options.clock.nowMs();
+    this.#writer.ping(++this.#pingsSent);
+  }
+
+  #onData(chunk: Buffer): void {
+    if (this.#state !== "open") return;
+    const { clock, observer, peer } = this.#options;
+    this.#silentHeartbeats = 0;
+    this.heardMs = clock.nowMs();
+    observer.received(peer, chunk.length);
+    try {
+      this.#reader.push(chunk);
+    } catch (error) {
+      if (!(error instanceof DecodeError)) throw error;
+      this.close(error.message, true);
+    }
+  }
+
+  #onFrame(payload: Buffer): void {
+    if (this.#state !== "open") return;
+    const { limits, peer, self, channel, handler, observer, clock } = this.#options;
+    const { messages, ping, pong, call } = decodeFrame(payload, limits);
+    checkMessages(messages, peer, self);
+    this.hasWorked = true;
+    if (ping > 0) {
+      this.#lastPingReceived = ping;
+      this.#writer.acknowledge(ping);
+    }
+    if (pong === this.#pingsSent && this.#pingedAtMs !== undefined) {
+      // On the bulk stream the round trip would include the time that entries take.
+      if (channel === "urgent") observer.roundTrip(peer, clock.nowMs() - this.#pingedAtMs);
+      this.#pingedAtMs = undefined;
+    }
+    if (messages.length > 0) handler.receive(messages);
+    if (call !== undefined) this.calls.receive(call);
+  }
+}
+
+/** Throws DecodeError for a message that `peer` may not send to `self` on a stream. */
+function checkMessages(messages: readonly Message[], peer: bigint, self: bigint): void {
+  for (const { type, from, to } of messages) {
+    if (to !== self) throw new DecodeError(`a message for member ${hexId(to)} came here`);
+    if (from !== peer && !forwardedTypes.has(type))
+      throw new DecodeError(`a message says that it comes from ${hexId(from)}`);
+    if (type === messageType.snap) throw new DecodeError("a snapshot came without its state");
+  }
+}

@@ -1,0 +1,272 @@
+import type { Clock } from "../../../lib/clock.ts";
+import { RequestError } from "../../../lib/errors.ts";
+import type { Log, LogFields } from "../../../lib/logger.ts";
+import type { Prng } from "../../../lib/prng.ts";
+import type { PeerHandler } from "../../node/index.ts";
+import { type Message, messageType } from "../../raft/index.ts";
+import type { Admission } from "../admission/admission.ts";
+import type { Dialer } from "../http/dialer.ts";
+import { encodeHandshake, type Handshake, hexId } from "../http/headers.ts";
+import type { PeerLimits } from "../limits.ts";
+import { type Channel, channels, type PeerObserver } from "../types.ts";
+import { NOT_EXECUTED } from "./calls.ts";
+import { Connection, type UpgradedSocket } from "./connection.ts";
+import { StreamDialer } from "./stream-dialer.ts";
+
+/** Minimum interval between log lines about a peer's protocol violations. */
+const VIOLATION_LOG_MS = 10_000;
+/** Maximum number of distinct connection errors that are logged between two successful connections. */
+const ERRORS_LOGGED_MAX = 16;
+
+export interface PeerLinkOptions {
+  readonly peer: bigint;
+  readonly self: bigint;
+  readonly admission: Admission;
+  readonly dialer: Dialer;
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly limits: PeerLimits;
+  readonly log: Log;
+  readonly observer: PeerObserver;
+  /** Returns the member's handler. It is undefined until the network has started, and no connection exists before that. */
+  readonly handler: () => PeerHandler | undefined;
+  /** Called when both channels have become available. */
+  readonly onConnected: () => void;
+}
+
+/**
+ * The connections to one peer: for each channel, one that this member dialled and one that the peer dialled.
+ *
+ * Traffic uses the first if it is open and otherwise the second, because an address change or a firewall may allow
+ * connections in one direction only.
+ */
+export class PeerLink {
+  readonly #options: PeerLinkOptions;
+  readonly #dialled = new Map<Channel, Connection>();
+  readonly #accepted = new Map<Channel, Connection>();
+  readonly #dialers = new Map<Channel, StreamDialer>();
+  readonly #errorsLogged = new Set<string>();
+  #memberUrls: readonly string[] = [];
+  /** The URL of the latest successful dial. The membership is often updated before the member actually moves. */
+  #reachedUrls: readonly string[] = [];
+  /** Where the peer said that it listens while this member could not reach it. */
+  #announcedUrls: readonly string[] = [];
+  #isConnected = false;
+  #isClosed = false;
+  #isUnreachableDue = false;
+  #unreachableReportedMs = Number.NEGATIVE_INFINITY;
+  #violationLoggedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: PeerLinkOptions) {
+    this.#options = options;
+  }
+
+  /** The URLs that are known to be the peer's, not counting what it has only announced. */
+  get verifiedUrls(): readonly string[] {
+    return [...this.#reachedUrls, ...this.#memberUrls];
+  }
+
+  /** The URLs to dial, the most promising first. */
+  get urls(): readonly string[] {
+    return [...new Set([...this.verifiedUrls, ...this.#announcedUrls])];
+  }
+
+  /** Since when both channels have been available without interruption. */
+  get connectedSinceMs(): number | undefined {
+    const sinceMs = (connection: Connection | undefined): number => connection?.sinceMs ?? Infinity;
+    const latestMs = Math.max(
+      ...channels.map((each) =>
+        Math.min(sinceMs(this.#dialled.get(each)), sinceMs(this.#accepted.get(each))),
+      ),
+    );
+    return latestMs === Infinity ? undefined : latestMs;
+  }
+
+  /** The time since data last arrived, or undefined if no connection is open. */
+  get silenceMs(): number | undefined {
+    const heardMs = this.#connections.map((connection) => connection.heardMs);
+    return heardMs.length === 0 ? undefined : this.#options.clock.nowMs() - Math.max(...heardMs);
+  }
+
+  /** See `PeerNetwork.versionKnown`. */
+  get versionKnown(): number | undefined {
+    return this.#isConnected ? this.#connectionFor("bulk")?.versionKnown : undefined;
+  }
+
+  get #connections(): Connection[] {
+    return [...this.#dialled.values(), ...this.#accepted.values()];
+  }
+
+  #connectionFor(channel: Channel): Connection | undefined {
+    return this.#dialled.get(channel) ?? this.#accepted.get(channel);
+  }
+
+  /** Sets the peer's URLs according to the membership. Open connections are kept. */
+  setUrls(urls: readonly string[]): void {
+    if (urls.join() !== this.#memberUrls.join()) this.#errorsLogged.clear();
+    this.#memberUrls = urls;
+  }
+
+  /** Adds URLs from the peer's handshake, which are dialled until a dial succeeds. */
+  announce(urls: readonly string[]): void {
+    if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
+  }
+
+  /** Starts to dial the peer, unless that has already begun. */
+  start(): void {
+    if (this.#dialers.size > 0) return;
+    const { peer, admission, dialer, clock, prng, limits, handler } = this.#options;
+    for (const channel of channels) {
+      const streamDialer = new StreamDialer({
+        ...{ channel, dialer, clock, prng, limits, urls: () => this.urls },
+        headers: () => encodeHandshake(admission.handshakeFor(peer)),
+        checkResponse: (url, handshake, status) => this.#checkResponse(url, handshake, status),
+        onConnected: (upgraded) => this.attach(upgraded),
+        onFailed: (url, reason) => this.#logFailure(channel, url, reason),
+        // A peer that is still connected is not gone, whatever its addresses suggest.
+        onGone: () => this.#accepted.size === 0 && handler()?.gone(peer),
+      });
+      this.#dialers.set(channel, streamDialer);
+      streamDialer.start();
+    }
+  }
+
+  send(message: Message): void {
+    if (this.#connectionFor(channelOf(message))?.send(message) === true) return;
+    const { observer, peer } = this.#options;
+    if (message.type === messageType.heartbeat) observer.heartbeatFailed(peer);
+    observer.sendFailed(peer);
+    this.#reportUnreachable();
+  }
+
+  call(method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+    const calls = this.#connectionFor("urgent")?.calls;
+    return calls?.call(method, body, timeoutMs) ?? Promise.reject(new RequestError(NOT_EXECUTED));
+  }
+
+  /** Takes over an admitted socket. It replaces an earlier one of the same channel and direction. */
+  attach(upgraded: UpgradedSocket): void {
+    const { peer, self, clock, limits, log, observer, handler } = this.#options;
+    const { channel, url } = upgraded;
+    const connections = url === undefined ? this.#accepted : this.#dialled;
+    const fields = {
+      peer: hexId(peer),
+      stream: channel,
+      ...(url === undefined ? { by: "the peer" } : { url }),
+    };
+    const connection: Connection = new Connection({
+      ...{ ...upgraded, peer, self, clock, limits, log, observer, handler: handler() as PeerHandler },
+      onOversized: ({ type, entries }) => {
+        log.error("a message is too large for any frame and was dropped", {
+          ...fields,
+          type,
+          entries: entries.length,
+        });
+        observer.sendFailed(peer);
+        this.#reportUnreachable();
+      },
+      onClosed: (reason, isViolation) => {
+        const wasInUse = this.#connectionFor(channel) === connection;
+        if (connections.get(channel) === connection) connections.delete(channel);
+        if (isViolation) this.#reportViolation(reason);
+        this.#connectionsChanged({ ...fields, reason });
+        if (wasInUse) this.#reportUnreachable();
+        if (url !== undefined) this.#dialers.get(channel)?.restart(connection.hasWorked);
+      },
+    });
+    const previous = connections.get(channel);
+    connections.set(channel, connection);
+    previous?.close("the peer has connected again");
+    if (url !== undefined) [this.#reachedUrls, this.#announcedUrls] = [[url], []];
+    this.#connectionsChanged(fields);
+    connection.start();
+  }
+
+  /** Closes all connections. Dialling continues unless the link has ended. */
+  disconnect(reason: string): void {
+    for (const connection of this.#connections) connection.close(reason);
+  }
+
+  /** Stops dialling, and lets the connections send what is queued. */
+  end(): void {
+    this.#stopDialling();
+    for (const connection of this.#connections) connection.end();
+  }
+
+  /** Stops dialling, and closes the connections immediately. */
+  close(reason: string): void {
+    this.#stopDialling();
+    this.disconnect(reason);
+  }
+
+  #stopDialling(): void {
+    this.#isClosed = true;
+    for (const dialer of this.#dialers.values()) dialer.stop();
+    this.#dialers.clear();
+  }
+
+  #checkResponse(url: string, handshake: Handshake, status: number): string | undefined {
+    const { peer, admission, handler } = this.#options;
+    const verdict = admission.checkResponse(peer, handshake, status, this.#memberUrls.includes(url));
+    if (verdict?.isAdmitted === true) {
+      if (verdict.replacesProcess) this.disconnect("a new process has replaced the peer");
+      return undefined;
+    }
+    if (verdict?.stop !== undefined) handler()?.mustStop(verdict.stop);
+    return verdict?.message;
+  }
+
+  #connectionsChanged(fields: LogFields): void {
+    const { peer, log, observer, onConnected } = this.#options;
+    const isConnected = this.connectedSinceMs !== undefined;
+    this.#unreachableReportedMs = Number.NEGATIVE_INFINITY;
+    if (isConnected === this.#isConnected) return;
+    this.#isConnected = isConnected;
+    if (isConnected) {
+      this.#errorsLogged.clear();
+      observer.connected(peer);
+      log.info("connected to peer", fields);
+      onConnected();
+    } else {
+      observer.disconnected(peer);
+      if (!this.#isClosed) log.warn("lost the connection to peer", fields);
+    }
+  }
+
+  #logFailure(stream: Channel, url: string, reason: string): void {
+    const { log, peer } = this.#options;
+    const key = `${url} ${reason}`;
+    if (this.#errorsLogged.size >= ERRORS_LOGGED_MAX || this.#errorsLogged.has(key)) return;
+    this.#errorsLogged.add(key);
+    log.warn("cannot connect to peer; trying again", { peer: hexId(peer), stream, url, reason });
+  }
+
+  #reportViolation(reason: string): void {
+    const { peer, log, observer, clock } = this.#options;
+    observer.receiveFailed(peer);
+    if (clock.nowMs() - this.#violationLoggedMs < VIOLATION_LOG_MS) return;
+    this.#violationLoggedMs = clock.nowMs();
+    log.error("closed a stream on which a peer sent what it may not", { peer: hexId(peer), reason });
+  }
+
+  /** The report is deferred because the handler may send again. */
+  #reportUnreachable(): void {
+    const { peer, clock, limits, handler } = this.#options;
+    if (this.#isUnreachableDue || this.#isClosed) return;
+    if (clock.nowMs() - this.#unreachableReportedMs < limits.unreachableIntervalMs) return;
+    this.#isUnreachableDue = true;
+    clock.defer(() => {
+      this.#isUnreachableDue = false;
+      this.#unreachableReportedMs = clock.nowMs();
+      if (!this.#isClosed) handler()?.unreachable(peer);
+    });
+  }
+}
+
+/**
+ * All of the log on one stream, the empty appends too: one that overtook entries would be taken for a gap. Everything
+ * else is small and in a hurry.
+ */
+function channelOf(message: Message): Channel {
+  return message.type === messageType.app || message.type === messageType.prop ? "bulk" : "urgent";
+}

@@ -1,0 +1,137 @@
+import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
+import type { Socket } from "node:net";
+import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Prng } from "../../../lib/prng.ts";
+import { type Dialer, readRefusal } from "../http/dialer.ts";
+import { CHANNEL_HEADER, decodeHandshake, type Handshake, paths, STREAM_PROTOCOL } from "../http/headers.ts";
+import type { PeerLimits } from "../limits.ts";
+import type { Channel } from "../types.ts";
+import type { UpgradedSocket } from "./connection.ts";
+
+export interface StreamDialerOptions {
+  readonly channel: Channel;
+  /** Returns the URLs to try, the most promising first. */
+  readonly urls: () => readonly string[];
+  readonly dialer: Dialer;
+  readonly headers: () => OutgoingHttpHeaders;
+  /** Evaluates a response. Returns the reason if the peer is not admitted. */
+  readonly checkResponse: (url: string, handshake: Handshake, status: number) => string | undefined;
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly limits: PeerLimits;
+  readonly onConnected: (upgraded: UpgradedSocket) => void;
+  readonly onFailed: (url: string, reason: string) => void;
+  /** Every URL has refused the connection, so no process listens there. */
+  readonly onGone: () => void;
+}
+
+/**
+ * Dials one stream to a peer until it is connected.
+ *
+ * Attempts on different URLs overlap, so a URL that drops packets delays the next one by `dialStaggerMs` and not by
+ * `dialTimeoutMs`.
+ */
+export class StreamDialer {
+  readonly #options: StreamDialerOptions;
+  readonly #attempts = new Map<string, ClientRequest>();
+  /** URLs whose latest attempt ended with ECONNREFUSED. */
+  readonly #refused = new Set<string>();
+  #timer: Timer | undefined;
+  #nextUrl = 0;
+  /** Number of failures since the last connection that worked. */
+  #failures = 0;
+
+  constructor(options: StreamDialerOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    const { urls: currentUrls, clock, limits } = this.#options;
+    const urls = currentUrls();
+    this.#timer = clock.after(limits.dialStaggerMs, () => this.start());
+    for (let tried = 0; tried < urls.length; tried++) {
+      const url = urls[this.#nextUrl++ % urls.length] as string;
+      if (this.#attempts.has(url)) continue;
+      try {
+        this.#attempt(url);
+      } catch (error) {
+        this.#failed(url, error as Error);
+      }
+      return;
+    }
+  }
+
+  /** Dials again after the connection has closed. The backoff continues if the connection never worked. */
+  restart(hasWorked: boolean): void {
+    if (hasWorked) this.#failures = 0;
+    this.#nextUrl = 0;
+    this.#retryLater();
+  }
+
+  stop(): void {
+    const requests = [...this.#attempts.values()];
+    this.#timer?.cancel();
+    this.#attempts.clear();
+    this.#refused.clear();
+    for (const request of requests) request.destroy();
+  }
+
+  /** Throws if the URL is invalid. */
+  #attempt(url: string): void {
+    const { dialer, channel, clock, limits, checkResponse, onConnected } = this.#options;
+    const upgrade = { Connection: "Upgrade", Upgrade: STREAM_PROTOCOL, [CHANNEL_HEADER]: channel };
+    const headers = { ...this.#options.headers(), ...upgrade };
+    const request = dialer.request({ url, method: "GET", path: paths.stream, headers });
+    this.#attempts.set(url, request);
+    const timer = clock.after(limits.dialTimeoutMs, () => request.destroy(new Error("no response in time")));
+    /** Returns false if the attempt has already ended or was cancelled. */
+    const finish = (): boolean => {
+      timer.cancel();
+      return this.#attempts.get(url) === request && this.#attempts.delete(url);
+    };
+    const fail = (error: Error): void => void (finish() && this.#failed(url, error));
+    request.on("error", fail);
+    request.on("close", () => fail(new Error("the connection was closed")));
+    request.on("response", (response) => {
+      const status = response.statusCode ?? 0;
+      // Status 101 without an upgrade is not an acceptance.
+      if (status !== 101) checkResponse(url, decodeHandshake(response.headers), status);
+      readRefusal(response, (text) => fail(new Error(`answered ${status}${text === "" ? "" : `: ${text}`}`)));
+    });
+    request.on("upgrade", (response, socket: Socket, head) => {
+      socket.on("error", () => {});
+      if (!finish()) return void socket.destroy();
+      const handshake = decodeHandshake(response.headers);
+      const reason = checkResponse(url, handshake, 101);
+      if (reason === undefined) {
+        this.stop();
+        onConnected({ socket, head, channel, url, versionKnown: handshake.versionKnown });
+      } else {
+        socket.destroy();
+        this.#failed(url, new Error(reason));
+      }
+    });
+    request.end();
+  }
+
+  #failed(url: string, error: NodeJS.ErrnoException): void {
+    const { urls, onFailed, onGone } = this.#options;
+    this.#retryLater();
+    onFailed(url, error.message);
+    if (error.code === "ECONNREFUSED") this.#refused.add(url);
+    else this.#refused.delete(url);
+    if (urls().every((each) => this.#refused.has(each))) onGone();
+  }
+
+  /** Pauses after each round over all URLs, with exponential backoff and jitter. */
+  #retryLater(): void {
+    const { clock, prng, limits, urls } = this.#options;
+    const urlCount = Math.max(1, urls().length);
+    const rounds = Math.floor(this.#failures / urlCount);
+    const isRoundOver = ++this.#failures % urlCount === 0;
+    const pauseMs = Math.min(limits.redialMsMax, limits.redialMsMin * 2 ** Math.min(rounds, 16));
+    const delayMs = isRoundOver ? pauseMs / 2 + (prng.below(1_000) / 1_000) * (pauseMs / 2) : 0;
+    this.#timer?.cancel();
+    this.#timer = clock.after(delayMs, () => this.start());
+  }
+}

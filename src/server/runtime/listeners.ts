@@ -1,0 +1,201 @@
+import { join } from "node:path";
+import type { Clock } from "../../lib/clock.ts";
+import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
+import { type Fs, freeBytesAt } from "../../lib/fs/fs.ts";
+import { limits } from "../../lib/limits.ts";
+import type { Log } from "../../lib/logger.ts";
+import type { TlsSource } from "../../tls/index.ts";
+import type { HttpEndpoint } from "../api/http/index.ts";
+import {
+  BackupSpace,
+  ConnectionRoom,
+  clientConnectionsMax,
+  createMethodTable,
+  createWireTransport,
+  EarlyPort,
+  headerDebugText,
+  Operations,
+  StreamLimit,
+  streamsMaxOf,
+  type Transport,
+  type ListenAddress as TransportAddress,
+  type TransportOptions,
+  tellingSlowRequests,
+  type WritesAnswered,
+} from "../api/index.ts";
+import type { Config, ListenAddress } from "../config/index.ts";
+import { AuditLog } from "../logging/index.ts";
+import type { ServerMetrics } from "../metrics/index.ts";
+import type { ServerNode } from "../node/index.ts";
+import { readAuthentication } from "../secrets/jwt-keys.ts";
+import type { Tracing } from "../tracing/tracing.ts";
+import { HttpDoors, type HttpDoorsOptions, type HttpSurface } from "./http-handlers.ts";
+
+/** Where a running server answers: HOST:PORT, or [IPv6]:PORT, with the ports in use, or the URL of a unix socket. */
+export interface ServerAddresses {
+  /** gRPC, with HTTP beside it on the same port. */
+  readonly client: readonly string[];
+  /** The plain key API (--port). */
+  readonly keys: string | undefined;
+  readonly metrics: readonly string[];
+}
+
+export interface Listeners {
+  readonly addresses: ServerAddresses;
+  /** The ports in use, in the order of Config.clientListeners. */
+  readonly clientPorts: readonly number[];
+  /** Takes nothing new, lets what runs end within `graceMs`, and what is written then until `writesAnswered`. */
+  close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void>;
+}
+
+export interface ListenersOptions {
+  readonly node: ServerNode;
+  readonly config: Config;
+  readonly metrics: ServerMetrics;
+  readonly tls: TlsSource | undefined;
+  readonly tracer: Tracing["tracer"] | undefined;
+  readonly earlyPorts?: EarlyPorts;
+  /** Runs once the metrics URLs are served. The other listeners open when it resolves, as in etcd. */
+  readonly beforeClients?: () => Promise<void>;
+  readonly fs: Fs;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** In the order of Config.clientListeners; undefined where one is not open yet. */
+export type EarlyPorts = readonly (EarlyPort | undefined)[];
+
+/** Opens the TCP ports of gRPC, at which clients wait for openListeners. */
+export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Log): Promise<EarlyPorts> {
+  const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
+  return Promise.all(
+    clientListeners.map((at) => (at.path === undefined ? EarlyPort.open(at, room, clock) : undefined)),
+  );
+}
+
+/** Opens every listener of the configuration; when one cannot be opened, closes the others and rejects. */
+export async function openListeners(options: ListenersOptions): Promise<Listeners> {
+  const { node, config, metrics, tls, tracer, fs, clock, log } = options;
+  const { electionTimeoutMs, txnOpsMax } = config;
+  const authentication = await readAuthentication(fs, config.authentication);
+  const operations = new Operations(node, { electionTimeoutMs, txnOpsMax, authentication, clock, log });
+  const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
+  const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
+  const auditLog = openAuditLog(options);
+  const methods = createMethodTable(operations, {
+    ...{ txnOpsMax, auditLog, tracer, clock, log },
+    requestBytesMax: config.requestSizeBytesMax,
+    backupSpace: new BackupSpace(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
+  });
+  const shared = { operations, methods, config, metrics, auditLog, tls, room, streamLimit, clock, log };
+  const doors = new HttpDoors(shared);
+  const beside = config.clientHttpListeners.length === 0 ? doors.open("client", undefined) : undefined;
+  const transport = createTransport(shared, beside, options.earlyPorts ?? []);
+  const separate = separateDoors(config).map(({ at, surface }) => ({
+    ...{ at, surface, port: at.port },
+    endpoint: doors.open(surface, at),
+  }));
+  const close = async (graceMs: number, writesAnswered?: WritesAnswered): Promise<void> => {
+    doors.close();
+    await Promise.all([
+      transport.close(graceMs, writesAnswered),
+      beside?.close(graceMs, writesAnswered),
+      ...separate.map((each) => each.endpoint.close(graceMs, writesAnswered)),
+    ]);
+    operations.credentials.close();
+    auditLog?.close();
+  };
+  try {
+    for (const each of separate) if (each.surface === "metrics") each.port = await each.endpoint.listen();
+    await options.beforeClients?.();
+    await transport.listen();
+    for (const each of separate) if (each.surface !== "metrics") each.port = await each.endpoint.listen();
+  } catch (error) {
+    await close(0);
+    throw error;
+  }
+  doors.loadSoon();
+  for (const [i, at] of config.clientListeners.entries()) {
+    const address = shown(at, transport.ports[i] ?? at.port);
+    log.info(`serving client traffic ${at.isTls ? "with" : "without"} TLS`, { address });
+  }
+  return {
+    addresses: addressesInUse(config, transport.ports, separate),
+    clientPorts: transport.ports,
+    close,
+  };
+}
+
+function addressesInUse(
+  { clientListeners }: Config,
+  clientPorts: readonly number[],
+  separate: readonly { readonly at: ListenAddress; readonly surface: HttpSurface; readonly port: number }[],
+): ServerAddresses {
+  const shownOf = (surface: HttpSurface): string[] =>
+    separate.filter((each) => each.surface === surface).map((each) => shown(each.at, each.port));
+  return {
+    client: clientListeners.map((at, i) => shown(at, clientPorts[i] ?? at.port)),
+    keys: shownOf("keys")[0],
+    metrics: shownOf("metrics"),
+  };
+}
+
+/** Returns undefined if `--audit-log` is not set. */
+function openAuditLog({ config, metrics, clock, log }: ListenersOptions): AuditLog | undefined {
+  if (config.auditOutputs.length === 0) return undefined;
+  const auditLog = new AuditLog(config.auditOutputs, clock, log);
+  metrics.observeAudit(auditLog);
+  return auditLog;
+}
+
+/** gRPC. `beside`: serves the connections on its port that speak HTTP/1.1; undefined: they are closed. */
+function createTransport(
+  { methods, config, metrics, tls, room, streamLimit, clock, log }: HttpDoorsOptions,
+  beside: HttpEndpoint | undefined,
+  earlyPorts: EarlyPorts,
+): Transport {
+  return createWireTransport(methods, {
+    ...addressesOf(config, tls, earlyPorts),
+    messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
+    headerBytesMax: limits.headerBytesMax,
+    concurrentStreamsMax: config.concurrentStreamsMax,
+    keepalive: config.keepalive,
+    onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
+    onHttp1: beside === undefined ? undefined : (socket) => beside.serve(socket),
+    observer: tellingSlowRequests(metrics.transport, {
+      slowMs: config.slowRequestMs,
+      isUnary: (path) => methods.get(path)?.kind === "unary",
+      ...{ clock, log },
+    }),
+    ...{ room, streamLimit, clock, log },
+  });
+}
+
+/** Where gRPC listens. */
+function addressesOf(
+  { clientListeners }: Config,
+  tls: TlsSource | undefined,
+  earlyPorts: EarlyPorts,
+): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
+  const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, isPlainToo }, i) => ({
+    ...{ host, port, path, isPlainToo },
+    tls: isTls ? tls : undefined,
+    early: earlyPorts[i],
+  }));
+  if (first === undefined) throw new Error("a server has a client listener");
+  return { ...first, alsoListen };
+}
+
+/** What has a port of its own beside gRPC's. */
+function separateDoors(config: Config): { readonly at: ListenAddress; readonly surface: HttpSurface }[] {
+  return [
+    ...config.clientHttpListeners.map((at) => ({ at, surface: "client" as const })),
+    ...(config.keyApiListener === undefined ? [] : [{ at: config.keyApiListener, surface: "keys" as const }]),
+    ...config.metricsListeners.map((at) => ({ at, surface: "metrics" as const })),
+  ];
+}
+
+function shown(at: ListenAddress, port: number): string {
+  if (at.path !== undefined) return at.url;
+  return `${at.host.includes(":") ? `[${at.host}]` : at.host}:${port}`;
+}

@@ -1,0 +1,27 @@
+import { UsageError } from "../../lib/errors.ts";
+import { readWhole } from "../../lib/fs/file-operations.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
+import type { AuthenticationSettings } from "../api/index.ts";
+import type { AuthenticationConfig } from "../config/index.ts";
+
+/** The keys that --auth-token=jwt,... names. Throws UsageError when one cannot be read. */
+export async function readAuthentication(
+  fs: Fs,
+  { jwt, ...rest }: AuthenticationConfig,
+): Promise<AuthenticationSettings> {
+  if (jwt === undefined) return { ...rest, jwt };
+  const { signMethod, ttlMs, publicKeyFile, privateKeyFile } = jwt;
+  const publicKey = await readKey(fs, publicKeyFile);
+  const privateKey = await readKey(fs, privateKeyFile);
+  return { ...rest, jwt: { signMethod, ttlMs, publicKey, privateKey } };
+}
+
+async function readKey(fs: Fs, path: string | undefined): Promise<Buffer | undefined> {
+  if (path === undefined) return undefined;
+  try {
+    return await readWhole(fs, path);
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new UsageError(`--auth-token: ${reason}`, "Name files that this user may read.");
+  }
+}

@@ -1,0 +1,30 @@
+import { join, resolve } from "node:path";
+import { StorageFailure } from "../../../../lib/errors.ts";
+import { copyOrLink, type Fs } from "../../../../lib/fs/fs.ts";
+import { secretUint32 } from "../../../../lib/secure-random.ts";
+
+/**
+ * Makes a disposable copy of the RocksDB database at `path` in a new directory below `parent`, and returns that directory.
+ * Opening and writing the copy leaves the original unchanged. Table files are never modified, so they are only linked.
+ *
+ * @throws {@link StorageFailure} if the copy cannot be made.
+ */
+export async function makeScratchCopy(fs: Fs, path: string, parent: string): Promise<string> {
+  const copy = join(parent, `metastore-scratch-${secretUint32().toString(16)}${secretUint32().toString(16)}`);
+  try {
+    await fs.createDirectory(copy);
+    // A member that was restored and never started has no database directory yet.
+    const names = (await fs.stat(path)) === undefined ? [] : await fs.readDirectory(path);
+    for (const name of names.filter((each) => /\.sst$|^CURRENT$|^MANIFEST-/.test(each))) {
+      await copyOrLink(resolve(path, name), join(copy, name), name.endsWith(".sst"));
+    }
+    return copy;
+  } catch (error) {
+    await fs.removeTree(copy).catch(() => undefined);
+    throw new StorageFailure(
+      `cannot make a temporary copy of the database ${path} in ${parent}: ${(error as Error).message}`,
+      "Check the permissions of both directories and the free disk space.",
+      { cause: error },
+    );
+  }
+}

@@ -1,0 +1,37 @@
+import { isIP } from "node:net";
+import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
+import { trustAnchorOptions } from "../lib/trust-anchors.ts";
+import { protocolOf, type TlsSource } from "./source.ts";
+import { admitConnection, objectionToHost } from "./verify-peer.ts";
+
+/**
+ * Opens a TLS connection with the source's current material. If the server's certificate is rejected, the socket is destroyed with
+ * an error before any data is sent. Without a source, no certificate is presented and Node's default roots are trusted.
+ *
+ * `options` must not contain a session to resume, because Node would not verify the certificate again.
+ */
+export function connectTls(source: TlsSource | undefined, options: ConnectionOptions): TLSSocket {
+  const { host = "localhost" } = options;
+  const common = {
+    ...options,
+    servername: isIP(host) === 0 ? host : "",
+    checkServerIdentity: objectionToHost,
+  };
+  if (source === undefined) return connect({ ...common, minVersion: "TLSv1.2" });
+  const { material, rules } = source;
+  const { cert, key } = material.dialling ?? material;
+  const rejectUnauthorized = rules.isSelfSigned !== true;
+  const socket = connect({
+    ...common,
+    cert,
+    key,
+    rejectUnauthorized,
+    ...trustAnchorOptions(material.ca),
+    ...protocolOf(rules),
+  });
+  if (!rejectUnauthorized) return socket;
+  return socket.once("secureConnect", () => {
+    const reason = admitConnection(socket, source, material);
+    if (reason !== undefined) socket.destroy(new Error(reason));
+  });
+}

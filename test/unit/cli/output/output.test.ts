@@ -1,0 +1,170 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { toJsonField, toLine } from "../../../../src/cli/output/escape.ts";
+import { toHexId } from "../../../../src/cli/output/json-records.ts";
+import { Output, type OutputFormat, wantsColor } from "../../../../src/cli/output/output.ts";
+import { countText } from "../../../../src/cli/output/pluralize.ts";
+import { formatSize, formatTable } from "../../../../src/cli/output/table.ts";
+
+function capture(format: OutputFormat, isTerminal: boolean, isQuiet = false, columns = 20) {
+  const written = { stdout: "", stderr: "" };
+  const stream = (name: "stdout" | "stderr") => ({
+    isTTY: isTerminal,
+    columns,
+    write: (chunk: string | Uint8Array) => {
+      written[name] += typeof chunk === "string" ? chunk : Buffer.from(chunk).toString("latin1");
+      return true;
+    },
+  });
+  const out = new Output({ format, isColored: false, isQuiet }, stream("stdout"), stream("stderr"));
+  return { out, written };
+}
+
+describe("output", () => {
+  it("puts remarks on stderr, for people at a terminal only", () => {
+    for (const [format, isTerminal, isQuiet, expected] of [
+      ["table", true, false, "rev 1\n"],
+      ["simple", false, false, ""],
+      ["json", true, false, ""],
+      ["table", true, true, ""],
+    ] as const) {
+      const { out, written } = capture(format, isTerminal, isQuiet);
+      out.remark("rev 1");
+      assert.deepEqual(written, { stdout: "", stderr: expected });
+    }
+  });
+
+  it("prints JSON on one line in a pipe and indented on a terminal", async () => {
+    const piped = capture("json", false);
+    await piped.out.json({ a: 1 });
+    assert.equal(piped.written.stdout, '{"a":1}\n');
+    const terminal = capture("json", true);
+    await terminal.out.json({ a: 1 });
+    assert.equal(terminal.written.stdout, '{\n  "a": 1\n}\n');
+    const lines = capture("jsonl", true);
+    await lines.out.json({ a: 1 });
+    assert.equal(lines.written.stdout, '{"a":1}\n');
+  });
+
+  it("has nothing that a terminal obeys in text, tables and JSON; in a pipe it is as it was given", async () => {
+    const text = "n1\u001b[2J\u009b2J\u202e";
+    for (const isTerminal of [true, false]) {
+      const { out, written } = capture("jsonl", isTerminal);
+      await out.line(text);
+      await out.table(["NAME"], [[text]]);
+      await out.json({ text });
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: that there are none is the promise
+      assert.equal(/[\u001b\u009b\u202e]/.test(written.stdout), !isTerminal);
+      assert.deepEqual(JSON.parse(written.stdout.trimEnd().split("\n").at(-1)!), { text });
+    }
+  });
+
+  it("passes bytes through unchanged and waits for a slow reader", async () => {
+    let drain: (() => void) | undefined;
+    const stdout = {
+      write: (_chunk: string | Uint8Array, onWritten?: () => void) => {
+        drain = onWritten;
+        return false;
+      },
+    };
+    const out = new Output({ format: "simple", isColored: false, isQuiet: false }, stdout, stdout);
+    let isDone = false;
+    const written = out.bytes(Buffer.from([0xff])).then(() => {
+      isDone = true;
+    });
+    await Promise.resolve();
+    assert.equal(isDone, false);
+    drain?.();
+    await written;
+  });
+
+  it("uses colours on a terminal, unless NO_COLOR or a dumb terminal say no", () => {
+    assert.equal(wantsColor(true, {}), true);
+    assert.equal(wantsColor(false, {}), false);
+    assert.equal(wantsColor(true, { NO_COLOR: "1" }), false);
+    assert.equal(wantsColor(true, { TERM: "dumb" }), false);
+  });
+});
+
+describe("a table", () => {
+  it("aligns its columns and cuts lines at the terminal's width", () => {
+    const rows = [
+      ["a", "1"],
+      ["long name", "2"],
+    ];
+    assert.equal(formatTable(["NAME", "N"], rows), "NAME       N\na          1\nlong name  2\n");
+    assert.equal(formatTable(["NAME", "N"], rows, 8).split("\n")[2], "long na…");
+  });
+
+  it("has room for as many rows as a store has keys", () => {
+    const rows = Array.from({ length: 200_000 }, (_, i) => [String(i), "v"]);
+    assert.equal(formatTable(["KEY", "VALUE"], rows).split("\n", 2)[1], "0       v");
+  });
+
+  it("is whole on a terminal that does not know how wide it is", async () => {
+    const { out, written } = capture("table", true, false, 0);
+    await out.table(["KEY", "VALUE"], [["a", "1"]]);
+    assert.equal(written.stdout, "KEY  VALUE\na    1\n");
+  });
+
+  it("counts one thing as one", () => {
+    assert.deepEqual(
+      [0, 1, 2].map((count) => countText(count, "lease")),
+      ["0 leases", "1 lease", "2 leases"],
+    );
+  });
+
+  it("prints sizes in decimal units", () => {
+    assert.deepEqual([0, 999, 1_000, 20_480, 2_100_000_000].map(formatSize), [
+      "0 B",
+      "999 B",
+      "1.0 kB",
+      "20 kB",
+      "2.1 GB",
+    ]);
+  });
+});
+
+describe("bytes as text", () => {
+  it("are one line without tabs, whatever they are", () => {
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
+        // biome-ignore lint/suspicious/noControlCharactersInRegex: that there are none is the promise
+        assert.doesNotMatch(toLine(Buffer.from(bytes)), /[\u0000-\u001f\u007f]/);
+      }),
+    );
+    assert.equal(toLine(Buffer.from("naïve ✓ a\\b\t")), "naïve ✓ a\\\\b\\t");
+    assert.equal(toLine(Buffer.from([0x61, 0xff])), "a\\xff");
+    // A control character is not the byte that it is called by.
+    assert.equal(toLine(Buffer.from("\u0085\u2028")), "\\xc2\\x85\\xe2\\x80\\xa8");
+    assert.equal(toLine(Buffer.from([0x85])), "\\x85");
+  });
+
+  it("differ when the bytes differ", () => {
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ maxLength: 6 }), (left, right) => {
+        const isSame = Buffer.compare(left, right) === 0;
+        assert.equal(toLine(Buffer.from(left)) === toLine(Buffer.from(right)), isSame);
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+
+  it("are text in JSON when they are UTF-8, and base64 under another name when not", () => {
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
+        const field = toJsonField("value", Buffer.from(bytes));
+        const back =
+          "valueB64" in field
+            ? Buffer.from(field["valueB64"]!, "base64")
+            : Buffer.from(JSON.parse(JSON.stringify(field["value"])) as string, "utf8");
+        assert.deepEqual(back, Buffer.from(bytes));
+      }),
+    );
+  });
+
+  it("of ids are hexadecimal, negative ones as unsigned", () => {
+    assert.equal(toHexId(0n), "0");
+    assert.equal(toHexId(-1n), "ffffffffffffffff");
+  });
+});

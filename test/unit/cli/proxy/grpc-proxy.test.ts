@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type ClientHttp2Session, connect, createSecureServer } from "node:http2";
+import { GrpcProxy } from "../../../../src/cli/proxy/grpc-proxy.ts";
+import { ProxyUpstream } from "../../../../src/cli/proxy/proxy-upstream.ts";
+import { parseEndpoints } from "../../../../src/client/index.ts";
+import { authority, caFile, listenOnLoopback, threeLevels } from "../../tls/tls-world.ts";
+
+const { root, intermediate, leaf } = await threeLevels();
+const otherCa = await authority("other");
+
+/** Returns the gRPC status of one call through the proxy. */
+async function statusOf(session: ClientHttp2Session): Promise<unknown> {
+  const call = session.request({ ":method": "POST", ":path": "/etcdserverpb.KV/Range" }).end().resume();
+  const [headers] = await once(call, "response");
+  return headers["grpc-status"];
+}
+
+describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
+  const versions = { minVersion: "TLSv1.2", maxVersion: "TLSv1.3" } as const;
+  const tls = {
+    cert: Buffer.from(leaf.cert),
+    key: Buffer.from(leaf.key),
+    ca: caFile(intermediate),
+    ...versions,
+  };
+  const member = createSecureServer(leaf).on("stream", (call) =>
+    call.resume().respond({ "grpc-status": "0" }, { endStream: true }),
+  );
+  let upstream: ProxyUpstream;
+  let proxy: GrpcProxy;
+  let client: ClientHttp2Session;
+
+  beforeEach(async () => {
+    upstream = new ProxyUpstream(parseEndpoints(`127.0.0.1:${await listenOnLoopback(member)}`), {
+      ca: tls.ca,
+    });
+    proxy = new GrpcProxy({
+      upstream,
+      tls,
+      advertisedUrl: undefined,
+      trouble: async () => undefined,
+      warn: assert.fail,
+    });
+    client = connect(`https://127.0.0.1:${await proxy.listen("127.0.0.1", 0)}`, { ...leaf, ca: root.cert });
+    client.on("error", () => {});
+    assert.equal(await statusOf(client), "0");
+  });
+  afterEach(() => {
+    client.destroy();
+    proxy.close();
+    member.close();
+  });
+
+  it("disconnects a client only if the new CA file rejects it", async () => {
+    await proxy.setTls({ ...tls, ca: caFile(otherCa, intermediate) });
+    assert.equal(await statusOf(client), "0");
+    const closed = new Promise((resolve) => client.once("close", resolve));
+    await proxy.setTls({ ...tls, ca: caFile(otherCa) });
+    await closed;
+  });
+
+  it("disconnects from a member only if the new CA file rejects it", async () => {
+    await upstream.setTls({ ca: caFile(otherCa, intermediate) });
+    assert.equal(await statusOf(client), "0");
+    await upstream.setTls({ ca: caFile(otherCa) });
+    assert.equal(await statusOf(client), "14");
+  });
+});

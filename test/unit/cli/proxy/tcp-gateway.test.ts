@@ -1,0 +1,163 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect, createServer, type Server, type Socket } from "node:net";
+import { type GatewayTarget, TcpGateway } from "../../../../src/cli/proxy/tcp-gateway.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { freePorts } from "../../../harness/ports.ts";
+
+const host = "127.0.0.1";
+
+/** Answers each connection with its name and what it was told, once the other side has told all. */
+async function named(name: string, port: number): Promise<Server> {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    let told = "";
+    socket.on("data", (chunk) => {
+      told += chunk;
+    });
+    socket.on("end", () => socket.end(`${name}:${told}`));
+  });
+  server.listen(port, host);
+  await once(server, "listening");
+  return server;
+}
+
+async function ask(port: number, text: string): Promise<string> {
+  const socket = connect({ host, port });
+  socket.end(text);
+  let answer = "";
+  for await (const chunk of socket) answer += chunk;
+  return answer;
+}
+
+describe("The gateway", () => {
+  it("hands connections on in turn, passes over who does not answer, and comes back to it", async () => {
+    const [a = 0, b = 0] = await freePorts(2);
+    const away: GatewayTarget[] = [];
+    const targets = [a, b].map((port) => ({ host, port }));
+    const gateway = new TcpGateway({ targets, retryMs: 60_000, onAway: (target) => away.push(target) });
+    const port = await gateway.listen(host, 0);
+    const servers = [await named("a", a)];
+    try {
+      const answers = [
+        await ask(port, "1"),
+        await ask(port, "2"),
+        await ask(port, "3"),
+        await ask(port, "4"),
+      ];
+      assert.deepEqual(answers, ["a:1", "a:2", "a:3", "a:4"]);
+      assert.deepEqual(away, [targets[1]]);
+      servers.push(await named("b", b));
+      servers[0]?.close();
+      assert.equal(await ask(port, "5"), "b:5");
+      assert.equal(await ask(port, "6"), "b:6");
+    } finally {
+      gateway.close();
+      for (const server of servers) server.close();
+    }
+  });
+
+  describe("with members that are slow to respond to a greeting", () => {
+    const greetingTimeoutMs = 50;
+    const open: { close(): unknown }[] = [];
+    const away: GatewayTarget[] = [];
+    afterEach(() => {
+      for (const each of open.splice(0)) each.close();
+      away.length = 0;
+    });
+
+    async function member(port: number, onGreeting: (socket: Socket, data: Buffer) => void): Promise<void> {
+      const server = createServer((socket) =>
+        socket.on("error", () => {}).on("data", (data) => onGreeting(socket, data)),
+      );
+      open.push(server.listen(port, host));
+      await once(server, "listening");
+    }
+
+    function gatewayTo(ports: readonly number[], retryMs: number): Promise<number> {
+      const targets = ports.map((port) => ({ host, port }));
+      const gateway = new TcpGateway({
+        targets,
+        retryMs,
+        greetingTimeoutMs,
+        onAway: (target) => away.push(target),
+      });
+      open.push(gateway);
+      return gateway.listen(host, 0);
+    }
+
+    async function greet(
+      port: number,
+      greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\na write",
+    ): Promise<string> {
+      const client = connect({ host, port });
+      client.write(greeting);
+      return (await client.toArray()).join("");
+    }
+
+    for (const [protocol, greeting] of [
+      ["HTTP/2", undefined],
+      ["TLS", "\x16hello"],
+    ] as const) {
+      it(`disconnects a ${protocol} client from a silent member once a member that had refused connections is back`, async () => {
+        const [a = 0, b = 0] = await freePorts(2);
+        const held = createDeferred<void>();
+        await member(b, () => held.resolve());
+        const port = await gatewayTo([a, b], 60_000);
+        const first = greet(port, greeting);
+        await held.promise;
+        let received = "";
+        await member(a, (socket, data) => {
+          received += data;
+          socket.end("a");
+        });
+        assert.equal(await first, "");
+        assert.doesNotMatch(received, /a write/, "a request is never sent to a second member");
+        assert.deepEqual(
+          away,
+          [a, b].map((each) => ({ host, port: each })),
+        );
+        assert.deepEqual([await greet(port, greeting), await greet(port, greeting)], ["a", "a"]);
+      });
+    }
+
+    for (const count of [1, 2]) {
+      it(`lets a client wait if no other member responds, with ${count} member(s) and --retry-delay 0s`, async () => {
+        const ports = await freePorts(count);
+        for (const port of ports) {
+          await member(port, (socket, data) => {
+            if (data.includes("a write")) setTimeout(() => socket.end("late"), 4 * greetingTimeoutMs);
+          });
+        }
+        assert.equal(await greet(await gatewayTo(ports, 0)), "late");
+      });
+    }
+  });
+
+  it("passes over a name that has come to mean itself (CVE-2020-15114)", async () => {
+    const [own = 0, a = 0] = await freePorts(2);
+    const reasons: string[] = [];
+    const targets = [
+      { host: "localhost", port: own },
+      { host, port: a },
+    ];
+    const gateway = new TcpGateway({ targets, retryMs: 1, onAway: (_, reason) => reasons.push(reason) });
+    const server = await named("a", a);
+    try {
+      assert.equal(await ask(await gateway.listen(host, own), "1"), "a:1");
+      assert.deepEqual(reasons, ["it is the gateway itself"]);
+    } finally {
+      gateway.close();
+      server.close();
+    }
+  });
+
+  it("ends a connection when no server answers", async () => {
+    const [dead = 0] = await freePorts(1);
+    const gateway = new TcpGateway({ targets: [{ host, port: dead }], retryMs: 1, onAway: () => {} });
+    try {
+      assert.equal(await ask(await gateway.listen(host, 0), "1").catch(() => ""), "");
+    } finally {
+      gateway.close();
+    }
+  });
+});

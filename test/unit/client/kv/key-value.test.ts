@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { inspect } from "node:util";
+import { KeyValue } from "../../../../src/client/index.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+
+const history = { createRevision: 2, modRevision: 5, version: 3, lease: 7n };
+const pair = (key: string, value: string) =>
+  new KeyValue({ key: fromUtf8(key), value: fromUtf8(value), ...history });
+
+describe("A KeyValue", () => {
+  it("shows what it holds in a log: text as text, other bytes as bytes", () => {
+    assert.equal(
+      inspect({ found: pair("größe", "1") }, { breakLength: 200 }),
+      "{ found: KeyValue { key: 'größe', value: '1', createRevision: 2, modRevision: 5, version: 3, lease: 7n } }",
+    );
+    const bytes = new KeyValue({ ...pair("a", "").message, value: "\xff" as never });
+    assert.match(inspect(bytes), /value: <Buffer ff>/);
+  });
+
+  it("is written as JSON", () => {
+    const json = '{"key":"a","value":"1","createRevision":2,"modRevision":5,"version":3,"lease":"7"}';
+    assert.equal(JSON.stringify(pair("a", "1")), json);
+  });
+
+  it("equals another with the same content, and no other", () => {
+    assert.deepStrictEqual(pair("a", "1"), pair("a", "1"));
+    assert.notDeepStrictEqual(pair("a", "1"), pair("a", "2"));
+  });
+});

@@ -1,0 +1,371 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type LeaseKeeper, MetaStoreError } from "../../../../src/client/index.ts";
+import {
+  decodeLeaseGrantRequest,
+  decodeLeaseKeepAliveRequest,
+  encodeHeaderOnlyResponse,
+  encodeLeaseGrantResponse,
+  encodeLeaseKeepAliveResponse,
+} from "../../../../src/codec/index.ts";
+import { grpcCode } from "../../../../src/lib/errors.ts";
+import { type DuplexScript, openClients, startFakeServer, unusedPort } from "../fake-server.ts";
+import { uncaughtBy } from "../uncaught.ts";
+
+const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
+
+/** Renews with what `ttlOf` answers for the n-th request; undefined leaves it without an answer. */
+function renewing(ttlOf: (request: number, id: bigint) => number | undefined): DuplexScript {
+  let requests = 0;
+  return (call) => {
+    call.on("error", () => undefined);
+    call.on("end", () => call.end());
+    call.on("data", (bytes: Buffer) => {
+      const { id } = decodeLeaseKeepAliveRequest(bytes);
+      requests += 1;
+      const ttl = ttlOf(requests, id);
+      if (ttl !== undefined) call.write(encodeLeaseKeepAliveResponse({ header, id, ttl }));
+    });
+  };
+}
+
+/** Moves performance.now() ahead until the end of the test. Timers are not affected. */
+function skipTime(durationMs: number): void {
+  const now = performance.now.bind(performance);
+  performance.now = () => now() + durationMs;
+}
+
+describe("lease keepers", () => {
+  const open = openClients();
+  afterEach(() => void Reflect.deleteProperty(performance, "now"));
+
+  it("renew every third of the TTL until they are stopped", async () => {
+    const times: number[] = [];
+    const server = await startFakeServer({
+      duplex: {
+        "Lease/LeaseKeepAlive": renewing(() => {
+          times.push(performance.now());
+          return 1;
+        }),
+      },
+    });
+    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    for (let renewal = 0; renewal < 3; renewal++) assert.deepEqual(await once(keeper, "renewed"), [1]);
+    keeper.stop();
+    const gaps = times.slice(1).map((time, index) => time - times[index]!);
+    for (const gap of gaps) assert.ok(gap > 250 && gap < 700, `renewed after ${gap} ms`);
+    assert.equal(keeper.signal.aborted, false);
+  });
+
+  it("abort their signal when the server no longer has the lease", async () => {
+    const server = await startFakeServer({
+      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : 0)) },
+    });
+    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await once(keeper.signal, "abort");
+    assert.ok(keeper.signal.reason instanceof MetaStoreError);
+    assert.equal(keeper.signal.reason.etcdCode, "leaseNotFound");
+  });
+
+  it("abort their signal when the TTL passes without an answer", async () => {
+    const server = await startFakeServer({
+      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : undefined)) },
+    });
+    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await once(keeper, "renewed");
+    const renewed = performance.now();
+    await once(keeper.signal, "abort");
+    const waited = performance.now() - renewed;
+    assert.ok(waited > 800 && waited < 1_300, `lost after ${waited} ms`);
+  });
+
+  it("go on over another endpoint when theirs breaks", async () => {
+    const first = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 2) } });
+    const second = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
+    const keeper = open({ endpoints: [first.endpoint, second.endpoint] }).lease.keepAlive(7n);
+    assert.deepEqual(await once(keeper, "renewed"), [2]);
+    first.kill();
+    assert.deepEqual(await once(keeper, "renewed"), [3]);
+    assert.equal(keeper.signal.aborted, false);
+  });
+
+  it("are lost at once when the server refuses for good", async () => {
+    const server = await startFakeServer({
+      duplex: {
+        "Lease/LeaseKeepAlive": (call) => {
+          call.emit("error", { code: grpcCode.permissionDenied, details: "etcdserver: permission denied" });
+        },
+      },
+    });
+    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const [error] = await once(keeper, "lost");
+    assert.equal((error as MetaStoreError).code, "PERMISSION_DENIED");
+  });
+
+  it("can be kept again at once by who hears that they are lost, beside others", async () => {
+    let calls = 0;
+    const server = await startFakeServer({
+      duplex: {
+        "Lease/LeaseKeepAlive": (call) => {
+          calls += 1;
+          if (calls > 1) renewing(() => 60)(call);
+          else call.emit("error", { code: grpcCode.unimplemented, details: "unknown service" });
+        },
+      },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    const again = [7n, 8n].map(async (id) => {
+      const keeper = lease.keepAlive(id);
+      // Within the event: the other keeper is not lost yet.
+      const next = await new Promise<LeaseKeeper>((resolve) => {
+        keeper.once("lost", () => resolve(lease.keepAlive(id)));
+      });
+      assert.deepEqual(await once(next, "renewed"), [60]);
+    });
+    await Promise.all(again);
+    assert.equal(calls, 2);
+  });
+
+  it("renew once: with the TTL, or with leaseNotFound, or with why no server answered", async () => {
+    const server = await startFakeServer({
+      duplex: { "Lease/LeaseKeepAlive": renewing((_request, id) => (id === 7n ? 30 : 0)) },
+    });
+    const client = open({ endpoints: server.endpoint });
+    assert.equal(await client.lease.keepAliveOnce(7n), 30);
+    await assert.rejects(client.lease.keepAliveOnce(8n), { etcdCode: "leaseNotFound" });
+    const absent = open({ endpoints: `127.0.0.1:${await unusedPort()}`, retryRoundsMax: 1 });
+    await assert.rejects(absent.lease.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "not-applied" });
+    const dying = await startFakeServer({
+      duplex: { "Lease/LeaseKeepAlive": (call) => call.on("data", () => dying.kill()) },
+    });
+    const { lease } = open({ endpoints: dying.endpoint, retryRoundsMax: 1 });
+    await assert.rejects(lease.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "unknown" });
+  });
+
+  it("count a lease that this client granted from its grant on: neither later nor earlier", async () => {
+    const server = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": (request) => {
+          const { ttl } = decodeLeaseGrantRequest(request);
+          return encodeLeaseGrantResponse({ header, id: BigInt(ttl), ttl, error: "" });
+        },
+      },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    const startedMs = performance.now();
+    const short = lease.keepAlive((await lease.grant(1)).id);
+    const long = lease.keepAlive((await lease.grant(60)).id);
+    await once(short.signal, "abort");
+    const tookMs = performance.now() - startedMs;
+    assert.ok(tookMs > 900 && tookMs < 1_200, `lost after ${tookMs} ms`);
+    await sleep(6_500);
+    assert.equal(long.signal.aborted, false);
+  });
+
+  it("do not count the time that a grant waited for its connection", async () => {
+    const server = await startFakeServer({
+      unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
+    });
+    const { lease } = open({ endpoints: server.endpoint, timeoutMs: 600_000, connectTimeoutMs: 600_000 });
+    const granted = lease.grant(60);
+    skipTime(61_000);
+    assert.equal(lease.keepAlive((await granted).id).signal.aborted, false);
+  });
+
+  it("have the remaining TTL of a slow grant, which returns without waiting for a renewal", async () => {
+    let renewals = 0;
+    const server = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": () => {
+          skipTime(40_000);
+          return encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" });
+        },
+      },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => void renewals++) },
+    });
+    const { lease } = open({ endpoints: server.endpoint, timeoutMs: 600_000 });
+    const { id } = await lease.grant(60);
+    assert.equal(renewals, 0);
+    const { signal } = lease.keepAlive(id);
+    assert.equal(signal.aborted, false);
+    skipTime(20_000);
+    assert.equal(signal.aborted, true);
+  });
+
+  it("vouch for a lease whose time was over before they began only once a server has renewed it", async () => {
+    const server = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": (request) =>
+          encodeLeaseGrantResponse({ header, id: decodeLeaseGrantRequest(request).id, ttl: 1, error: "" }),
+      },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => 60) },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    for (const id of [1n, 2n]) await lease.grant(1, { id });
+    await sleep(1_050);
+    assert.equal(lease.keepAlive(1n).signal.aborted, true);
+    const renewedByOthers = lease.keepAlive(2n);
+    await once(renewedByOthers, "renewed");
+    assert.equal(renewedByOthers.signal.aborted, false);
+  });
+
+  it("answer by the clock when the event loop was blocked, also who took the signal before", async () => {
+    const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
+    const client = open({ endpoints: server.endpoint });
+    const [asked, thrower] = [client.lease.keepAlive(7n), client.lease.keepAlive(8n)];
+    const { signal } = asked;
+    await once(thrower, "renewed");
+    assert.equal(signal.aborted, false);
+    thrower.signal.throwIfAborted();
+    for (const endMs = performance.now() + 1_100; performance.now() < endMs; );
+    assert.equal(signal.aborted, true);
+    assert.throws(() => thrower.signal.throwIfAborted(), MetaStoreError);
+    await assert.rejects(client.kv.put("a", "1", { signal }), { outcome: "not-applied" });
+  });
+
+  it("date a renewal by the request that it answers, not by one that came after", async () => {
+    let asked = 0;
+    const server = await startFakeServer({
+      duplex: {
+        "Lease/LeaseKeepAlive": (call) => {
+          call.on("error", () => undefined);
+          call.on("data", (bytes: Buffer) => {
+            const { id } = decodeLeaseKeepAliveRequest(bytes);
+            asked += 1;
+            if (asked > 1) return;
+            setTimeout(() => call.write(encodeLeaseKeepAliveResponse({ header, id, ttl: 2 })), 1_000);
+          });
+        },
+      },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    const keeper = lease.keepAlive(7n);
+    const startedMs = performance.now();
+    await sleep(900);
+    const once7 = lease.keepAliveOnce(7n);
+    await once(keeper.signal, "abort");
+    const tookMs = performance.now() - startedMs;
+    assert.ok(tookMs > 1_900 && tookMs < 2_300, `lost after ${tookMs} ms`);
+    assert.equal(await once7, 2);
+  });
+
+  it("ask again when one renewal is not answered", async () => {
+    const server = await startFakeServer({
+      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 2 ? undefined : 1)) },
+    });
+    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await sleep(1_500);
+    assert.equal(keeper.signal.aborted, false);
+  });
+
+  it("are not lost to a server that is back before their lease ends", async function () {
+    this.timeout(15_000);
+    const scripts = { duplex: { "Lease/LeaseKeepAlive": renewing(() => 5) } };
+    const server = await startFakeServer(scripts);
+    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await once(keeper, "renewed");
+    const { random } = Math;
+    // The longest pauses that there are between two attempts.
+    Math.random = () => 0.999;
+    try {
+      server.kill();
+      await sleep(3_300);
+      await startFakeServer(scripts, server.port);
+      await once(keeper, "renewed", { signal: keeper.signal });
+    } finally {
+      Math.random = random;
+    }
+  });
+
+  it("ask another member in time when theirs is silent", async () => {
+    const silent = await startFakeServer({
+      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 2 : undefined)) },
+    });
+    const other = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
+    const keeper = open({ endpoints: [silent.endpoint, other.endpoint] }).lease.keepAlive(7n);
+    assert.deepEqual(await once(keeper, "renewed"), [2]);
+    assert.deepEqual(await once(keeper, "renewed"), [3]);
+  });
+
+  it("keep their lease where each member takes longer than a third of its TTL to answer", async () => {
+    let lateMs = 0;
+    const late: DuplexScript = (call) => {
+      call.on("error", () => undefined);
+      call.on("data", (bytes: Buffer) => {
+        const { id } = decodeLeaseKeepAliveRequest(bytes);
+        setTimeout(() => call.write(encodeLeaseKeepAliveResponse({ header, id, ttl: 2 })), lateMs);
+      });
+    };
+    const start = () => startFakeServer({ duplex: { "Lease/LeaseKeepAlive": late } });
+    const endpoints = [(await start()).endpoint, (await start()).endpoint, (await start()).endpoint];
+    const keeper = open({ endpoints }).lease.keepAlive(7n);
+    await once(keeper, "renewed");
+    lateMs = 900;
+    await sleep(6_000);
+    assert.equal(keeper.signal.aborted, false);
+  });
+
+  it("abort their signal with the revocation, and at the end of the TTL after stop() and close()", async () => {
+    const server = await startFakeServer({
+      unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
+    });
+    const client = open({ endpoints: server.endpoint });
+    const keepers = [7n, 8n, 9n, 7n].map((id) => client.lease.keepAlive(id));
+    const [revoked, stopped, closed, both] = keepers.map(({ signal }) => signal);
+    await once(keepers[2]!, "renewed");
+    keepers[3]!.stop();
+    await client.lease.revoke(7n);
+    assert.deepEqual([revoked!.aborted, both!.aborted], [true, true]);
+    keepers[1]!.stop();
+    client.close();
+    assert.deepEqual([stopped!.aborted, closed!.aborted], [false, false]);
+    await Promise.all([once(stopped!, "abort"), once(closed!, "abort")]);
+  });
+
+  it("vouch for a lease that another keeper renews, after they were stopped", async () => {
+    const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
+    const { lease } = open({ endpoints: server.endpoint });
+    const [stopped, other] = [lease.keepAlive(7n), lease.keepAlive(7n)];
+    const { signal } = stopped;
+    await once(other, "renewed");
+    stopped.stop();
+    await sleep(1_500);
+    assert.equal(signal.aborted, false);
+    other.stop();
+    await once(signal, "abort");
+  });
+
+  it("know how their lease is when their signal is first asked for after they were stopped", async () => {
+    const server = await startFakeServer({
+      unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
+      duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
+    });
+    const { lease } = open({ endpoints: server.endpoint });
+    const [first, second, other] = [1, 2, 3].map(() => lease.keepAlive(7n));
+    await once(other!, "renewed");
+    first!.stop();
+    second!.stop();
+    await sleep(1_500);
+    assert.equal(first!.signal.aborted, false);
+    await lease.revoke(7n);
+    assert.deepEqual([first!.signal.aborted, second!.signal.aborted], [true, true]);
+  });
+
+  it("go on when a listener of one of them throws", async () => {
+    const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
+    const { lease } = open({ endpoints: server.endpoint });
+    const uncaught = await uncaughtBy(async () => {
+      lease.keepAlive(7n).once("renewed", () => {
+        throw new Error("a bug in a listener");
+      });
+      const other = lease.keepAlive(8n);
+      await once(other, "renewed");
+      await once(other, "renewed");
+    });
+    assert.deepEqual(uncaught.map(String), ["Error: a bug in a listener"]);
+  });
+});

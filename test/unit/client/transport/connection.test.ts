@@ -1,0 +1,362 @@
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { promises as dns } from "node:dns";
+import { once } from "node:events";
+import { type AddressInfo, createServer, connect as dial } from "node:net";
+import { mock } from "node:test";
+import { setTimeout as sleep, setImmediate as turn } from "node:timers/promises";
+import { promisify } from "node:util";
+import { connect } from "../../../../src/client/index.ts";
+import { encodePutResponse, encodeRangeResponse } from "../../../../src/codec/index.ts";
+import { startDeafHost, startFakeNetwork, stopFakeNetworks } from "../../../harness/fake-network.ts";
+import { skipIf } from "../../../harness/skip.ts";
+import {
+  type FakeServer,
+  openClients,
+  startFakeServer,
+  stopFakeServers,
+  unusedPort,
+} from "../fake-server.ts";
+import { answer, scripted } from "../fake-watch.ts";
+
+const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
+const never = (): Promise<Buffer> => new Promise(() => undefined);
+
+/** Serves reads, writes and quiet watches. */
+function startServer(onRange: () => Buffer | Promise<Buffer> = emptyRange): Promise<FakeServer> {
+  return startFakeServer({
+    unary: { "KV/Range": onRange, "KV/Put": () => encodePutResponse({ header, prevKv: undefined }) },
+    duplex: {
+      "Watch/Watch": scripted((request, call) => {
+        if (request.case === "create") answer(call, 7, { created: true });
+      }),
+      "Lease/LeaseKeepAlive": (call) => call.on("error", () => undefined),
+    },
+  });
+}
+
+function emptyRange(): Buffer {
+  return encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
+}
+
+/** A connection that is not made is given up after half a second in place of ten. */
+const shortenedWait = `
+  const { setTimeout } = globalThis;
+  globalThis.setTimeout = (fn, ms, ...args) => setTimeout(fn, ms === 10_000 ? 500 : ms, ...args);`;
+
+function shortenWait(): void {
+  const later = globalThis.setTimeout;
+  const sooner = (fn: () => void, ms?: number) => later(fn, ms === 10_000 ? 500 : ms);
+  mock.method(globalThis, "setTimeout", sooner as typeof setTimeout);
+}
+
+describe("A connection", () => {
+  const open = openClients();
+  afterEach(() => {
+    mock.restoreAll();
+    stopFakeNetworks();
+  });
+
+  it("that the network forgot is noticed: the watch on it says so within 5 s and goes on over another", async function () {
+    this.timeout(15_000);
+    const network = await startFakeNetwork((await startServer()).port);
+    const client = open({ endpoints: network.endpoint });
+    const watcher = client.watch("a");
+    await watcher.created;
+    network.forget();
+    const startedMs = performance.now();
+    const [error] = await once(watcher, "disconnected");
+    const tookMs = performance.now() - startedMs;
+    assert.ok(tookMs < 5_000, `${tookMs} ms`);
+    assert.match(String(error), /the server is silent/);
+    await once(watcher, "created");
+  });
+
+  it("that the network forgot while it was idle costs a read no failure", async function () {
+    this.timeout(15_000);
+    const network = await startFakeNetwork((await startServer()).port);
+    const client = open({ endpoints: network.endpoint });
+    await client.kv.get("a");
+    network.forget();
+    await client.kv.get("a");
+  });
+
+  it("that the network forgot is noticed by calls that each wait for a moment only", async function () {
+    this.timeout(15_000);
+    const network = await startFakeNetwork((await startServer()).port);
+    const client = open({ endpoints: network.endpoint, timeoutMs: 700 });
+    await client.kv.get("a");
+    network.forget();
+    let failures = 0;
+    while (
+      !(await client.kv.get("a").then(
+        () => true,
+        () => false,
+      ))
+    )
+      failures += 1;
+    assert.ok(failures < 10, `${failures} failures`);
+  });
+
+  it("that the network forgot while it was made is given up after a while", async () => {
+    shortenWait();
+    const network = await startFakeNetwork((await startServer()).port);
+    const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
+    const first = assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
+    while (network.connections === 0) await turn();
+    network.forget();
+    await first;
+    await kv.get("a", { timeoutMs: 5_000 });
+  });
+
+  it("that the network forgot while it was made anew is given up as well: the server had refused one before", async () => {
+    shortenWait();
+    const port = await unusedPort();
+    const network = await startFakeNetwork(port);
+    const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
+    await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
+    while (network.connections === 0) await turn();
+    network.forget();
+    await startFakeServer({ unary: { "KV/Range": emptyRange } }, port);
+    await kv.get("a", { timeoutMs: 5_000 });
+  });
+
+  it("stays where the server's name has another address, which nobody answers", async function () {
+    // Others have 127.0.0.1 alone.
+    skipIf(this, process.platform !== "linux" && "requires Linux");
+    shortenWait();
+    const network = await startFakeNetwork((await startServer()).port);
+    const port = Number(network.endpoint.split(":")[1]);
+    const silent = createServer((client) => client.resume().on("error", () => undefined));
+    silent.listen(port, "127.0.0.2");
+    await once(silent, "listening");
+    const addresses = ["127.0.0.2", "127.0.0.1"].map((address) => ({ address, family: 4 }));
+    mock.method(dns, "lookup", async () => addresses);
+    await open({ endpoints: `two.example:${port}` }).kv.get("a");
+    await once(silent.close(), "close");
+    await sleep(100);
+    assert.equal(network.connections, 1);
+  });
+
+  it("may take as long as connectTimeoutMs says", async () => {
+    shortenWait();
+    const { port } = await startServer();
+    const busy = createServer({ pauseOnConnect: true }, async (client) => {
+      await sleep(1_000);
+      const server = dial(port, "127.0.0.1");
+      for (const socket of [client, server]) socket.on("error", () => undefined);
+      client.pipe(server).pipe(client);
+    }).listen(0, "127.0.0.1");
+    await once(busy, "listening");
+    const endpoints = `127.0.0.1:${(busy.address() as AddressInfo).port}`;
+    await open({ endpoints, timeoutMs: 5_000, connectTimeoutMs: 11_000 }).kv.get("a");
+    busy.close();
+  });
+
+  it("that cannot be made after the server asked to leave the last one costs no certainty: a write under way there was sent", async () => {
+    shortenWait();
+    const server = await startFakeServer({
+      unary: { "KV/Range": emptyRange, "KV/Put": never },
+    });
+    const network = await startFakeNetwork(server.port);
+    const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
+    await kv.get("a");
+    const write = assert.rejects(kv.put("a", "1", { timeoutMs: 5_000 }), { outcome: "unknown" });
+    await sleep(50);
+    network.hold();
+    server.drain();
+    await sleep(50);
+    await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
+    await write;
+  });
+
+  it("that cannot be made holds no process that forgot to close its client", async function () {
+    this.timeout(20_000);
+    const hosts = [await startDeafHost(), await startDeafHost()];
+    const endpoints = [...hosts, await startServer()].map(({ endpoint }) => endpoint);
+    const library = new URL("../../../../src/client/index.ts", import.meta.url);
+    const program = `
+      import { connect } from ${JSON.stringify(library.href)};
+      ${shortenedWait}
+      Math.random = () => 0;
+      await connect({ endpoints: ${JSON.stringify(endpoints)}, connectTimeoutMs: 200 }).kv.get("a");`;
+    const args = ["--import", "tsx", "--input-type=module", "--eval", program];
+    await promisify(execFile)(process.execPath, args, { timeout: 15_000 });
+    for (const host of hosts) await host.end();
+  });
+
+  it("to a server that has nothing to say is left alone", async function () {
+    this.timeout(15_000);
+    const watcher = open({ endpoints: (await startServer()).endpoint }).watch("a");
+    await watcher.created;
+    watcher.on("disconnected", (error) => assert.fail(error));
+    await sleep(6_500);
+  });
+
+  it("to a member that does not answer a read: another is asked in time", async () => {
+    const silent = await startServer(never);
+    const client = open({ endpoints: [silent.endpoint, (await startServer()).endpoint], timeoutMs: 4_000 });
+    const startedMs = performance.now();
+    await Promise.all(Array.from({ length: 20 }, () => client.kv.get("a")));
+    // After half of the time. The rest is for a busy machine.
+    const tookMs = performance.now() - startedMs;
+    assert.ok(tookMs < 3_000, `${tookMs} ms`);
+  });
+
+  it("to a slow member still counts while another is asked: the first answer wins", async () => {
+    const slow = await startServer(async () => {
+      await sleep(700);
+      return emptyRange();
+    });
+    const silent = await startServer(never);
+    await open({ endpoints: [slow.endpoint, silent.endpoint], timeoutMs: 1_000 }).kv.get("a");
+  });
+
+  it("is made to members in an order of chance, so that clients are spread", async () => {
+    const asked = [0, 0];
+    const endpoints: string[] = [];
+    for (const index of [0, 1]) {
+      const server = await startServer(() => {
+        asked[index]! += 1;
+        return emptyRange();
+      });
+      endpoints.push(server.endpoint);
+    }
+    for (let i = 0; i < 30; i++) {
+      const client = connect({ endpoints });
+      await client.kv.get("a");
+      client.close();
+    }
+    assert.ok(Math.min(...asked) > 0, `asked ${asked}`);
+  });
+
+  it("goes where setEndpoints() says: calls under way finish, watches move, and the old one is closed", async () => {
+    let finish = (): void => undefined;
+    const before = await startServer(async () => {
+      await new Promise<void>((resolve) => {
+        finish = resolve;
+      });
+      return emptyRange();
+    });
+    const network = await startFakeNetwork(before.port);
+    const after = await startServer();
+    const client = open({ endpoints: network.endpoint });
+    const watcher = client.watch("a");
+    await watcher.created;
+    const read = client.kv.get("a");
+    await sleep(50);
+    client.setEndpoints([after.endpoint]);
+    assert.deepEqual(client.endpoints, [after.endpoint]);
+    await once(watcher, "created");
+    await client.kv.put("a", "1");
+    // Long enough for the old one to be asked for a sign of life.
+    await sleep(2_500);
+    finish();
+    await read;
+    await sleep(50);
+    assert.equal(network.connections, 0);
+  });
+});
+
+describe("setEndpoints()", () => {
+  const open = openClients();
+
+  it("says of a renewal that was sent to a server no longer in use that it may have been made", async () => {
+    const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
+    await client.kv.get("a");
+    const renewal = assert.rejects(client.lease.keepAliveOnce(7n), { outcome: "unknown" });
+    await sleep(50);
+    client.setEndpoints((await startServer()).endpoint);
+    await renewal;
+  });
+});
+
+describe("close()", () => {
+  afterEach(() => {
+    stopFakeNetworks();
+    stopFakeServers();
+  });
+
+  it("settles calls under way at once, with what is known of them", async () => {
+    const network = await startFakeNetwork((await startServer(never)).port);
+    const client = connect(network.endpoint);
+    const read = client.kv.get("a");
+    await sleep(100);
+    network.freeze();
+    const write = client.kv.put("a", "1");
+    const absent = connect(`127.0.0.1:${await unusedPort()}`);
+    const waiting = absent.kv.put("a", "1");
+    const unmade = absent.watch("a").created;
+    await sleep(100);
+    const startedMs = performance.now();
+    client.close();
+    absent.close();
+    await assert.rejects(read, {
+      code: "CANCELLED",
+      outcome: "not-applied",
+      message: "the client is closed",
+    });
+    await assert.rejects(write, { code: "CANCELLED", outcome: "unknown", retryable: false });
+    await assert.rejects(waiting, { outcome: "not-applied" });
+    await assert.rejects(unmade, { code: "CANCELLED" });
+    assert.ok(performance.now() - startedMs < 500);
+  });
+
+  it("leaves no socket, whatever the client was about to do, or does afterwards", async () => {
+    const network = await startFakeNetwork((await startServer()).port);
+    for (let i = 0; i < 10; i++) {
+      const client = connect(network.endpoint);
+      const use = (): Promise<unknown> =>
+        Promise.allSettled([client.kv.get("a"), client.watch("a").created, client.lease.keepAliveOnce(1n)]);
+      if (i % 2 === 0) await client.kv.get("a");
+      const before = use();
+      client.close();
+      await Promise.all([before, use()]);
+    }
+    await sleep(300);
+    assert.equal(network.connections, 0);
+  });
+
+  it("leaves no socket that dials a host which drops packets: it would hold the process for minutes", async () => {
+    const sockets = (): number =>
+      process.getActiveResourcesInfo().filter((name) => name === "TCPSocketWrap").length;
+    const host = await startDeafHost();
+    const before = sockets();
+    const client = connect({ endpoints: host.endpoint, timeoutMs: 200 });
+    await assert.rejects(client.kv.get("a"), { code: "UNAVAILABLE" });
+    assert.equal(sockets(), before + 1);
+    client.close();
+    const early = connect(host.endpoint);
+    const unsent = assert.rejects(early.kv.get("a"), { code: "CANCELLED" });
+    early.close();
+    await unsent;
+    for (let turns = 0; turns < 100 && sockets() > before; turns++) await turn();
+    assert.equal(sockets(), before);
+    await host.end();
+  });
+
+  it("lets the process end by itself, also when the server is paused", async function () {
+    this.timeout(20_000);
+    const network = await startFakeNetwork((await startServer()).port);
+    const library = new URL("../../../../src/client/index.ts", import.meta.url);
+    const program = `
+      import { connect } from ${JSON.stringify(library.href)};
+      const client = connect(${JSON.stringify(network.endpoint)});
+      const watcher = client.watch("a");
+      await watcher.created;
+      console.log("watching");
+      process.stdin.once("data", () => {
+        client.kv.get("a").catch(() => undefined);
+        setTimeout(() => { client.close(); process.stdin.destroy(); console.log("closed"); }, 100);
+      });`;
+    const args = ["--import", "tsx", "--input-type=module", "--eval", program];
+    const running = promisify(execFile)(process.execPath, args, { timeout: 15_000 });
+    await once(running.child.stdout!, "data");
+    network.freeze();
+    running.child.stdin!.write("go\n");
+    await once(running.child.stdout!, "data");
+    const closedMs = performance.now();
+    await running;
+    assert.ok(performance.now() - closedMs < 1_000);
+  });
+});

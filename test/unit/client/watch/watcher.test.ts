@@ -1,0 +1,256 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { Readable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect, type MetaStoreClient, type Watcher } from "../../../../src/client/index.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { startFakeServer, stopFakeServers } from "../fake-server.ts";
+import { answer, put, scripted, type WatchCall } from "../fake-watch.ts";
+import { uncaughtBy } from "../uncaught.ts";
+
+/** Sends what a test says, to the watch of the key that it names. */
+interface Feed {
+  readonly client: MetaStoreClient;
+  send(key: string, ...revisions: number[]): void;
+  /** Keys of the watches created so far, cancelled ones too, with where they began. */
+  readonly created: [key: string, startRevision: number][];
+  /** Keys of the watches that the client took back. */
+  readonly cancelled: string[];
+}
+
+async function startFeed(valueBytes = 1): Promise<Feed> {
+  const ids = new Map<string, number>();
+  const created: Feed["created"] = [];
+  const cancelled: string[] = [];
+  let call: WatchCall | undefined;
+  let latest = 10;
+  const server = await startFakeServer({
+    duplex: {
+      "Watch/Watch": scripted((request, on) => {
+        call = on;
+        if (request.case === "cancel") {
+          const [key] = [...ids].find(([, id]) => id === request.watchId)!;
+          ids.delete(key);
+          cancelled.push(key);
+        }
+        if (request.case !== "create") return;
+        created.push([request.request.key, request.request.startRevision]);
+        ids.set(request.request.key, created.length);
+        answer(on, latest, { created: true, watchId: created.length });
+      }),
+    },
+  });
+  const value = fromUtf8("x".repeat(valueBytes));
+  return {
+    client: connect(server.endpoint),
+    created,
+    cancelled,
+    send: (key, ...revisions) => {
+      latest = Math.max(latest, ...revisions);
+      const watchId = ids.get(key);
+      if (watchId === undefined) return;
+      const events = revisions.map((revision) => {
+        const event = put(key, revision);
+        event.kv.value = value;
+        return event;
+      });
+      answer(call!, revisions.at(-1)!, { watchId, events });
+    },
+  };
+}
+
+async function take(watcher: Watcher, count: number): Promise<number[]> {
+  const revisions: number[] = [];
+  const iterator = watcher[Symbol.asyncIterator]();
+  while (revisions.length < count) revisions.push((await iterator.next()).value!.revision);
+  return revisions;
+}
+
+describe("A watcher", () => {
+  let feed: Feed;
+  beforeEach(async () => {
+    feed = await startFeed();
+  });
+  afterEach(() => {
+    feed.client.close();
+    stopFakeServers();
+  });
+
+  it("keeps events for a listener that comes after them", async () => {
+    const watcher = feed.client.watch("a");
+    await watcher.created;
+    feed.send("a", 11, 12);
+    await sleep(50);
+    const revisions: number[] = [];
+    watcher.on("event", ({ revision }) => revisions.push(revision));
+    feed.send("a", 13);
+    await sleep(50);
+    assert.deepEqual(revisions, [11, 12, 13]);
+  });
+
+  it("can be left while an iteration waits, also by a stream made of it", async () => {
+    const quiet = feed.client.watch("a");
+    const iterator = quiet[Symbol.asyncIterator]();
+    const next = iterator.next();
+    await iterator.return!();
+    assert.deepEqual(await next, { done: true, value: undefined });
+    const stream = Readable.from(feed.client.watch("b"));
+    stream.resume();
+    await sleep(20);
+    stream.destroy();
+    await once(stream, "close");
+  });
+
+  it("gives each event to one of the loops that iterate it", async () => {
+    const watcher = feed.client.watch("a");
+    await watcher.created;
+    const both = Promise.all([take(watcher, 2), take(watcher, 2)]);
+    feed.send("a", 11, 12, 13, 14);
+    assert.deepEqual((await both).flat().sort(), [11, 12, 13, 14]);
+  });
+
+  it("with a listener that throws: the process is told, and everybody else goes on", async () => {
+    const bad = feed.client.watch("a");
+    const good = feed.client.watch("b");
+    const seen: string[] = [];
+    bad.on("event", ({ revision }) => {
+      if (revision === 11) throw new Error("a bug in a listener");
+    });
+    bad.on("event", ({ revision }) => seen.push(`a${revision}`));
+    good.on("event", ({ revision }) => seen.push(`b${revision}`));
+    await good.created;
+    const uncaught = await uncaughtBy(async () => {
+      feed.send("a", 11, 12);
+      feed.send("b", 13);
+      await sleep(100);
+    });
+    assert.deepEqual(uncaught.map(String), ["Error: a bug in a listener"]);
+    assert.deepEqual(seen, ["a11", "a12", "b13"]);
+  });
+
+  it("that nobody listens to for errors tells the process why it ended", async () => {
+    const server = await startFakeServer({
+      duplex: {
+        "Watch/Watch": scripted((request, call) => {
+          if (request.case !== "create") return;
+          answer(call, 9, { created: true });
+          answer(call, 9, { canceled: true, compactRevision: 7 });
+        }),
+      },
+    });
+    const client = connect(server.endpoint);
+    const uncaught = await uncaughtBy(async () => {
+      client.watch("a").on("event", () => undefined);
+      const late = client.watch("b");
+      await sleep(100);
+      late.on("event", () => undefined);
+      await sleep(20);
+    });
+    assert.deepEqual(
+      uncaught.map((error) => (error as Error).name),
+      ["CompactedError", "CompactedError"],
+    );
+    client.close();
+  });
+
+  it("emits no event after it was cancelled by a listener", async () => {
+    const watcher = feed.client.watch("a");
+    const revisions: number[] = [];
+    watcher.on("event", ({ revision }) => {
+      revisions.push(revision);
+      watcher.cancel();
+    });
+    await watcher.created;
+    feed.send("a", 11, 12);
+    await sleep(50);
+    assert.deepEqual(revisions, [11]);
+  });
+});
+
+describe("A slow reader", () => {
+  afterEach(stopFakeServers);
+
+  it("holds up no other watch, keeps few bytes, and misses nothing", async () => {
+    const feed = await startFeed(1_000_000);
+    const slow = feed.client.watch("slow");
+    const quick = feed.client.watch("quick");
+    await quick.created;
+    const last = 60;
+    for (let revision = 11; revision <= last; revision++) {
+      feed.send("slow", revision);
+      await sleep(2);
+    }
+    while (feed.cancelled.length === 0) await sleep(10);
+    assert.deepEqual(feed.cancelled, ["slow"]);
+    feed.send("quick", 100);
+    assert.deepEqual(await take(quick, 1), [100]);
+    // With room again, the server gets the watch anew from where it was: what it sent in between comes again.
+    slow.on("created", () => {
+      const start = feed.created.at(-1)![1];
+      assert.ok(start > 20, `made anew from ${start}`);
+      for (let revision = start; revision <= last; revision++) feed.send("slow", revision);
+    });
+    assert.deepEqual(
+      await take(slow, last - 10),
+      Array.from({ length: last - 10 }, (_, index) => 11 + index),
+    );
+    feed.client.close();
+  });
+
+  it("may send its client elsewhere while events come", async () => {
+    const [feed, other] = [await startFeed(1_000_000), await startFeed()];
+    const watcher = feed.client.watch("a");
+    await watcher.created;
+    const uncaught = await uncaughtBy(async () => {
+      watcher.once("event", () => feed.client.setEndpoints(other.client.endpoints));
+      feed.send("a", ...Array.from({ length: 20 }, (_, index) => 11 + index));
+      assert.equal((await take(watcher, 19)).at(-1), 30);
+      await once(watcher, "created");
+    });
+    assert.deepEqual(uncaught, []);
+    assert.deepEqual(other.created, [["a", 31]]);
+    feed.client.close();
+    other.client.close();
+  });
+
+  it("of one large history is given the whole revisions of its parts, and the server keeps the rest", async () => {
+    const starts: number[] = [];
+    const hasEnough = createDeferred<void>();
+    const value = fromUtf8("x".repeat(1_000_000));
+    const large = (revision: number) => {
+      const event = put("a", revision);
+      event.kv.value = value;
+      return event;
+    };
+    const server = await startFakeServer({
+      duplex: {
+        "Watch/Watch": scripted((request, call) => {
+          if (request.case === "cancel") hasEnough.resolve();
+          if (request.case !== "create") return;
+          starts.push(request.request.startRevision);
+          answer(call, 100, { created: true, watchId: starts.length });
+          if (starts.length > 1) return;
+          // The parts end in the middle of revisions 12, 14, 16, ...
+          for (let part = 0; part < 20; part++) {
+            const revision = 12 + 2 * part;
+            const events = [large(revision - 2), large(revision - 1), large(revision)];
+            answer(call, 100, { watchId: 1, fragment: part < 19, events });
+          }
+        }),
+      },
+    });
+    const client = connect(server.endpoint);
+    const watcher = client.watch("a", { startRevision: 10 });
+    await watcher.created;
+    await hasEnough.promise;
+    const taken: number[] = [];
+    while (starts.length === 1) {
+      taken.push(...(await take(watcher, 1)));
+      await sleep(5);
+    }
+    assert.deepEqual(taken.slice(0, 8), [10, 11, 12, 12, 13, 14, 14, 15]);
+    assert.ok(starts[1]! > 18 && starts[1]! < 30, `made anew from ${starts[1]}`);
+    client.close();
+  });
+});

@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { parseJson } from "../../../../src/codec/index.ts";
+import { DecodeError } from "../../../../src/lib/errors.ts";
+import { limits } from "../../../../src/lib/limits.ts";
+
+describe("The text of a JSON request", () => {
+  it("says what JSON.parse finds in it", () => {
+    for (const text of [
+      ' {"a" : [1, -0.5, 1e3, 12E-1, true, false, null, "", {}, []] , "b":{"":"x"}}\n',
+      '"\\u0041\\n\\"\\\\"',
+      '{"a":"\\\\","b":"\\\\\\""}',
+      "0",
+      '"é\u2028"',
+    ])
+      assert.deepEqual(parseJson(text), JSON.parse(text), text);
+    assert.deepEqual(Object.keys(parseJson('{"__proto__":{"key":"x"},"a":1}') as object), ["a"]);
+  });
+
+  it("is refused where JSON.parse refuses it", () => {
+    const texts = [
+      "",
+      " ",
+      "{",
+      "[",
+      '"',
+      '"\\"',
+      "01",
+      "-",
+      "+1",
+      ".5",
+      "1.",
+      "1e",
+      "nul",
+      "nulll",
+      "tru",
+      "NaN",
+    ];
+    const more = [
+      "{a:1}",
+      '{"a"}',
+      '{"a":}',
+      '{"a":1,}',
+      "[1,]",
+      "[1 2]",
+      "[,]",
+      "{,}",
+      '"\n"',
+      '"\\x"',
+      "1 2",
+      "{}x",
+    ];
+    for (const text of [...texts, ...more]) {
+      assert.throws(() => JSON.parse(text), SyntaxError, text);
+      assert.throws(() => parseJson(text), DecodeError, text);
+    }
+  });
+
+  it("keeps all digits of a whole number", () => {
+    assert.deepEqual(parseJson("[9223372036854775807, 7]"), ["9223372036854775807", 7]);
+  });
+
+  it("is refused where a name stands twice in an object, as on etcd", () => {
+    assert.throws(() => parseJson('{"key":"YQ==","a":{"key":1},"key":"Yg=="}'), /duplicate field "key"/);
+  });
+
+  it("is refused before it has taken long (httpGatewayRequestValuesMax)", () => {
+    const list = (count: number) => `[${"0,".repeat(count - 1)}0]`;
+    parseJson(list(limits.httpGatewayRequestValuesMax - 1));
+    assert.throws(() => parseJson(list(limits.httpGatewayRequestValuesMax)), DecodeError);
+    const bytes = 3_000_000;
+    const texts = ["[", '{"a":', "{},", '"",', "0,", '\\"', '"'].map((part) =>
+      part.repeat(bytes / part.length),
+    );
+    texts.push(`{${Array.from({ length: bytes / 12 }, (_, i) => `"k${i}":[]`).join(",")}}`);
+    for (const text of [...texts, ...texts.map((each) => `[${each}`), ...texts.map((each) => `"${each}`)]) {
+      const before = process.cpuUsage();
+      assert.throws(() => parseJson(text), DecodeError);
+      const { user } = process.cpuUsage(before);
+      assert.ok(user < 300_000, `${user / 1_000} ms for ${text.slice(0, 10)}`);
+    }
+  });
+});

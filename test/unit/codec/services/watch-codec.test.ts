@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import {
+  decodeWatchRequest,
+  decodeWatchResponse,
+  type Event,
+  encodeEvent,
+  encodeWatchRequest,
+  encodeWatchResponse,
+  type WatchResponse,
+} from "../../../../src/codec/index.ts";
+import { arbitraryMessage } from "../message-model.ts";
+
+describe("watch codec", () => {
+  it("assembles from encoded events the very bytes that the whole message has", () => {
+    fc.assert(
+      fc.property(arbitraryMessage("etcdserverpb.WatchResponse"), (message) => {
+        const response = message as unknown as WatchResponse;
+        const whole = encodeWatchResponse(response);
+        const { events, ...fields } = response;
+        assert.ok(encodeWatchResponse(fields, events.map(encodeEvent)).equals(whole));
+        assert.deepEqual(decodeWatchResponse(whole), response);
+      }),
+    );
+  });
+
+  it("carries any int64 as the id that a client has chosen", () => {
+    for (const watchId of [2 ** 53 - 1, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 63n)]) {
+      const request = { case: "cancel", watchId } as const;
+      assert.deepEqual(decodeWatchRequest(encodeWatchRequest(request)), request);
+    }
+  });
+
+  it("shares one encoded event among a thousand watchers", () => {
+    const event = fc.sample(arbitraryMessage("mvccpb.Event"), { numRuns: 1, seed: 7 })[0] as unknown as Event;
+    const encoded = encodeEvent(event);
+    const fields = {
+      header: undefined,
+      created: false,
+      canceled: false,
+      compactRevision: 0,
+      cancelReason: "",
+      fragment: false,
+    };
+    const sent = Array.from({ length: 1_000 }, (_, watchId) =>
+      encodeWatchResponse({ ...fields, watchId }, [encoded]),
+    );
+    for (const [watchId, bytes] of sent.entries()) {
+      assert.deepEqual(decodeWatchResponse(bytes), { ...fields, watchId, events: [event] });
+    }
+  });
+});

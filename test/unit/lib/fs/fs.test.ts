@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import nodeFs, { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { writeFully } from "../../../../src/lib/fs/file-operations.ts";
+import { errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { skipIf } from "../../../harness/skip.ts";
+
+describe("The real file system without file descriptors", () => {
+  it("still opens, lists and syncs what the log and a snapshot need at a time, again and again", async function () {
+    skipIf(this, process.platform === "win32" && "does not apply to Windows");
+    this.timeout(60_000);
+    const directory = mkdtempSync(join(tmpdir(), "metastore-descriptors-"));
+    const source = pathToFileURL(join(import.meta.dirname, "../../../../src/lib/fs/fs.ts")).href;
+    const program = `
+      const { openSync, closeSync } = await import("node:fs");
+      const { NodeFs } = await import(${JSON.stringify(source)});
+      const fs = new NodeFs();
+      const directory = ${JSON.stringify(directory)};
+      await fs.readDirectory(directory);
+      for (let round = 0; round < 3; round++) {
+        const taken = [];
+        const takeAll = () => { try { for (;;) taken.push(openSync("/dev/null", "r")); } catch {} };
+        // Whatever is free at any moment, a connection takes.
+        const greedy = setInterval(takeAll, 1);
+        takeAll();
+        const files = [];
+        for (let i = 0; i < 4; i++) {
+          files.push(await fs.open(directory + "/" + round + i, { access: "create", durable: true }));
+          await fs.syncDirectory(directory);
+          await fs.readDirectory(directory);
+        }
+        clearInterval(greedy);
+        for (const file of files) await file.close();
+        for (const each of taken) closeSync(each);
+        await new Promise((resolve) => setTimeout(resolve, 1_200));
+      }
+      console.log((await fs.readDirectory(directory)).length, "files");`;
+    try {
+      const node = [process.execPath, "--import", "tsx", "--input-type=module", "-e", program];
+      const script = 'ulimit -n 64; exec "$@"';
+      const { stdout, stderr } = spawnSync("bash", ["-c", script, "bash", ...node], { encoding: "utf8" });
+      assert.equal(stdout.trim(), "12 files", stderr);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  });
+});
+
+describe("A directory of the real file system", () => {
+  const fs = new NodeFs();
+  let root: string;
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), "metastore-directory-"));
+  });
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  it("is made with those above it, for its owner alone, also by several at once", async () => {
+    const path = join(root, "a", "b", "c");
+    await Promise.all(
+      [path, `${path}/`, join(root, "a", "d", "..", "b"), path].map((each) => fs.createDirectory(each)),
+    );
+    for (const each of [path, join(root, "a")]) {
+      const stat = await fs.stat(each);
+      assert.deepEqual([stat?.kind, stat?.mode], ["directory", 0o700]);
+    }
+  });
+
+  it("is refused where there can be none, and not tried for ever", async () => {
+    writeFileSync(join(root, "file"), "");
+    const codeAt = (path: string): Promise<string | undefined> =>
+      fs.createDirectory(path).then(() => "", errorCode);
+    assert.deepEqual(
+      await Promise.all([codeAt(join(root, "file")), codeAt(join(root, "file", "a")), codeAt("")]),
+      ["EEXIST", "ENOTDIR", "ENOENT"],
+    );
+    if (process.platform === "linux") assert.equal(await codeAt("/proc/none/a"), "ENOENT");
+  });
+});
+
+describe("A durable write", () => {
+  /** Returns the number of fdatasync calls that had completed when the write was reported as done. */
+  async function syncsOn(platform: NodeJS.Platform): Promise<number> {
+    const directory = mkdtempSync(join(tmpdir(), "metastore-sync-"));
+    const { fdatasync } = nodeFs;
+    let syncs = 0;
+    const counting = (fd: number, done: nodeFs.NoParamCallback): void =>
+      fdatasync(fd, (error) => {
+        syncs++;
+        done(error);
+      });
+    Object.assign(nodeFs, { fdatasync: counting });
+    syncBuiltinESMExports();
+    const file = await new NodeFs(platform).open(join(directory, "a"), { access: "create", durable: true });
+    try {
+      await writeFully(file, [Buffer.from("a")], 0);
+      return syncs;
+    } finally {
+      Object.assign(nodeFs, { fdatasync });
+      syncBuiltinESMExports();
+      await file.close();
+      rmSync(directory, { recursive: true });
+    }
+  }
+
+  it("waits for fdatasync on macOS, where O_DSYNC does not flush the drive's cache", async () => {
+    assert.equal(await syncsOn("darwin"), 1);
+  });
+
+  it("needs no separate sync on Linux", async () => {
+    assert.equal(await syncsOn("linux"), 0);
+  });
+});

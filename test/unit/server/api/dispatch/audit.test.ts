@@ -1,0 +1,161 @@
+import assert from "node:assert/strict";
+import {
+  authenticateRequest,
+  authenticateResponse,
+  encodePutRequest,
+  encodeTxnRequest,
+  encodeWatchRequest,
+  fromJson,
+  httpRoutes,
+  type RequestOp,
+  userAddRequest,
+} from "../../../../../src/codec/index.ts";
+import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { authChange } from "../../../../../src/server/auth/index.ts";
+import { FakeApi, until } from "../fake-call.ts";
+import { FakeNode } from "../fake-node.ts";
+import { putRequest, watchCreate } from "../requests.ts";
+
+const PUT = "/etcdserverpb.KV/Put";
+const TXN = "/etcdserverpb.KV/Txn";
+
+describe("The audit log", () => {
+  let node: FakeNode;
+  let api: FakeApi;
+  let lines: Record<string, unknown>[];
+  beforeEach(() => {
+    node = new FakeNode();
+    lines = [];
+    api = new FakeApi(node, {
+      auditLog: { write: (fields) => void lines.push(JSON.parse(JSON.stringify(fields))) },
+    });
+  });
+  afterEach(() => {
+    node.watchHub.close();
+    api.close();
+  });
+
+  const column = (...names: string[]): unknown[][] => lines.map((line) => names.map((name) => line[name]));
+  const put = (key: string): RequestOp => ({ case: "put", request: putRequest(key, "secret") });
+  const longestLineBytes = (): number =>
+    Math.max(...lines.map((line) => Buffer.byteLength(JSON.stringify(line))));
+
+  /** Enables authentication with the users root and alice, who has no permissions. Returns their metadata. */
+  async function enableAuth(): Promise<{ token: string }[]> {
+    const users = ["root", "alice"].map((name) => ({ name, password: "secret" }));
+    for (const user of users)
+      await api.call(
+        "/etcdserverpb.Auth/UserAdd",
+        userAddRequest.encode({ ...user, options: undefined, hashedPassword: "" }),
+      );
+    await node.propose({ kind: "auth", change: authChange("userGrantRole", { name: "root", role: "root" }) });
+    await node.propose({ kind: "auth", change: authChange("enable", { tokenKey: fromUtf8("key") }) });
+    const logins = users.map((user) =>
+      api.call("/etcdserverpb.Auth/Authenticate", authenticateRequest.encode(user)),
+    );
+    return (await Promise.all(logins)).map((bytes) => ({ token: authenticateResponse.decode(bytes).token }));
+  }
+
+  it("records the user, address, request and result, but no value, password or hash", async () => {
+    const [root] = await enableAuth();
+    await api.call(PUT, encodePutRequest(putRequest("a", "secret")), root);
+    assert.deepEqual(column("request").flat(), [
+      { name: "root" },
+      { name: "alice" },
+      { name: "root" },
+      { name: "alice" },
+      { key: "a" },
+    ]);
+    assert.deepEqual(column("msg", "user", "from", "code", "result").at(-1), [
+      ...[PUT, "root", "127.0.0.1:1", "OK"],
+      { revision: node.kv.currentRevision },
+    ]);
+    assert.doesNotMatch(JSON.stringify(lines), /secret|\$2/);
+  });
+
+  it("records rejected calls and watchers (GHSA-vjg6-93fv-qv64)", async () => {
+    const [root, alice] = await enableAuth();
+    lines.length = 0;
+    await api.rejects(PUT, encodePutRequest(putRequest("k", "x")), "userEmpty");
+    await api.rejects(PUT, encodePutRequest(putRequest("k", "x")), "permissionDenied", alice);
+    for (const metadata of [alice, root]) {
+      const stream = api.open("/etcdserverpb.Watch/Watch", metadata);
+      stream.receive(encodeWatchRequest({ case: "create", request: watchCreate("k") }));
+      await until(() => stream.sent.length === 1);
+      stream.context.cancel();
+    }
+    assert.deepEqual(column("user", "request", "code"), [
+      ["", { key: "k" }, "InvalidArgument"],
+      ["alice", { key: "k" }, "PermissionDenied"],
+      ["alice", { key: "k" }, "PermissionDenied"],
+      ["root", { key: "k" }, "OK"],
+    ]);
+  });
+
+  it("names the user that was authorized, even if the call invalidates that user's token", async () => {
+    const [root] = await enableAuth();
+    await api.call("/etcdserverpb.Auth/AuthDisable", Buffer.alloc(0), root);
+    assert.deepEqual(column("user", "code").at(-1), ["root", "OK"]);
+  });
+
+  it("shows the key that was written if the request repeats the field with another wire type", async () => {
+    const decoy = Buffer.from("\x09\x07decoy-1", "latin1");
+    await api.call(PUT, Buffer.concat([encodePutRequest(putRequest("real", "v")), decoy]));
+    assert.deepEqual(column("request", "code"), [[{ key: "real" }, "OK"]]);
+  });
+
+  it("lists every executed operation of a transaction that does not fit in one line", async () => {
+    const keys = Array.from({ length: 100 }, (_, i) => String(i).padEnd(300, "."));
+    const nested: RequestOp = {
+      case: "txn",
+      request: { compare: [], success: [put("last")], failure: [put("no")] },
+    };
+    await api.call(
+      TXN,
+      encodeTxnRequest({ compare: [], success: [...keys.map(put), nested], failure: [put("no")] }),
+    );
+    assert.deepEqual(column("truncated", "result")[0], [true, { revision: 2, succeeded: true }]);
+    assert.deepEqual(
+      lines.flatMap((line) => (line["request"] as { operations?: unknown[] }).operations ?? []),
+      [...keys, "last"].map((key) => ({ put: { key } })),
+    );
+    assert.ok(longestLineBytes() <= limits.auditLineBytesMax);
+  });
+
+  it("adds one line of at most auditLineBytesMax for a rejected request of any size", async () => {
+    await enableAuth();
+    lines.length = 0;
+    const success = Array.from({ length: 100 }, (_, i) => put(String(i).padEnd(10_000, "\0")));
+    await api.rejects(TXN, encodeTxnRequest({ compare: [], success, failure: [] }), "userEmpty");
+    await api.rejects(PUT, encodePutRequest(putRequest("\0".repeat(1_000_000), "")), "userEmpty");
+    const login = authenticateRequest.encode({ name: "\0".repeat(1_000_000), password: "" });
+    await api.rejects("/etcdserverpb.Auth/Authenticate", login, "authFailed");
+    assert.equal(lines.length, 3);
+    assert.ok(longestLineBytes() <= limits.auditLineBytesMax);
+  });
+
+  it("records the request of every method that has parameters", async () => {
+    const rangeStream = ["/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest"] as const;
+    const routes = new Map([...Object.values(httpRoutes), rangeStream].map(([path, type]) => [path, type]));
+    for (const [path, type] of routes) {
+      const kind = api.methods.get(path)?.kind;
+      if (kind === "unary") await api.call(path, fromJson(type, {})).catch(() => {});
+      if (kind === "serverStream") api.stream(path, fromJson(type, {})).context.cancel();
+    }
+    assert.deepEqual(
+      lines.flatMap(({ msg, request }) => (request === undefined ? [String(msg).split("/")[2]] : [])).sort(),
+      [
+        "AuthStatus",
+        "Defragment",
+        "Hash",
+        "LeaseLeases",
+        "MemberList",
+        "RoleList",
+        "Snapshot",
+        "Status",
+        "UserList",
+      ],
+    );
+  });
+});

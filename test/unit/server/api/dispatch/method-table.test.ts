@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { createMethodTable, Operations, rpcTable } from "../../../../../src/server/api/index.ts";
+import { tableOptions } from "../fake-call.ts";
+import { FakeNode } from "../fake-node.ts";
+
+describe("The method table", () => {
+  const node = new FakeNode();
+  const table = createMethodTable(new Operations(node, tableOptions), tableOptions);
+
+  after(() => node.watchHub.close());
+
+  it("has a handler of the right kind for every row of the RPC table, and no other", () => {
+    assert.deepEqual([...table.keys()].sort(), rpcTable.map(({ path }) => path).sort());
+    for (const { path, kind } of rpcTable) assert.equal(table.get(path)?.kind, kind, path);
+  });
+});

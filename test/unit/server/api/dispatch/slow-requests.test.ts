@@ -1,0 +1,43 @@
+import assert from "node:assert/strict";
+import { grpcCode } from "../../../../../src/lib/errors.ts";
+import { type LogFields, silentLog } from "../../../../../src/lib/logger.ts";
+import { tellingSlowRequests } from "../../../../../src/server/api/dispatch/slow-requests.ts";
+import { ManualClock } from "../../watch/watch-world.ts";
+
+describe("Slow requests", () => {
+  it("are told with what they were, ten a second at most, and streams are none", () => {
+    const clock = new ManualClock();
+    const told: LogFields[] = [];
+    const handled: string[] = [];
+    const observer = tellingSlowRequests(
+      { started() {}, received() {}, sent() {}, handled: (path) => handled.push(path) },
+      {
+        slowMs: 300,
+        isUnary: (path) => path !== "/Watch",
+        clock,
+        log: {
+          ...silentLog,
+          warn(message, fields = {}) {
+            assert.equal(message, "request stats");
+            told.push(fields);
+          },
+        },
+      },
+    );
+    for (const [path, tookMs] of [
+      ["/Put", 299],
+      ["/Watch", 9_000],
+      ["/Put", 300],
+      ["/Range", 400],
+    ] as const) {
+      observer.handled(path, grpcCode.ok, tookMs);
+    }
+    clock.advance(100);
+    observer.handled("/Txn", grpcCode.unavailable, 500);
+    assert.deepEqual(told, [
+      { method: "/Put", status: "ok", tookMs: 300, slowOnesBefore: 0 },
+      { method: "/Txn", status: "unavailable", tookMs: 500, slowOnesBefore: 1 },
+    ]);
+    assert.equal(handled.length, 5);
+  });
+});

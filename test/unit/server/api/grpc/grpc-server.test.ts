@@ -1,0 +1,234 @@
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { connect as connectHttp2 } from "node:http2";
+import { connect, type Socket } from "node:net";
+import { duplexPair } from "node:stream";
+import { setTimeout as delay } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { Client, credentials } from "@grpc/grpc-js";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
+import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
+import { PREFACE } from "../../../../../src/server/api/grpc/http2/frames.ts";
+import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
+import { ConnectionRoom } from "../../../../../src/server/api/transport/connection-limiter.ts";
+import { unreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
+import type { CallContext, MethodTable } from "../../../../../src/server/api/transport/transport.ts";
+import type { CertifiedKey } from "../../../../../src/tls/index.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+import { describeTransport, transportOptions } from "../../../../suites/transport-suite.ts";
+import { authority, certificate } from "../../../tls/tls-world.ts";
+
+const run = promisify(execFile);
+
+describeTransport("Our own HTTP/2", createWireTransport);
+
+describe("Our own HTTP/2, as connections come and go", () => {
+  it("lets V8 collect those that are gone while they are young, however long it has served", async function () {
+    this.timeout(60_000);
+    // In a process of its own: what V8 has learned from a thousand calls at once is where to put what grows old.
+    const churn = fileURLToPath(new URL("connection-churn.ts", import.meta.url));
+    const { stdout } = await run(process.execPath, ["--import", "tsx", churn]);
+    assert.ok(Number(stdout) < 2_000_000, `${stdout} bytes of 6,400 connections grew old`);
+  });
+});
+
+describe("Our own HTTP/2, when it closes", () => {
+  it("answers writes that were begun, though the grace is over", async () => {
+    const [begun, written] = [createDeferred<void>(), createDeferred<void>()];
+    const handle = async (): Promise<Buffer> => {
+      begun.resolve();
+      await written.promise;
+      return Buffer.from("written");
+    };
+    const transport = createWireTransport(
+      new Map([["/t.T/Write", { kind: "unary", handle }]]),
+      transportOptions,
+    );
+    const client = new Client(`127.0.0.1:${await transport.listen()}`, credentials.createInsecure());
+    const same = (bytes: Buffer): Buffer => bytes;
+    const answer = new Promise<Buffer | undefined>((resolve, reject) => {
+      client.makeUnaryRequest("/t.T/Write", same, same, Buffer.alloc(0), (error, bytes) =>
+        error === null ? resolve(bytes) : reject(error),
+      );
+    });
+    await begun.promise;
+    const closing = transport.close(10, async () => {
+      written.resolve();
+      await new Promise((resolve) => setImmediate(resolve));
+    });
+    assert.equal(String(await answer), "written");
+    client.close();
+    await closing;
+  });
+});
+
+describe("Our own HTTP/2, on a port that serves HTTP/1.1 too", () => {
+  it("hands on connections whose client has shut down its side, and closes none of them before it has its answer", async () => {
+    const http = createServer(async (_req, res) => {
+      await delay(200);
+      res.end("late");
+    });
+    Object.assign(http, { httpAllowHalfOpen: true });
+    const onHttp1 = (socket: unknown): void => void http.emit("connection", socket);
+    const transport = createWireTransport(new Map(), { ...transportOptions, onHttp1 });
+    const client = connect({ port: await transport.listen(), host: "127.0.0.1", allowHalfOpen: true });
+    client.end("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    await once(http, "request");
+    const closing = transport.close(10_000);
+    let answer = "";
+    for await (const chunk of client) answer += String(chunk);
+    assert.match(answer, /late$/);
+    await closing;
+  });
+});
+
+describe("Our own HTTP/2, where clients show certificates", () => {
+  it("tells its handlers the common name in each, and of none where nobody has to show one", async () => {
+    const [ca, other] = [await authority("CA"), await certificate("alice")];
+    const pair = await certificate("server", { authority: ca });
+    const names: (string | undefined)[] = [];
+    const handle = (request: Buffer, { commonName }: CallContext): Buffer => {
+      names.push(commonName);
+      return request;
+    };
+    const call = async (isClientCertRequired: boolean, shown: CertifiedKey): Promise<void> => {
+      const tls = { rules: { isClientCertRequired }, material: { ...pair, ca: Buffer.from(ca.cert) } };
+      const methods: MethodTable = new Map([["/t.T/Echo", { kind: "unary", handle }]]);
+      const transport = createWireTransport(methods, { ...transportOptions, tls });
+      const pem = [ca.cert, shown.key, shown.cert].map((text) => Buffer.from(text));
+      const client = new Client(`localhost:${await transport.listen()}`, credentials.createSsl(...pem));
+      await new Promise((resolve) =>
+        client.makeUnaryRequest("/t.T/Echo", (bytes: Buffer) => bytes, String, Buffer.from("x"), resolve),
+      );
+      client.close();
+      await transport.close(0);
+    };
+    await call(true, await certificate("alice", { authority: ca }));
+    await call(false, other);
+    assert.deepEqual(names, ["alice", undefined]);
+  });
+});
+
+describe("Our own HTTP/2, where there is room for no more connections", () => {
+  it("closes an idle one that does not go when it is asked to", async () => {
+    const roomClock = new SimClock();
+    const room = new ConnectionRoom(4, roomClock, transportOptions.log);
+    const transport = createWireTransport(new Map(), { ...transportOptions, room });
+    const port = await transport.listen();
+    const sockets: Socket[] = [];
+    /** Whether the server speaks to a new client, who hears of no goodbye. */
+    const isServed = async (): Promise<boolean> => {
+      const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: true });
+      sockets.push(socket.on("error", () => {}));
+      socket.write(Buffer.concat([PREFACE, Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0])]));
+      return new Promise((resolve) => {
+        socket.once("data", () => resolve(true));
+        for (const event of ["end", "close"]) socket.once(event, () => resolve(false));
+      });
+    };
+    try {
+      for (let i = 0; i < 4; i++) assert.equal(await isServed(), true);
+      assert.equal(await isServed(), false);
+      roomClock.advance(1_000);
+      assert.equal(await isServed(), false);
+      assert.equal(await isServed(), true);
+    } finally {
+      for (const socket of sockets) socket.destroy();
+      await transport.close(0);
+    }
+  });
+
+  it("closes none that still takes an answer", async () => {
+    const roomClock = new SimClock();
+    const room = new ConnectionRoom(1, roomClock, transportOptions.log);
+    const part = Buffer.alloc(500_000);
+    const handle = (): Buffer => part;
+    const methods: MethodTable = new Map([["/t.T/Read", { kind: "unary", handle }]]);
+    const transport = createWireTransport(methods, { ...transportOptions, room });
+    const port = await transport.listen();
+    const socket = connect(port, "127.0.0.1");
+    const [near, far] = duplexPair();
+    far.pipe(socket);
+    const client = connectHttp2("http://localhost", {
+      createConnection: () => near,
+      settings: { initialWindowSize: 2 ** 31 - 1 },
+    });
+    client.setLocalWindowSize(2 ** 31 - 1);
+    let [asked, read] = [0, 0];
+    const before = unreadAnswers.bytes;
+    // Until the system takes no more: the last answer is whole, and some of it still in the process.
+    for (; unreadAnswers.bytes === before; asked++) {
+      const call = client.request({
+        ":method": "POST",
+        ":path": "/t.T/Read",
+        "content-type": "application/grpc",
+      });
+      call.on("data", (chunk: Buffer) => {
+        read += chunk.length;
+      });
+      call.end(Buffer.alloc(5));
+      await delay(20);
+    }
+    for (let i = 0; i < 3; i++) {
+      const refused = connect(port, "127.0.0.1").on("error", () => {});
+      await new Promise((resolve) => refused.resume().once("close", resolve));
+      roomClock.advance(1_000);
+    }
+    socket.pipe(far);
+    socket.on("error", () => {});
+    for (let i = 0; i < 500 && read < asked * part.length; i++) await delay(20);
+    client.destroy();
+    socket.destroy();
+    await transport.close(0);
+    assert.equal(read, asked * (part.length + 5));
+  });
+});
+
+/** No time passes: whatever has to wait for some waits for ever. */
+class StillClock extends SystemClock {
+  override after(): Timer {
+    return { cancel() {} };
+  }
+}
+
+describe("Our own HTTP/2, beside a peer that breaks the protocol on connection after connection", () => {
+  const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
+  const tlsFile = (name: string): Buffer =>
+    readFileSync(new URL(`../../../../suites/tls/${name}`, import.meta.url));
+  const cases = {
+    "with frames that nobody may send": Buffer.concat([PREFACE, settings, Buffer.alloc(9, 0xff)]),
+    "by going away in the middle of a frame": Buffer.concat([PREFACE, settings.subarray(0, 5)]),
+    "with plain HTTP on the port for TLS": Buffer.from("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
+  };
+  for (const [how, bytes] of Object.entries(cases)) {
+    it(`keeps nobody else from the same address waiting: ${how}`, async () => {
+      const tls = {
+        rules: { isClientCertRequired: false },
+        material: { cert: tlsFile("localhost.cert.pem"), key: tlsFile("localhost.key.pem") },
+      };
+      const alsoListen = [{ host: "127.0.0.1", port: 0, tls }];
+      const transport = createWireTransport(new Map(), {
+        ...transportOptions,
+        alsoListen,
+        clock: new StillClock(),
+      });
+      await transport.listen();
+      const [plain = 0, secure = 0] = transport.ports;
+      for (let i = 0; i < 30; i++) {
+        const socket = connect(bytes.includes("GET") ? secure : plain, "127.0.0.1").resume();
+        socket.on("error", () => {});
+        socket.end(bytes);
+        await once(socket, "close");
+      }
+      const sound = connect(plain, "127.0.0.1");
+      sound.write(Buffer.concat([PREFACE, settings]));
+      await once(sound, "data");
+      sound.destroy();
+      await transport.close(0);
+    });
+  }
+});

@@ -1,0 +1,171 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
+import { gzipSync } from "node:zlib";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
+import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
+import { unreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
+import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
+import { transportOptions } from "../../../../suites/transport-suite.ts";
+import { until } from "../fake-call.ts";
+
+/** What is looked at every five seconds is looked at every 100 ms, so a peer that is busy for so long counts as gone. */
+class HastyClock extends SystemClock {
+  override every(periodMs: number, fn: () => void): Timer {
+    return super.every(periodMs / 50, fn);
+  }
+}
+
+const MEBIBYTE = 1 << 20;
+
+describe("The memory that the connections of a member share", () => {
+  let transport: Transport | undefined;
+  const sessions: ClientHttp2Session[] = [];
+
+  async function start(
+    handle: MethodHandler,
+    messageBytesMax: number,
+    clock = new SystemClock(),
+  ): Promise<void> {
+    const methods = new Map([["/a.B/Call", handle]]);
+    transport = createWireTransport(methods, {
+      ...transportOptions,
+      messageBytesMax,
+      clock,
+    });
+    await transport.listen();
+  }
+  afterEach(async () => {
+    for (const session of sessions.splice(0)) session.destroy();
+    await transport?.close(0);
+  });
+
+  async function session(): Promise<ClientHttp2Session> {
+    const opened = connect(`http://127.0.0.1:${transport?.ports[0]}`);
+    sessions.push(opened.on("error", () => {}));
+    await once(opened, "remoteSettings");
+    return opened;
+  }
+
+  function call(from: ClientHttp2Session, message: Buffer, flag = 0, claimedBytes = message.length) {
+    const prefix = Buffer.alloc(5);
+    prefix[0] = flag;
+    prefix.writeUInt32BE(claimedBytes, 1);
+    const head = { ":method": "POST", ":path": "/a.B/Call", "content-type": "application/grpc" };
+    const stream: ClientHttp2Stream = from.request({ ...head, "grpc-encoding": "gzip" });
+    stream.on("error", () => {});
+    stream.write(Buffer.concat([prefix, message]));
+    return stream;
+  }
+
+  it("is openedRequestBytesMax for compressed requests that are opened: more of them wait, and all are answered", async () => {
+    const answered = createDeferred<Buffer>();
+    let received = 0;
+    const handle = () => {
+      received++;
+      return answered.promise;
+    };
+    await start({ kind: "unary", handle }, 4 * MEBIBYTE);
+    const from = await session();
+    const bomb = gzipSync(Buffer.alloc(4 * MEBIBYTE));
+    let ended = 0;
+    for (let i = 0; i < 20; i++)
+      call(from, bomb, 1)
+        .on("close", () => ended++)
+        .resume()
+        .end();
+    await until(() => received === limits.openedRequestBytesMax / (4 * MEBIBYTE));
+    await delay(100);
+    assert.equal(received, 8);
+    answered.resolve(Buffer.alloc(0));
+    await until(() => ended === 20);
+    assert.equal(received, 20);
+  });
+
+  it("is unreadAnswerBytesMax for answers: beyond it, who reads nothing loses his connection, with most of it first", async () => {
+    // What other tests of this process have left with peers that they made up.
+    unreadAnswers.add(-unreadAnswers.bytes);
+    const answer = Buffer.alloc(limits.unreadAnswerBytesMax / 6);
+    await start(
+      { kind: "unary", handle: (request) => (request.length === 0 ? answer : request) },
+      1_000,
+      new HastyClock(),
+    );
+    const [small, large, sound] = [await session(), await session(), await session()];
+    const ask = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
+    for (let i = 0; i < 3; i++) ask(small);
+    for (let i = 0; i < 2; i++) ask(large);
+    await until(() => unreadAnswers.bytes > 4.9 * answer.length);
+    assert.ok(!large.destroyed && !unreadAnswers.isFull);
+    for (let i = 0; i < 2; i++) ask(large);
+    await until(() => large.destroyed);
+    assert.equal(small.destroyed, false);
+    const echo = call(sound, Buffer.from("hello"));
+    echo.end();
+    assert.equal(String((await once(echo, "data"))[0]).slice(5), "hello");
+    assert.equal(unreadAnswers.isFull, false);
+  });
+
+  it("is not taken from a client that reads slowly, unless others have waited for it", async () => {
+    unreadAnswers.add(-unreadAnswers.bytes);
+    const answer = Buffer.alloc(limits.unreadAnswerBytesMax + 32 * MEBIBYTE);
+    await start({ kind: "unary", handle: () => answer }, 1_000, new HastyClock());
+    const slow = await session();
+    const list = call(slow, Buffer.alloc(0));
+    list.end();
+    let readBytes = 0;
+    list.on("data", (chunk: Buffer) => {
+      readBytes += chunk.length;
+      list.pause();
+      setTimeout(() => list.resume(), 1);
+    });
+    await until(() => readBytes > 2 * MEBIBYTE);
+    assert.ok(unreadAnswers.isFull && !slow.destroyed);
+    const room = unreadAnswers.room();
+    await until(() => slow.destroyed);
+    await room;
+  });
+
+  it("keeps a client with answers unread from more of them only until others have let go of it", async () => {
+    unreadAnswers.add(-unreadAnswers.bytes);
+    const list = Buffer.alloc(MEBIBYTE);
+    await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);
+    const from = await session();
+    call(from, Buffer.alloc(0)).pause().end();
+    await until(() => unreadAnswers.bytes > 0);
+    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    const echo = call(from, Buffer.from("hello"));
+    const answered = once(echo, "data").then(([answer]) => String(answer).slice(5));
+    echo.end();
+    assert.equal(await Promise.race([answered, delay(50, "waits")]), "waits");
+    unreadAnswers.add(-limits.unreadAnswerBytesMax);
+    assert.equal(await Promise.race([answered, delay(5_000, "waits for ever")]), "hello");
+  });
+
+  it("is unfinishedRequestBytesMax for messages that do not end: who has sent most of them is let go", async () => {
+    const most = Buffer.alloc(60_000_000);
+    const some = Buffer.alloc((limits.unfinishedRequestBytesMax - most.length) / 3);
+    await start({ kind: "unary", handle: () => Buffer.alloc(0) }, most.length + 1);
+    const heavy = await session();
+    let isLetGo = false;
+    const heaviest = call(heavy, most, 0, most.length + 1).resume();
+    heaviest.on("close", () => {
+      isLetGo = true;
+    });
+    // All of it has left, and what was sent after it is answered: the member has it.
+    await until(() => heaviest.writableLength === 0);
+    await promisify(heavy.ping.bind(heavy) as (callback: (error: Error | null) => void) => boolean)();
+    const others: ClientHttp2Stream[] = [];
+    for (let i = 0; i < 4; i++) others.push(call(await session(), some, 0, some.length + 1));
+    await until(() => isLetGo);
+    const last = others.at(-1) as ClientHttp2Stream;
+    last.end(Buffer.alloc(1));
+    last.resume();
+    const [trailers] = await once(last, "trailers");
+    assert.equal(trailers["grpc-status"], "0");
+  });
+});

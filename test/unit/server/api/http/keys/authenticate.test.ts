@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { Passwords } from "../../../../../../src/server/api/credentials/passwords.ts";
+import { authChange } from "../../../../../../src/server/auth/index.ts";
+import { HttpWorld } from "../http-world.ts";
+
+describe("The plain key API, once authentication is on", () => {
+  let world: HttpWorld;
+  before(async () => {
+    world = await HttpWorld.start();
+    const passwords = new Passwords(4);
+    const passwordHash = await passwords.hash("hers", { peer: "", isCancelled: false });
+    passwords.close();
+    const permission = { permType: 2, key: fromUtf8("a"), rangeEnd: fromUtf8("b") };
+    for (const change of [
+      authChange("userAdd", { name: "root" }),
+      authChange("userGrantRole", { name: "root", role: "root" }),
+      authChange("userAdd", { name: "alice", passwordHash }),
+      authChange("roleAdd", { role: "r" }),
+      authChange("roleGrantPermission", { role: "r", permission }),
+      authChange("userGrantRole", { name: "alice", role: "r" }),
+      authChange("enable", { tokenKey: fromUtf8("key") }),
+    ])
+      await world.node.propose({ kind: "auth", change });
+  });
+  after(() => world.stop());
+
+  const ask = (method: string, path: string, authorization?: string, body?: string): Promise<Response> =>
+    fetch(`http://127.0.0.1:${world.port}${path}`, {
+      method,
+      headers: authorization === undefined ? {} : { authorization },
+      ...(body === undefined ? {} : { body }),
+    });
+  const basic = (text: string): string => `Basic ${Buffer.from(text).toString("base64")}`;
+
+  it("asks who calls, for whatever it is asked", async () => {
+    for (const [method, path] of [
+      ["GET", "/a"],
+      ["GET", "/?prefix"],
+      ["PUT", "/a"],
+      ["DELETE", "/a"],
+      ["DELETE", "/2"],
+    ] as const) {
+      const response = await ask(method, path);
+      assert.equal(response.status, 401, `${method} ${path}`);
+      assert.equal(response.headers.get("www-authenticate"), 'Basic realm="MetaStore"');
+    }
+    const added = await ask("POST", "/4", undefined, "http://10.0.0.4:2380");
+    assert.equal(added.status, 401);
+  });
+
+  it("takes a name and a password, and lets them do what they may", async () => {
+    assert.equal((await ask("PUT", "/a1", basic("alice:hers"), "1")).status, 204);
+    assert.equal(await (await ask("GET", "/a1", basic("alice:hers"))).text(), "1");
+    assert.equal((await ask("GET", "/b1", basic("alice:hers"))).status, 403);
+    assert.equal((await ask("GET", "/a1", basic("alice:his"))).status, 401);
+    assert.equal((await ask("GET", "/a1", "Bearer made-up")).status, 401);
+    assert.equal((await ask("POST", "/4", basic("alice:hers"), "http://10.0.0.4:2380")).status, 403);
+  });
+});

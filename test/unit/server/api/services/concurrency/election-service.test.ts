@@ -1,0 +1,188 @@
+import assert from "node:assert/strict";
+import {
+  decodeCampaignResponse,
+  decodeLeaderResponse,
+  encodeCampaignRequest,
+  encodeLeaderRequest,
+  encodeProclaimRequest,
+  encodeResignRequest,
+  type LeaderKey,
+} from "../../../../../../src/codec/index.ts";
+import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
+import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { grpcCode } from "../../../../../../src/lib/errors.ts";
+import { FakeApi, until } from "../../fake-call.ts";
+import { FakeNode } from "../../fake-node.ts";
+import { hasKey } from "../../requests.ts";
+
+const ELECTION = "/v3electionpb.Election";
+const name = fromUtf8("primary");
+
+describe("Election service", () => {
+  let node: FakeNode;
+  let api: FakeApi;
+
+  beforeEach(async () => {
+    node = new FakeNode();
+    api = new FakeApi(node);
+    for (const id of [0xa1n, 0xb2n]) await node.leaseGrant(id, 100);
+  });
+
+  const campaign = async (lease: bigint, value: string): Promise<LeaderKey> => {
+    const request = encodeCampaignRequest({ name, lease, value: fromUtf8(value) });
+    const { leader } = decodeCampaignResponse(await api.call(`${ELECTION}/Campaign`, request));
+    assert.ok(leader !== undefined);
+    return leader;
+  };
+  const leaderNow = async () =>
+    decodeLeaderResponse(await api.call(`${ELECTION}/Leader`, encodeLeaderRequest({ name }))).kv?.value;
+  const proclaim = (leader: LeaderKey | undefined, value: string) =>
+    api.call(`${ELECTION}/Proclaim`, encodeProclaimRequest({ leader, value: fromUtf8(value) }));
+  const resign = (leader: LeaderKey | undefined) =>
+    api.call(`${ELECTION}/Resign`, encodeResignRequest({ leader }));
+  const refused = (message: string) => ({ grpc: grpcCode.unknown, message });
+
+  it("makes the first candidate leader, and the next one when it resigns", async () => {
+    await assert.rejects(leaderNow(), refused("election: no leader"));
+    const first = await campaign(0xa1n, "n1");
+    assert.deepEqual(first, { name, key: "primary/a1", rev: 2, lease: 0xa1n });
+    const second = campaign(0xb2n, "n2");
+    await until(() => hasKey(node, "primary/b2"));
+    assert.equal(await leaderNow(), "n1");
+    await resign(first);
+    assert.equal((await second).key, "primary/b2");
+    assert.equal(await leaderNow(), "n2");
+  });
+
+  it("does not make a leader of one whose lease has ended while it waited", async () => {
+    const first = await campaign(0xa1n, "n1");
+    const second = campaign(0xb2n, "n2");
+    await until(() => hasKey(node, "primary/b2"));
+    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
+    const isRefused = assert.rejects(second, refused("election: session is expired"));
+    await resign(first);
+    await isRefused;
+  });
+
+  it("lets a leader say something new, and nobody who leads no more", async () => {
+    const leader = await campaign(0xa1n, "n1");
+    await proclaim(leader, "moved");
+    assert.equal(await leaderNow(), "moved");
+    assert.deepEqual(await campaign(0xa1n, "again"), leader, "who leads and stands again proclaims");
+    assert.equal(await leaderNow(), "again");
+    await resign(leader);
+    await resign(leader);
+    await assert.rejects(proclaim(leader, "late"), refused("election: not leader"));
+    for (const call of [proclaim(undefined, "x"), resign(undefined)])
+      await assert.rejects(call, refused('"leader" field must be provided'));
+  });
+
+  it("tells who watches each leader and each value, in order, also before there is one", async () => {
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    const values = () => stream.sent.map((message) => decodeLeaderResponse(message).kv?.value);
+    const first = await campaign(0xa1n, "n1");
+    await until(() => values().length === 1);
+    await proclaim(first, "n1, later");
+    const second = campaign(0xb2n, "n2");
+    await until(() => values().length === 2);
+    await resign(first);
+    await second;
+    await until(() => values().length === 3);
+    assert.deepEqual(values(), ["n1", "n1, later", "n2"]);
+    assert.equal(stream.ended, undefined);
+    stream.context.cancel();
+    await until(() => stream.ended !== undefined);
+    assert.equal(node.watchHub.metrics().streams, 0);
+  });
+
+  it("keeps nothing for a watcher of the leaders that have gone", async () => {
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    for (let i = 1; i <= 20; i++) {
+      const leader = await campaign(0xa1n, `${i}`);
+      await until(() => stream.sent.length === i);
+      await resign(leader);
+    }
+    assert.ok(stream.context.listeners < 5, `${stream.context.listeners} wait for it to go`);
+    stream.context.cancel();
+  });
+
+  it("holds what a slow watcher does not take in history, and not in memory", async () => {
+    const leader = await campaign(0xa1n, "0");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }), false);
+    await until(() => stream.queuedMessages === 1);
+    for (let i = 1; i <= 300; i++) await proclaim(leader, String(i).padEnd(1_000));
+    await until(() => stream.queuedMessages > 1);
+    assert.ok(stream.queuedMessages < 100, `${stream.queuedMessages} messages`);
+    await until(() => {
+      stream.take();
+      return stream.sent.length > 300;
+    });
+    const values = stream.sent.map((message) => Number(decodeLeaderResponse(message).kv?.value));
+    assert.deepEqual(
+      values,
+      Array.from({ length: 301 }, (_, i) => i),
+    );
+    stream.context.cancel();
+  });
+
+  it("reports a new leader whose key is older than the previous leader's last value", async () => {
+    const first = await campaign(0xa1n, "A");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    const second = campaign(0xb2n, "B");
+    await until(() => stream.sent.length === 1 && hasKey(node, "primary/b2"));
+    await proclaim(first, "A2");
+    await resign(first);
+    await second;
+    await until(() => stream.sent.length === 3);
+    assert.deepEqual(
+      stream.sent.map((message) => decodeLeaderResponse(message).kv?.value),
+      ["A", "A2", "B"],
+    );
+    stream.context.cancel();
+  });
+
+  it("reports leaders that have resigned again before the observer reads them", async () => {
+    const first = await campaign(0xa1n, "A");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    await until(() => stream.sent.length === 1);
+    const barrier = createDeferred<void>();
+    node.readBarrier = () => barrier.promise;
+    await resign(first);
+    for (const value of ["B", "C"]) await resign(await campaign(0xb2n, value));
+    barrier.resolve();
+    await until(() => stream.sent.length === 3);
+    assert.deepEqual(
+      stream.sent.map((message) => decodeLeaderResponse(message).kv?.value),
+      ["A", "B", "C"],
+    );
+    stream.context.cancel();
+  });
+
+  it("continues with the current leader if the history has been compacted", async () => {
+    const first = await campaign(0xa1n, "A");
+    const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
+    await until(() => stream.sent.length === 1);
+    const barrier = createDeferred<void>();
+    node.readBarrier = () => barrier.promise;
+    await resign(first);
+    const { rev } = await campaign(0xb2n, "B");
+    await node.propose<"compaction">({ kind: "compaction", request: { revision: rev, physical: false } });
+    barrier.resolve();
+    await until(() => stream.sent.length === 2);
+    assert.equal(decodeLeaderResponse(stream.sent[1]!).kv?.value, "B");
+    stream.context.cancel();
+  });
+
+  it("keeps the key's lease whichever lease a Proclaim request names", async () => {
+    const leader = await campaign(0xa1n, "A");
+    for (const lease of [0n, 0xb2n]) await proclaim({ ...leader, lease }, "A2");
+    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } });
+    assert.equal(hasKey(node, leader.key), false);
+  });
+
+  it("does not create a key for a Proclaim request with revision 0", async () => {
+    const leader = { name, key: fromUtf8("primary/a1"), rev: 0, lease: 0n };
+    await assert.rejects(proclaim(leader, "A"), refused("election: not leader"));
+    assert.equal(hasKey(node, leader.key), false);
+  });
+});

@@ -1,0 +1,213 @@
+import assert from "node:assert/strict";
+import {
+  decodeHeaderOnlyResponse,
+  decodeLockResponse,
+  encodeLockRequest,
+  encodeUnlockRequest,
+} from "../../../../../../src/codec/index.ts";
+import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { grpcCode, StatusError } from "../../../../../../src/lib/errors.ts";
+import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
+import { type AuthChange, authChange, memberItself } from "../../../../../../src/server/auth/index.ts";
+import { SimClock } from "../../../../../sim/clock.ts";
+import { FakeApi, FakeContext, tableOptions, until } from "../../fake-call.ts";
+import { FakeNode } from "../../fake-node.ts";
+import { hasKey, putRequest } from "../../requests.ts";
+
+describe("Lock service", () => {
+  let node: FakeNode;
+  let api: FakeApi;
+
+  beforeEach(async () => {
+    node = new FakeNode();
+    api = new FakeApi(node);
+    for (const id of [0xa1n, 0xb2n, 0xc3n]) await node.leaseGrant(id, 100);
+  });
+
+  const lock = async (lease: bigint, context = new FakeContext(), name = "db") => {
+    const method = api.methods.get("/v3lockpb.Lock/Lock");
+    assert.ok(method?.kind === "unary");
+    const request = encodeLockRequest({ name: fromUtf8(name), lease });
+    return decodeLockResponse(await await method.handle(request, context));
+  };
+  const unlock = async (key: string) =>
+    decodeHeaderOnlyResponse(
+      await api.call("/v3lockpb.Lock/Unlock", encodeUnlockRequest({ key: fromUtf8(key) })),
+    );
+  const holds = (key: string) => hasKey(node, key);
+
+  it("gives the lock at once where nobody has it, by the key that etcd's clients would use", async () => {
+    const { key, header } = await lock(0xa1n);
+    assert.equal(key, "db/a1");
+    assert.deepEqual([header?.revision, header?.memberId], [2, node.memberId]);
+    assert.equal((await lock(0xa1n)).key, "db/a1", "and again to who has it");
+  });
+
+  it("gives it to one after the other, in the order in which they came", async () => {
+    const order: string[] = [];
+    const first = await lock(0xa1n);
+    const others = [0xb2n, 0xc3n].map((id) => lock(id).then(({ key }) => order.push(key)));
+    await until(() => holds("db/b2") && holds("db/c3"));
+    assert.deepEqual(order, []);
+    await unlock(first.key);
+    await until(() => order.length === 1);
+    assert.deepEqual(order, ["db/b2"]);
+    await unlock("db/b2");
+    await Promise.all(others);
+    assert.deepEqual(order, ["db/b2", "db/c3"]);
+  });
+
+  it("stands in one queue with clients that keep it by themselves", async () => {
+    await node.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
+    let isGiven = false;
+    const given = lock(0xa1n).then(() => {
+      isGiven = true;
+    });
+    await until(() => holds("db/a1"));
+    assert.equal(isGiven, false);
+    await unlock("db/ff");
+    await given;
+  });
+
+  it("takes back the place of a caller that goes while it waits", async () => {
+    await lock(0xa1n);
+    const context = new FakeContext();
+    const waiting = lock(0xb2n, context);
+    const third = lock(0xc3n);
+    await until(() => holds("db/b2") && holds("db/c3"));
+    context.cancel();
+    await assert.rejects(waiting, StatusError);
+    assert.equal(holds("db/b2"), false);
+    await unlock("db/a1");
+    assert.equal((await third).key, "db/c3");
+  });
+
+  it("keeps the key when an earlier call fails after a retry with the same lease has found it", async () => {
+    await lock(0xa1n);
+    const context = new FakeContext();
+    const earlier = lock(0xb2n, context);
+    await until(() => holds("db/b2"));
+    const retry = lock(0xb2n);
+    await lock(0xc3n, new FakeContext(), "unrelated");
+    context.cancel();
+    await assert.rejects(earlier, StatusError);
+    assert.equal(holds("db/b2"), true);
+    await unlock("db/a1");
+    assert.equal((await retry).key, "db/b2");
+  });
+
+  /** Starts a call for a lease whose key already waits behind another, as when a stalled member's write arrives after the retry. */
+  async function startLateCall() {
+    await lock(0xa1n);
+    const retry = lock(0xb2n);
+    await until(() => holds("db/b2"));
+    const context = new FakeContext();
+    const late = lock(0xb2n, context);
+    await lock(0xc3n, new FakeContext(), "unrelated");
+    return { retry, late, context };
+  }
+
+  it("keeps the key when the delete of a failed call arrives after a retry has acquired the lock", async () => {
+    const { retry, late, context } = await startLateCall();
+    const propose = node.propose.bind(node);
+    node.propose = (async (...args: Parameters<typeof propose>) => {
+      if (args[1] === memberItself) await Promise.all([unlock("db/a1"), retry]);
+      return await propose(...args);
+    }) as typeof node.propose;
+    context.cancel();
+    await assert.rejects(late, StatusError);
+    assert.equal((await retry).key, "db/b2");
+    assert.equal(holds("db/b2"), true);
+  });
+
+  it("deletes a waiting key that a failed call found, so that it does not block the queue", async () => {
+    const { retry, late, context } = await startLateCall();
+    context.cancel();
+    await assert.rejects(late, StatusError);
+    assert.equal(holds("db/b2"), false);
+    const failure = assert.rejects(retry, { message: "mutex: session is expired" });
+    await unlock("db/a1");
+    await failure;
+  });
+
+  it("is not given to one whose lease has ended meanwhile", async () => {
+    await lock(0xa1n);
+    const waiting = lock(0xb2n);
+    await until(() => holds("db/b2"));
+    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
+    const refused = assert.rejects(waiting, { grpc: grpcCode.unknown, message: "mutex: session is expired" });
+    await unlock("db/a1");
+    await refused;
+  });
+
+  it("grants a lease to who has none, and refuses one that there is not", async () => {
+    const { key } = await lock(0n);
+    assert.equal(key, `db/${4_242n.toString(16)}`);
+    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 60);
+    await assert.rejects(lock(0xddn), { code: "leaseNotFound" });
+  });
+
+  it("takes that lease back where the lock is refused", async () => {
+    node.quotaBytes = node.usedBytes + 2_000;
+    await assert.rejects(lock(0n, new FakeContext(), "x".repeat(5_000)), { code: "noSpace" });
+    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
+  });
+
+  it("unlocks what is not locked without a word", async () => {
+    assert.equal((await unlock("db/none")).header?.revision, 1);
+  });
+
+  it("revokes the lease that it granted for a call that is cancelled while it waits", async () => {
+    await lock(0xa1n);
+    const context = new FakeContext();
+    const waiting = lock(0n, context);
+    await until(() => holds(`db/${4_242n.toString(16)}`));
+    context.cancel();
+    await assert.rejects(waiting, StatusError);
+    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
+  });
+
+  describe("with authentication", () => {
+    const clock = new SimClock();
+    const permission = { permType: 2, key: fromUtf8("db/"), rangeEnd: fromUtf8("db0") };
+    const change = (each: AuthChange) => node.propose({ kind: "auth", change: each }, memberItself);
+    const release = () =>
+      node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } }, memberItself);
+
+    /** Starts a Lock call of the user "alice" behind a holder, and resolves when it waits. */
+    async function startWaiter() {
+      api = new FakeApi(node, { clock });
+      await lock(0xa1n);
+      await change(authChange("userAdd", { name: "root", passwordHash: "$" }));
+      await change(authChange("userGrantRole", { name: "root", role: "root" }));
+      await change(authChange("userAdd", { name: "alice", passwordHash: "$" }));
+      await change(authChange("roleAdd", { role: "db" }));
+      await change(authChange("roleGrantPermission", { role: "db", permission }));
+      await change(authChange("userGrantRole", { name: "alice", role: "db" }));
+      await change(authChange("enable", { tokenKey: fromUtf8("key") }));
+      const { users } = node.access;
+      const tokens = new SimpleTokens(users, clock, tableOptions.authentication.tokenTtlMs);
+      const token = await tokens.issue({ user: "alice", checkedAt: users.revision });
+      const waiting = lock(0xb2n, new FakeContext({ token }));
+      await until(() => node.watchHub.metrics().streams === 1);
+      return { waiting, token };
+    }
+
+    it("grants the lock to a waiter whose token has expired", async () => {
+      const { waiting, token } = await startWaiter();
+      clock.advance(3 * tableOptions.authentication.tokenTtlMs);
+      await assert.rejects(lock(0xc3n, new FakeContext({ token })), { code: "authTokenInvalid" });
+      await release();
+      assert.equal((await waiting).key, "db/b2");
+    });
+
+    it("rejects a waiter that has lost its permission, and removes its key", async () => {
+      const { waiting } = await startWaiter();
+      await change(authChange("userRevokeRole", { name: "alice", role: "db" }));
+      const rejected = assert.rejects(waiting, { code: "permissionDenied" });
+      await release();
+      await rejected;
+      assert.equal(holds("db/b2"), false);
+    });
+  });
+});

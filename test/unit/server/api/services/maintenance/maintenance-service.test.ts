@@ -1,0 +1,163 @@
+import assert from "node:assert/strict";
+import {
+  alarmAction,
+  alarmType,
+  decodeAlarmResponse,
+  decodeDowngradeResponse,
+  decodeHashKvResponse,
+  decodeHashResponse,
+  decodeHeaderOnlyResponse,
+  decodeStatusResponse,
+  downgradeAction,
+  encodeAlarmRequest,
+  encodeDowngradeRequest,
+  encodeHashKvRequest,
+  encodeMoveLeaderRequest,
+} from "../../../../../../src/codec/index.ts";
+import { RequestError } from "../../../../../../src/lib/errors.ts";
+import { ETCD_API_VERSION } from "../../../../../../src/server/api/index.ts";
+import { EMPTY_STORE_BYTES } from "../../../../../../src/server/api/services/maintenance/maintenance-service.ts";
+import { FakeApi } from "../../fake-call.ts";
+import { FakeNode } from "../../fake-node.ts";
+import { putRequest } from "../../requests.ts";
+
+const MAINTENANCE = "/etcdserverpb.Maintenance";
+const empty = Buffer.alloc(0);
+
+describe("Maintenance service", () => {
+  let node: FakeNode;
+  let api: FakeApi;
+
+  beforeEach(() => {
+    node = new FakeNode();
+    api = new FakeApi(node);
+  });
+
+  const status = async () => decodeStatusResponse(await api.call(`${MAINTENANCE}/Status`, empty));
+
+  it("reports the member's state", async () => {
+    node.kv.put(putRequest("a", "1"));
+    node.quotaBytes = 12_345;
+    const stats = node.kv.stats();
+    assert.deepEqual(await status(), {
+      header: { clusterId: node.clusterId, memberId: node.memberId, revision: 2, raftTerm: 3 },
+      version: ETCD_API_VERSION,
+      dbSize: EMPTY_STORE_BYTES + node.kv.storedBytes(),
+      leader: node.memberId,
+      raftIndex: 7,
+      raftTerm: 3,
+      raftAppliedIndex: 6,
+      errors: [],
+      dbSizeInUse: EMPTY_STORE_BYTES + stats.sizeInUseBytes,
+      isLearner: false,
+      storageVersion: "3.7.0",
+      dbSizeQuota: 12_345,
+      downgradeInfo: { enabled: false, targetVersion: "" },
+    });
+  });
+
+  it("goes down to no earlier version, and has nothing to cancel", async () => {
+    const ask = (action: number, version: string) => encodeDowngradeRequest({ action, version });
+    const path = `${MAINTENANCE}/Downgrade`;
+    for (const action of [downgradeAction.validate, downgradeAction.enable]) {
+      for (const earlier of ["3.6", "3.6.0", "3.6.0-rc.1"])
+        await api.rejects(path, ask(action, earlier), "downgradeVersionInvalid");
+      await api.rejects(path, ask(action, "three"), "downgradeVersionMalformed");
+    }
+    const answer = decodeDowngradeResponse(await api.call(path, ask(downgradeAction.cancel, "")));
+    assert.equal(answer.version, "3.7");
+    assert.equal(answer.header?.revision, node.kv.currentRevision);
+    await assert.rejects(api.call(path, ask(7, "3.6")), { message: "etcdserver: unknown method" });
+  });
+
+  it("lists what is wrong: no leader, and the alarms in protobuf's text form", async () => {
+    node.leaderId = 0n;
+    node.activeAlarms.push({ memberId: 1_234n, alarm: alarmType.noSpace });
+    node.activeAlarms.push({ memberId: 0n, alarm: alarmType.corrupt });
+    const answer = await status();
+    assert.deepEqual(answer.errors, [
+      "etcdserver: no leader",
+      "memberID:1234 alarm:NOSPACE",
+      "alarm:CORRUPT",
+    ]);
+    assert.equal(answer.leader, 0n);
+  });
+
+  it("raises, lists and clears alarms through the log", async () => {
+    const alarm = async (action: number, type: number) =>
+      decodeAlarmResponse(
+        await api.call(
+          `${MAINTENANCE}/Alarm`,
+          encodeAlarmRequest({ action, memberId: node.memberId, alarm: type }),
+        ),
+      ).alarms;
+    const raised = [{ memberId: node.memberId, alarm: alarmType.noSpace }];
+    assert.deepEqual(await alarm(alarmAction.activate, alarmType.noSpace), raised);
+    assert.deepEqual(await alarm(alarmAction.get, alarmType.none), raised);
+    assert.deepEqual(await alarm(alarmAction.deactivate, alarmType.noSpace), raised);
+    assert.deepEqual(await alarm(alarmAction.deactivate, alarmType.noSpace), []);
+    assert.equal(node.commands.length, 4);
+  });
+
+  it("raises no alarm of a member or a type that does not exist, and clears any", async () => {
+    const request = (action: number, memberId: bigint, alarm: number) =>
+      encodeAlarmRequest({ action, memberId, alarm });
+    const { activate, deactivate } = alarmAction;
+    await api.rejects(`${MAINTENANCE}/Alarm`, request(activate, 1_000n, alarmType.noSpace), "memberNotFound");
+    await api.rejects(`${MAINTENANCE}/Alarm`, request(activate, node.memberId, 7), "alarmTypeUnknown");
+    assert.equal(node.commands.length, 0);
+    await api.call(`${MAINTENANCE}/Alarm`, request(deactivate, 1_000n, 7));
+    await api.call(`${MAINTENANCE}/Alarm`, request(activate, 0n, alarmType.corrupt));
+    assert.equal(node.commands.length, 2);
+  });
+
+  it("hashes the keys at a revision, and the whole", async () => {
+    node.kv.put(putRequest("a", "1"));
+    node.kv.put(putRequest("a", "2"));
+    const hash = async (revision: number) =>
+      decodeHashKvResponse(await api.call(`${MAINTENANCE}/HashKV`, encodeHashKvRequest({ revision })));
+    const current = await hash(0);
+    assert.deepEqual([current.hashRevision, current.compactRevision, current.header?.revision], [3, -1, 3]);
+    assert.notEqual((await hash(2)).hash, current.hash);
+    await api.rejects(`${MAINTENANCE}/HashKV`, encodeHashKvRequest({ revision: 9 }), "futureRevision");
+    const whole = decodeHashResponse(await api.call(`${MAINTENANCE}/Hash`, empty));
+    assert.equal(whole.hash, current.hash);
+    assert.equal(whole.header?.raftTerm, 3);
+  });
+
+  it("defragments, and answers without a header", async () => {
+    assert.deepEqual(await api.call(`${MAINTENANCE}/Defragment`, empty), empty);
+    assert.equal(node.defragments, 1);
+  });
+
+  it("rejects a defragmentation with RESOURCE_EXHAUSTED if the disk is nearly full", async () => {
+    node.defragment = () => Promise.reject(Object.assign(new Error("not enough space"), { code: "ENOSPC" }));
+    await assert.rejects(api.call(`${MAINTENANCE}/Defragment`, empty), {
+      grpc: 8,
+      message: "not enough space",
+    });
+  });
+
+  it("hands leadership over, and answers without a header", async () => {
+    const answer = await api.call(`${MAINTENANCE}/MoveLeader`, encodeMoveLeaderRequest({ targetId: 9n }));
+    assert.deepEqual(decodeHeaderOnlyResponse(answer), { header: undefined });
+    assert.deepEqual(node.changes, [["moveLeader", 9n]]);
+    assert.equal(node.leaderId, 9n);
+  });
+
+  it("moves the leader only as the leader", async () => {
+    const request = encodeMoveLeaderRequest({ targetId: 9n });
+    for (const leaderId of [0n, 9n]) {
+      node.leaderId = leaderId;
+      await api.rejects(`${MAINTENANCE}/MoveLeader`, request, "notLeader");
+    }
+    assert.deepEqual(node.changes, []);
+    node.leaderId = node.memberId;
+    for (const code of ["badLeaderTransferee", "leaderTransferTimeout"] as const) {
+      node.changeError = new RequestError(code);
+      await api.rejects(`${MAINTENANCE}/MoveLeader`, request, code);
+    }
+    node.isLearner = true;
+    await api.rejects(`${MAINTENANCE}/MoveLeader`, request, "learner");
+  });
+});

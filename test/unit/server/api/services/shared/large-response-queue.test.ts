@@ -1,0 +1,105 @@
+import assert from "node:assert/strict";
+import {
+  decodeTxnResponse,
+  encodeDeleteRangeRequest,
+  encodeLeaseTimeToLiveRequest,
+  encodeRangeRequest,
+  encodeTxnRequest,
+  encodeWatchRequest,
+  type RequestOp,
+} from "../../../../../../src/codec/index.ts";
+import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
+import { limits } from "../../../../../../src/lib/limits.ts";
+import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { SimClock } from "../../../../../sim/clock.ts";
+import { FakeApi, until } from "../../fake-call.ts";
+import { FakeNode } from "../../fake-node.ts";
+import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../requests.ts";
+
+const KV = "/etcdserverpb.KV";
+const LEASE = "/etcdserverpb.Lease";
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+describe("Long answers", () => {
+  let node: FakeNode;
+  beforeEach(() => {
+    node = new FakeNode();
+  });
+  afterEach(() => node.watchHub.close());
+
+  const get = (key: string): RequestOp => ({ case: "range", request: rangeRequest(key) });
+  const writeAndGet = (...keys: string[]): Buffer =>
+    encodeTxnRequest(
+      txnRequest({ success: [{ case: "put", request: putRequest("small", "v") }, ...keys.map(get)] }),
+    );
+
+  /** Begins calls while clients leave all unread that they may; `answered` tells of how many there is an answer. */
+  async function waitForRoom(begin: () => void, answered: () => number, count: number): Promise<void> {
+    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    try {
+      begin();
+      for (let i = 0; i < 20; i++) await turn();
+      assert.equal(answered(), 0);
+    } finally {
+      unreadAnswers.add(-limits.unreadAnswerBytesMax);
+    }
+    await until(() => answered() === count);
+  }
+
+  it("of all kinds are not made while unreadAnswerBytesMax wait to be read", async () => {
+    const api = new FakeApi(node);
+    for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
+    node.kv.put(putRequest("large", "v".repeat(100_000)));
+    for (let i = 0; i < 5; i++) node.kv.put(putRequest("k".repeat(300_000) + i, "v", { lease: 1n }));
+    const range = { key: fromUtf8("large"), rangeEnd: EMPTY };
+    const calls: [string, Buffer][] = [
+      [`${KV}/Txn`, writeAndGet("large")],
+      [`${LEASE}/LeaseLeases`, Buffer.alloc(0)],
+      [`${LEASE}/LeaseTimeToLive`, encodeLeaseTimeToLiveRequest({ id: 1n, keys: true })],
+    ];
+    let answered = 0;
+    const begin = (): void => {
+      for (const [path, request] of calls) void api.call(path, request).then(() => answered++);
+    };
+    await waitForRoom(begin, () => answered, calls.length);
+    answered = 0;
+    const remove = encodeDeleteRangeRequest({ ...range, prevKv: true });
+    const beginDelete = (): void => void api.call(`${KV}/DeleteRange`, remove).then(() => answered++);
+    await waitForRoom(beginDelete, () => answered, 1);
+  });
+
+  it("in streams are not made meanwhile either", async () => {
+    const api = new FakeApi(node);
+    node.kv.put(putRequest("large", "v".repeat(100_000)));
+    const watch = api.open("/etcdserverpb.Watch/Watch");
+    watch.receive(encodeWatchRequest({ case: "create", request: watchCreate("large") }));
+    await until(() => watch.sent.length === 1);
+    const request = encodeRangeRequest(rangeRequest("l", { rangeEnd: OPEN_END }));
+    let sent = (): number => 0;
+    const begin = (): void => {
+      const list = api.stream(`${KV}/RangeStream`, request);
+      node.kv.put(putRequest("large", "w".repeat(100_000)));
+      sent = () => watch.sent.length - 1 + list.sent.length;
+    };
+    await waitForRoom(begin, () => sent(), 2);
+  });
+
+  it("of a transaction that gets large keys one by one take a turn for each", async () => {
+    const clock = new SimClock();
+    const api = new FakeApi(node, { clock });
+    const keys = Array.from({ length: 20 }, (_, i) => `large ${i}`);
+    for (const key of keys) node.kv.put(putRequest(key, "v".repeat(1_000_000)));
+    let answer: Buffer | undefined;
+    void api.call(`${KV}/Txn`, writeAndGet(...keys)).then((made) => {
+      answer = made;
+    });
+    let turns = 0;
+    for (; answer === undefined; turns++) {
+      await turn();
+      clock.runDeferred();
+      assert.ok(turns < 1_000);
+    }
+    assert.ok(turns >= keys.length, `${turns} turns for ${keys.length} MB`);
+    assert.equal(decodeTxnResponse(answer).responses.length, keys.length + 1);
+  });
+});

@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import {
+  decodeWatchResponse,
+  encodeWatchRequest,
+  type WatchResponse,
+} from "../../../../../../src/codec/index.ts";
+import { EMPTY, fromUtf8, toUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { SimClock } from "../../../../../sim/clock.ts";
+import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
+import { FakeNode } from "../../fake-node.ts";
+import { putRequest, watchCreate } from "../../requests.ts";
+
+const PATH = "/etcdserverpb.Watch/Watch";
+
+describe("A watch response of very many events", () => {
+  const KEYS = 40_000;
+  let node: FakeNode;
+  let clock: SimClock;
+  let slowly: FakeApi;
+
+  beforeEach(() => {
+    node = new FakeNode();
+    clock = new SimClock();
+    slowly = new FakeApi(node, { clock });
+    for (let i = 0; i < KEYS; i++) node.kv.put(putRequest(`k${100_000 + i}`, "v"));
+  });
+
+  afterEach(() => node.watchHub.close());
+
+  const create = (key: string, fields = {}): Buffer =>
+    encodeWatchRequest({ case: "create", request: watchCreate(key, fields) });
+  const answers = (stream: FakeStream): WatchResponse[] => stream.sent.map((m) => decodeWatchResponse(m));
+  const values = (stream: FakeStream): string[] =>
+    answers(stream).flatMap((answer) => answer.events.map((event) => toUtf8(event.kv.value)));
+
+  /** All keys go at once; resolves when the hub has handed that to all who watch them. */
+  const deleteAll = async (watchers: number): Promise<void> => {
+    const { eventsTotal } = node.watchHub.metrics();
+    await node.kv.deleteRange({ key: fromUtf8("k"), rangeEnd: fromUtf8("l"), prevKv: false });
+    await until(() => node.watchHub.metrics().eventsTotal === eventsTotal + watchers * KEYS);
+  };
+  const turn = async (): Promise<void> => {
+    clock.runDeferred();
+    await new Promise((resolve) => setImmediate(resolve));
+  };
+  const whole = { rangeEnd: fromUtf8("l") };
+
+  it("is encoded over many turns, in which others get theirs; its own stream keeps its order", async () => {
+    const stream = slowly.open(PATH);
+    const other = slowly.open(PATH);
+    stream.receive(create("k", whole));
+    stream.receive(create("o"));
+    other.receive(create("o"));
+    await deleteAll(1);
+    assert.equal(stream.sent.length, 2);
+    let turns = 0;
+    for (; stream.sent.length === 2; turns++) {
+      node.kv.put(putRequest("o", `${turns}`));
+      assert.equal(values(other).at(-1), `${turns}`);
+      if (turns === 3) stream.receive(encodeWatchRequest({ case: "cancel", watchId: 1 }));
+      await turn();
+    }
+    assert.ok(turns >= 9, `${turns} turns for ${KEYS} events`);
+    await turn();
+    const [, , large, ...rest] = answers(stream);
+    assert.deepEqual([large?.watchId, large?.fragment, large?.events.length], [0, false, KEYS]);
+    assert.deepEqual(
+      rest.map(({ canceled, events }) => (canceled ? "cancelled" : toUtf8(events[0]?.kv.value ?? EMPTY))),
+      ["0", "1", "2", "3", "cancelled"],
+    );
+    node.kv.put(putRequest("k", "after"));
+    assert.deepEqual(values(stream).at(-1), "after");
+  });
+
+  it("leaves in fragments for a watcher that asked for them, and nothing comes between", async () => {
+    const stream = slowly.open(PATH);
+    stream.receive(create("k", { ...whole, fragment: true }));
+    stream.receive(create("o"));
+    await deleteAll(1);
+    node.kv.put(putRequest("o", "later"));
+    while (stream.sent.length === 2 || decodeWatchResponse(stream.sent.at(-1) as Buffer).watchId !== 1)
+      await turn();
+    const [, , ...events] = answers(stream);
+    const parts = events.slice(0, -1);
+    assert.ok(parts.length > 5, `${parts.length} fragments`);
+    assert.ok(parts.every(({ fragment, watchId }, i) => watchId === 0 && fragment === i < parts.length - 1));
+    assert.deepEqual(
+      parts.flatMap((part) => part.events.map(({ kv }) => kv.key)),
+      Array.from({ length: KEYS }, (_, i) => `k${100_000 + i}`),
+    );
+  });
+
+  it("bounds what waits behind it, and all arrives in the end", async () => {
+    const stream = slowly.open(PATH);
+    stream.receive(create("k", whole));
+    stream.receive(create("o"));
+    await deleteAll(1);
+    for (let i = 0; i < 1_000; i++) node.kv.put(putRequest("o", `${i}`));
+    assert.equal(node.watchHub.metrics().slow, 1, "it goes on in history");
+    stream.isReading = false;
+    await until(() => {
+      clock.runDeferred();
+      if (stream.queuedMessages > 0) stream.take();
+      return values(stream).at(-1) === "999";
+    });
+    assert.deepEqual(
+      values(stream).slice(KEYS),
+      Array.from({ length: 1_000 }, (_, i) => `${i}`),
+    );
+  });
+
+  it("is given up when its call ends, and the next one is made", async () => {
+    const [gone, stays] = [slowly.open(PATH), slowly.open(PATH)];
+    gone.receive(create("k", whole));
+    stays.receive(create("k", whole));
+    await deleteAll(2);
+    await turn();
+    gone.context.cancel();
+    while (stays.sent.length === 1) await turn();
+    assert.equal(answers(stays)[1]?.events.length, KEYS);
+    assert.equal(gone.sent.length, 1);
+  });
+});

@@ -1,0 +1,125 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
+import { SystemClock } from "../../../../../src/lib/clock.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
+import {
+  ConnectionRoom,
+  clientConnectionsMax,
+  metricsConnectionsMax,
+} from "../../../../../src/server/api/transport/connection-limiter.ts";
+import type { MethodTable } from "../../../../../src/server/api/transport/transport.ts";
+import { transportOptions } from "../../../../suites/transport-suite.ts";
+
+describe("The room for connections of clients", () => {
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (text: string) => void warnings.push(text) };
+  let room: ConnectionRoom;
+  let server: Server;
+  let served: Socket[];
+  const clients: Socket[] = [];
+
+  beforeEach(async () => {
+    warnings.length = 0;
+    served = [];
+    room = new ConnectionRoom(4, new SystemClock(), log);
+    server = createServer((socket) => {
+      served.push(socket.on("error", () => {}));
+      socket.on("data", (bytes) => socket.write(bytes));
+    });
+    room.guard(server);
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  });
+  afterEach(() => {
+    for (const client of clients.splice(0)) client.destroy();
+    server.close();
+  });
+
+  /** Resolves once the server has decided what becomes of it. */
+  const open = async (says = ""): Promise<Socket> => {
+    const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
+    clients.push(client.on("error", () => {}));
+    await once(client, "connect");
+    if (says !== "") {
+      client.write(says);
+      await Promise.race([once(client, "data"), once(client, "close")]);
+    } else await delay(20);
+    return client;
+  };
+
+  it("gives the place of the oldest silent one to who comes when there is none left", async () => {
+    const speaks = await open("a");
+    const silent = [await open(), await open(), await open()];
+    const late = await open("b");
+    await delay(20);
+    assert.deepEqual(
+      [speaks, ...silent, late].map((client) => client.closed),
+      [false, true, false, false, false],
+    );
+    await open("c");
+    await open("d");
+    assert.equal(warnings.length, 1);
+  });
+
+  it("refuses who comes when all have spoken, and asks for those that nobody uses", async () => {
+    let reclaims = 0;
+    room.onFull(() => {
+      reclaims++;
+      served[0]?.destroy();
+    });
+    for (const word of ["a", "b", "c", "d"]) await open(word);
+    const refused = await open("e");
+    await delay(20);
+    assert.ok(refused.closed);
+    assert.equal(served.length, 4);
+    assert.equal(reclaims, 1);
+    assert.equal((await open("f")).closed, false);
+    assert.equal((await open("g")).closed, true);
+    assert.equal(reclaims, 1, "once a second");
+  });
+
+  it("is made by clients of HTTP/2 without a call, when others come, and by nobody who waits for something", async () => {
+    const clock = new SystemClock();
+    const small = new ConnectionRoom(3, clock, log);
+    const methods: MethodTable = new Map([["/a.B/Wait", { kind: "duplex", handle: () => {} }]]);
+    const transport = createWireTransport(methods, { ...transportOptions, room: small });
+    const port = await transport.listen();
+    const sessions: ClientHttp2Session[] = [];
+    const session = async (): Promise<ClientHttp2Session> => {
+      const opened = connectHttp2(`http://127.0.0.1:${port}`);
+      sessions.push(opened.on("error", () => {}));
+      await Promise.race([once(opened, "remoteSettings"), once(opened, "close")]);
+      return opened;
+    };
+    const waits = await session();
+    const head = { ":method": "POST", ":path": "/a.B/Wait", "content-type": "application/grpc" };
+    waits.request(head).on("error", () => {});
+    const idle = [await session(), await session()];
+    await delay(50);
+    const refused = await session();
+    if (idle[0]?.closed === false) await once(idle[0], "close");
+    await delay(50);
+    const late = await session();
+    assert.deepEqual(
+      [waits, refused, late].map((each) => each.closed),
+      [false, true, false],
+    );
+    for (const each of sessions) each.destroy();
+    await transport.close(0);
+  });
+
+  it("lowers the limit of the metrics URLs if the process has few descriptors", () => {
+    assert.equal(metricsConnectionsMax(Number.POSITIVE_INFINITY), limits.metricsConnectionsMax);
+    assert.equal(metricsConnectionsMax(256), 32);
+  });
+
+  it("leaves descriptorsReserved to the member, or half of what there is", () => {
+    assert.equal(clientConnectionsMax(20_000), 20_000 - limits.descriptorsReserved);
+    assert.equal(clientConnectionsMax(256), 128);
+    assert.equal(clientConnectionsMax(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);
+  });
+});

@@ -1,0 +1,21 @@
+import assert from "node:assert/strict";
+import { headerDebugText, isHeaderDebugOn } from "../../../../../src/server/api/transport/header-debug.ts";
+
+describe("GODEBUG=http2debug=2", () => {
+  it("shows what a call names itself by as Go does, each in a line of its own", () => {
+    assert.deepEqual(
+      ["http2debug=2", "gctrace=1,http2debug=2", "http2debug=1", undefined].map(isHeaderDebugOn),
+      [true, true, false, false],
+    );
+    const text = headerDebugText({
+      method: "POST",
+      path: "/a.B/C",
+      scheme: "http",
+      authority: 'localhost:1"\n',
+    });
+    assert.deepEqual(text.trimEnd().split("\n").slice(-2), [
+      'http2: decoded hpack field header field ":path" = "/a.B/C"',
+      'http2: decoded hpack field header field ":authority" = "localhost:1\\"\\n"',
+    ]);
+  });
+});

@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer, type IncomingMessage } from "node:http";
+import { connect, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { setTimeout as sleep, setImmediate as turnEnd } from "node:timers/promises";
+import { connect as connectTls } from "node:tls";
+import { Listeners } from "../../../../../src/server/api/transport/listener.ts";
+import { transportOptions } from "../../../../suites/transport-suite.ts";
+import { abandonHandshake } from "../../../tls/tls-world.ts";
+
+const tlsFile = (name: string): Buffer =>
+  readFileSync(new URL(`../../../../suites/tls/${name}`, import.meta.url));
+
+describe("The listener of a TLS port", () => {
+  const cert = tlsFile("localhost.cert.pem");
+  const tls = {
+    rules: { isClientCertRequired: false },
+    material: { cert, key: tlsFile("localhost.key.pem") },
+  };
+
+  for (const isPlainToo of [false, true]) {
+    it(`closes an abandoned handshake when it stops accepting${isPlainToo ? ", on a port that also serves plain text" : ""}`, async () => {
+      const listeners = new Listeners({ ...transportOptions, tls, isPlainToo }, () => {});
+      const client = await abandonHandshake(await listeners.listen());
+      listeners.stopAccepting();
+      // A destroyed socket closes in the next iteration of the event loop, long before the handshake would time out.
+      for (let i = 0; i < 3; i++) await turnEnd();
+      client.destroy();
+      assert.equal(listeners.openConnections, 0);
+    });
+  }
+
+  it("leaves nothing on a closed socket that listens to it: V8 may keep the socket for long", async () => {
+    let told: (socket: Socket) => void = () => {};
+    const accepted = new Promise<Socket>((resolve) => {
+      told = resolve;
+    });
+    const listeners = new Listeners({ ...transportOptions, tls }, (socket) => told(socket));
+    const port = await listeners.listen();
+    const client = connectTls({ port, host: "127.0.0.1", servername: "localhost", ca: cert });
+    client.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+    const socket = await accepted;
+    const seen: string[] = [];
+    socket.on("data", () => {});
+    socket.on("close", () => seen.push("close"));
+    client.destroy();
+    await once(socket, "close");
+    await turnEnd();
+    listeners.stopAccepting();
+    assert.deepEqual(seen, ["close"]);
+    assert.deepEqual(socket.eventNames(), ["error"]);
+    socket.emit("error", new Error("a late one ends no process"));
+  });
+});
+
+describe("A connection of HTTP/1.1 at the port of gRPC", () => {
+  it("is read from no faster than the body of its request is", async () => {
+    let told: (request: IncomingMessage) => void = () => {};
+    const asked = new Promise<IncomingMessage>((resolve) => {
+      told = resolve;
+    });
+    const server = createServer((request) => {
+      request.on("data", () => request.pause());
+      told(request);
+    });
+    const onHttp1 = (socket: Duplex) => server.emit("connection", socket);
+    const listeners = new Listeners({ ...transportOptions, onHttp1 }, () => {});
+    const client = connect(await listeners.listen(), "127.0.0.1");
+    const piece = Buffer.concat([Buffer.from("4000\r\n"), Buffer.alloc(0x4000), Buffer.from("\r\n")]);
+    client.write("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
+    for (let i = 0; i < 2_000; i++) client.write(piece);
+    const request = await asked;
+    await sleep(300);
+    const keptBytes = request.readableLength;
+    client.destroy();
+    listeners.closeConnections();
+    listeners.stopAccepting();
+    assert.ok(keptBytes < 1 << 20, `${keptBytes} bytes wait to be read`);
+  });
+});

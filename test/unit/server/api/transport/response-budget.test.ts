@@ -1,0 +1,21 @@
+import assert from "node:assert/strict";
+import { UnreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
+
+describe("Answers that nobody has read yet", () => {
+  it("keep others waiting only while they take all that they may", async () => {
+    const unread = new UnreadAnswers(100);
+    await unread.room();
+    unread.add(60);
+    assert.deepEqual([unread.isHalfFull, unread.isFull], [true, false]);
+    unread.add(60);
+    let hasRoom = false;
+    const room = unread.room().then(() => {
+      hasRoom = true;
+    });
+    unread.add(-20);
+    await new Promise((resolve) => setImmediate(resolve));
+    assert.equal(hasRoom, false);
+    unread.add(-1);
+    await room;
+  });
+});

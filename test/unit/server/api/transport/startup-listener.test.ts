@@ -1,0 +1,118 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer, connect as dial, type Socket } from "node:net";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect as dialTls } from "node:tls";
+import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import { ConnectionRoom, EarlyPort } from "../../../../../src/server/api/index.ts";
+import { startServer } from "../../../../../src/server/server.ts";
+import { freePorts } from "../../../../harness/ports.ts";
+import { ServerWorld, tlsFile } from "../../server-world.ts";
+
+/** A connection to a port that is about to be open. */
+async function reach(port: number): Promise<Socket> {
+  for (let tries = 0; ; tries++) {
+    const socket = dial(port, "127.0.0.1");
+    try {
+      await once(socket, "connect");
+      return socket.on("error", () => {});
+    } catch (error) {
+      if (tries === 200) throw error;
+      await sleep(10);
+    }
+  }
+}
+
+describe("Clients that come before a member can serve", () => {
+  let world: ServerWorld;
+  let port: number;
+  /** Of the members a and b, neither of which is a quorum. */
+  let flagsOf: (name: "a" | "b") => Record<string, string>;
+
+  beforeEach(async () => {
+    world = new ServerWorld();
+    const [client, a, b] = (await freePorts(3)) as [number, number, number];
+    const urls = { a: `http://127.0.0.1:${a}`, b: `http://127.0.0.1:${b}` };
+    port = client;
+    flagsOf = (name) => ({
+      name,
+      "data-dir": join(world.folder, name),
+      "listen-peer-urls": urls[name],
+      "initial-advertise-peer-urls": urls[name],
+      "initial-cluster": `a=${urls.a},b=${urls.b}`,
+    });
+  });
+  afterEach(() => world.end());
+
+  for (const scheme of ["http", "https"]) {
+    it(`wait at its port, and are answered on the same connection when there is a quorum: ${scheme}`, async () => {
+      const tls = scheme === "https" ? { "cert-file": tlsFile("cert"), "key-file": tlsFile("key") } : {};
+      const first = world.start({
+        ...flagsOf("a"),
+        ...tls,
+        "listen-client-urls": `${scheme}://127.0.0.1:${port}`,
+      });
+      const tcp = await reach(port);
+      const ca = readFileSync(tlsFile("cert"));
+      const socket = scheme === "https" ? dialTls({ socket: tcp, ca, servername: "localhost" }) : tcp;
+      socket.write("GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+      const answer = socket.toArray();
+      assert.equal(await Promise.race([answer, sleep(100, "waits")]), "waits");
+      await Promise.all([first, world.start(flagsOf("b"))]);
+      assert.match((await answer).join(""), /^HTTP\/1.1 200 .*"health":"true"/s);
+    });
+  }
+
+  it("get liveness, local health and metrics from a metrics URL without a quorum, as on etcd", async () => {
+    const giveUp = new AbortController();
+    const url = `http://127.0.0.1:${port}`;
+    const start = startServer(world.config({ ...flagsOf("a"), "listen-metrics-urls": url }), giveUp.signal);
+    const get = async (path: string): Promise<string> => {
+      const response = await fetch(url + path);
+      return `${response.status} ${await response.text()}`;
+    };
+    try {
+      (await reach(port)).destroy();
+      assert.equal(await get("/livez"), "200 ok\n");
+      assert.equal(await get("/health?serializable=true"), '200 {"health":"true","reason":""}');
+      assert.match(await get("/health"), /^503 .*RAFT NO LEADER/);
+      assert.match(await get("/metrics"), /^200 .*^etcd_server_has_leader 0$/ms);
+    } finally {
+      giveUp.abort();
+      await assert.rejects(start, { code: "stopped" });
+    }
+    await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
+  });
+
+  it("are let go, and the port is free again, when the start is given up", async () => {
+    const giveUp = new AbortController();
+    const config = world.config({ ...flagsOf("a"), "listen-client-urls": `http://127.0.0.1:${port}` });
+    const start = startServer(config, giveUp.signal);
+    const closed = once(await reach(port), "close");
+    giveUp.abort();
+    await assert.rejects(start, { code: "stopped" });
+    await closed;
+    await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
+  });
+
+  it("wait for startWaitMsMax at most: a write that was given up is not done hours later", async () => {
+    const clock = new (class extends SystemClock {
+      override after(delayMs: number, fn: () => void): Timer {
+        return super.after(delayMs === limits.startWaitMsMax ? 10 : delayMs, fn);
+      }
+    })();
+    const early = await EarlyPort.open(
+      { host: "127.0.0.1", port },
+      new ConnectionRoom(10, clock, silentLog),
+      clock,
+    );
+    await once(await reach(port), "close");
+    const server = createServer(() => assert.fail("it was handed over"));
+    await early!.handTo(server, assert.fail);
+    server.close();
+  });
+});

@@ -1,0 +1,154 @@
+import assert from "node:assert/strict";
+import { DecodeError } from "../../../../../src/lib/errors.ts";
+import { createPrng } from "../../../../../src/lib/prng.ts";
+import { BoltReader, bytesEntry, encodeBolt } from "../../../../../src/server/backup-format/bolt/index.ts";
+import {
+  bucketHeaderBytes,
+  encodeMetaPage,
+  PAGE_BYTES,
+  pageKind,
+  writePageHeader,
+} from "../../../../../src/server/backup-format/bolt/layout.ts";
+import { PageRun } from "../../../../../src/server/backup-format/bolt/page-run.ts";
+import { joined } from "../../backup/backup-world.ts";
+import { pairsIn, sourceOf } from "./bolt-world.ts";
+
+const isFull = process.env["METASTORE_FULL"] === "1";
+const RUN_BYTES_MAX = 1 << 18;
+const names = ["alarm", "key"];
+
+/** Two levels of branches above the leaves of "key". */
+async function fileOfThreeLevels(): Promise<Buffer> {
+  const entries = Array.from({ length: 400 }, (_, i) =>
+    bytesEntry(Buffer.from(`k${String(i).padStart(4, "0")}`), Buffer.alloc(i % 90, "v")),
+  );
+  const key = { name: "key", sizeMax: { entries: 400, bytes: 400 * 100, keyBytes: 5 }, pages: [entries] };
+  const alarm = { name: "alarm", sizeMax: { entries: 0, bytes: 0, keyBytes: 0 }, pages: [] };
+  return await joined(encodeBolt([alarm, key], 500).pieces);
+}
+
+async function readAll(bytes: Buffer): Promise<number> {
+  const reader = await BoltReader.open(sourceOf(bytes), bytes.length, RUN_BYTES_MAX);
+  let count = 0;
+  for (const name of names) {
+    await reader.last(name);
+    count += (await pairsIn(reader, name)).length;
+  }
+  return count;
+}
+
+/** A file whose pages from 2 on are these; the first of them is the root. */
+function fileWith(...pages: Buffer[]): Buffer {
+  const meta = { pageBytes: PAGE_BYTES, rootId: 2, pageCount: 2 + pages.length, transaction: 1 };
+  return Buffer.concat([encodeMetaPage(0, meta), encodeMetaPage(1, meta), ...pages]);
+}
+
+function branch(id: number, ...children: number[]): Buffer {
+  const run = new PageRun(pageKind.branch, PAGE_BYTES);
+  for (const child of children) run.addChild({ id: child, firstKey: Buffer.from("k") });
+  return Buffer.concat(run.encode(id).pieces);
+}
+
+function leaf(id: number, ...keys: string[]): Buffer {
+  const run = new PageRun(pageKind.leaf, PAGE_BYTES);
+  for (const key of keys) run.add(bytesEntry(Buffer.from(key), Buffer.alloc(0)));
+  return Buffer.concat(run.encode(id).pieces);
+}
+
+describe("A database file of bbolt that is read", function () {
+  this.timeout(isFull ? 3_600_000 : 30_000);
+
+  it("may have a bucket within the page that names it", async () => {
+    const inner = leaf(0, "a", "b").subarray(0, 100);
+    const run = new PageRun(pageKind.leaf, PAGE_BYTES);
+    run.add(bytesEntry(Buffer.from("key"), Buffer.concat([Buffer.alloc(bucketHeaderBytes), inner])), 1);
+    const bytes = fileWith(Buffer.concat(run.encode(2).pieces));
+    const reader = await BoltReader.open(sourceOf(bytes), bytes.length, RUN_BYTES_MAX);
+    const pairs = [
+      ["a", ""],
+      ["b", ""],
+    ];
+    assert.deepEqual(await pairsIn(reader, "key"), pairs);
+    assert.deepEqual(await pairsIn(reader, "none"), []);
+    assert.equal((await reader.last("key"))?.key.toString(), "b");
+  });
+
+  it("is that of the later transaction, and of the other one where a crash has torn that", async () => {
+    const pages = [leaf(2, "old"), leaf(3, "new")];
+    const metaOf = (rootId: number, transaction: number) => ({
+      ...{ pageBytes: PAGE_BYTES, pageCount: 4 },
+      ...{ rootId, transaction },
+    });
+    const torn = encodeMetaPage(1, metaOf(3, 9));
+    torn[40] = torn[40]! ^ 1;
+    for (const [second, root] of [
+      [encodeMetaPage(1, metaOf(3, 9)), "new"],
+      [torn, "old"],
+    ] as const) {
+      const bytes = Buffer.concat([encodeMetaPage(0, metaOf(2, 8)), second, ...pages]);
+      // No bucket: opening reads the root, and only a root that is there can be out of place.
+      bytes.writeUInt16LE(0xff, (root === "new" ? 3 : 2) * PAGE_BYTES + 8);
+      await assert.rejects(readAll(bytes), new RegExp(`page ${root === "new" ? 3 : 2} is of kind 255`));
+    }
+  });
+
+  it("is refused where pages name each other in a circle, twice, or lie too deep", async () => {
+    const deep = Array.from({ length: 40 }, (_, i) => branch(i + 2, i + 3));
+    const cases: [Buffer, RegExp][] = [
+      [fileWith(branch(2, 2)), /page 2 is named twice/],
+      [fileWith(branch(2, 3), branch(3, 2)), /page 2 is named twice/],
+      [fileWith(branch(2, 3, 3), leaf(3, "a")), /page 3 is named twice/],
+      [fileWith(...deep, leaf(42, "a")), /too deep/],
+      [fileWith(branch(2, 9)), /names page 9 of 3/],
+      [fileWith(branch(2, 1)), /names page 1 of 3/],
+      [fileWith(branch(2, 2 ** 60)), /names page 1152921504606847000 of 3/],
+      [fileWith(branch(2, 3), leaf(7, "a")), /page 7 is in the place of page 3/],
+      [fileWith(leaf(2, "b", "a")), /not in order/],
+      [fileWith(branch(2, 3, 4), leaf(3, "a", "b"), leaf(4, "b")), /not in order/],
+    ];
+    for (const [bytes, pattern] of cases) {
+      await assert.rejects(readAll(bytes), (error) => {
+        assert.ok(error instanceof DecodeError, String(error));
+        assert.match(error.message, pattern);
+        return true;
+      });
+    }
+  });
+
+  it("is refused a page that claims more than the file has, or than anybody may keep in memory", async () => {
+    const claiming = (furtherPages: number): Buffer => {
+      const page = leaf(2, "a");
+      writePageHeader(page, { id: 2, kind: pageKind.leaf, count: 1, furtherPages });
+      return fileWith(page, ...Array.from({ length: 100 }, () => Buffer.alloc(PAGE_BYTES)));
+    };
+    await assert.rejects(readAll(claiming(2 ** 32 - 1)), /claims 17592186044416 bytes/);
+    await assert.rejects(readAll(claiming(RUN_BYTES_MAX / PAGE_BYTES)), /claims 266240 bytes/);
+    await readAll(claiming(RUN_BYTES_MAX / PAGE_BYTES - 1));
+  });
+
+  it("gives what is there or a DecodeError, whatever bytes are wrong: no other error, no hang", async () => {
+    const whole = await fileOfThreeLevels();
+    assert.equal(await readAll(whole), 400);
+    const prng = createPrng(11);
+    let refused = 0;
+    const tries = isFull ? 200_000 : 3_000;
+    for (let time = 0; time < tries; time++) {
+      const bytes = Buffer.from(whole);
+      for (let left = 1 + prng.below(4); left > 0; left--) {
+        // Headers and elements, at the beginning of pages, say where to go; the meta pages have a checksum.
+        const page = 2 + prng.below(bytes.length / PAGE_BYTES - 2);
+        const at = page * PAGE_BYTES + prng.below(prng.below(2) === 0 ? 80 : PAGE_BYTES);
+        bytes[at] = prng.below(2) === 0 ? prng.below(256) : bytes[at]! ^ (1 << prng.below(8));
+      }
+      const outcome = await readAll(
+        bytes.subarray(0, time % 10 === 0 ? prng.below(bytes.length) : undefined),
+      ).catch((error: unknown) => error);
+      if (typeof outcome === "number") assert.ok(outcome <= 70_000);
+      else {
+        assert.ok(outcome instanceof DecodeError, String(outcome));
+        refused++;
+      }
+    }
+    assert.ok(refused > tries / 20, `${refused} of ${tries} refused`);
+  });
+});

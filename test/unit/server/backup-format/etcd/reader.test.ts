@@ -1,0 +1,115 @@
+import assert from "node:assert/strict";
+import { encodeKeyValue } from "../../../../../src/codec/index.ts";
+import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import {
+  type BoltEntry,
+  bytesEntry,
+  encodeBolt,
+} from "../../../../../src/server/backup-format/bolt/index.ts";
+import { EtcdReader } from "../../../../../src/server/backup-format/etcd/index.ts";
+import { encodeRevision, encodeUint64 } from "../../../../../src/server/backup-format/etcd/schema.ts";
+import { encodeLease, encodeOrigin } from "../../../../../src/server/backup-format/etcd/values.ts";
+import { clusterVersionBaseline, clusterVersionKnown } from "../../../../../src/server/state/index.ts";
+import { joined } from "../../backup/backup-world.ts";
+import { sourceOf } from "../bolt/bolt-world.ts";
+
+type Buckets = Record<string, readonly (readonly [key: string | Buffer, value: string | Buffer])[]>;
+
+async function open(buckets: Buckets): Promise<EtcdReader> {
+  const toEntry = ([key, value]: readonly [string | Buffer, string | Buffer]): BoltEntry =>
+    bytesEntry(Buffer.from(key as string), Buffer.from(value as string));
+  const files = Object.entries(buckets).map(([name, pairs]) => ({
+    name,
+    sizeMax: { entries: pairs.length, bytes: 10_000, keyBytes: 100 },
+    pages: [pairs.map(toEntry)],
+  }));
+  const bytes = await joined(encodeBolt(files).pieces);
+  return await EtcdReader.open(sourceOf(bytes), bytes.length, 1 << 20);
+}
+
+const record = (revision: number, changed = {}) =>
+  [
+    encodeRevision(revision),
+    encodeKeyValue({
+      ...{ key: fromUtf8("k"), value: EMPTY, lease: 0n, version: 1 },
+      ...{ createRevision: revision, modRevision: revision, ...changed },
+    }),
+  ] as const;
+
+async function recordsOf(reader: EtcdReader): Promise<number[]> {
+  const found: number[] = [];
+  for await (const page of reader.records()) found.push(...page.map(({ modRevision }) => modRevision));
+  return found;
+}
+
+describe("A backup of etcd that is read", () => {
+  it("may be of a cluster that has nothing yet", async () => {
+    const { facts } = await open({});
+    assert.deepEqual([facts.meta.currentRevision, facts.meta.compactRevision], [1, -1]);
+    assert.deepEqual([facts.header.metadata.index, facts.header.metadata.term], [1, 1]);
+    assert.deepEqual([facts.storageVersion, facts.header.clusterId, facts.origin], ["", 0n, undefined]);
+  });
+
+  it("has the revision that --bump-revision has left, and no record of it", async () => {
+    const reader = await open({
+      key: [record(5), [encodeRevision(1_005), ""]],
+      meta: [["scheduledCompactRev", encodeRevision(1_005)]],
+    });
+    assert.deepEqual(await recordsOf(reader), [5]);
+    const { currentRevision, compactRevision, finishedCompactRevision } = reader.facts.meta;
+    assert.deepEqual([currentRevision, compactRevision, finishedCompactRevision], [1_005, 1_005, -1]);
+  });
+
+  it("believes what we had said in it until etcd has gone on from there", async () => {
+    const origin = {
+      ...{ clusterId: 0xc1n, memberId: 0x51n, memberName: "n1", productVersion: "0.1.0" },
+      ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },
+    };
+    const of = async (index: bigint, revision: number) =>
+      (
+        await open({
+          key: [record(revision)],
+          meta: [
+            ["consistent_index", encodeUint64(index)],
+            ["metastore", encodeOrigin(origin)],
+          ],
+        })
+      ).facts;
+    assert.deepEqual((await of(7n, 8)).origin, origin);
+    for (const facts of [await of(9n, 8), await of(7n, 9)])
+      assert.deepEqual([facts.origin, facts.header.clusterId, facts.meta.leaseTimeMs], [undefined, 0n, 0]);
+  });
+
+  it("is of a cluster version that we know, of one before, or of one that we refuse", async () => {
+    const versionOf = async (text: string) =>
+      (await open({ cluster: [["clusterVersion", text]] })).facts.meta.clusterVersion;
+    assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [
+      clusterVersionBaseline,
+      clusterVersionBaseline,
+      clusterVersionKnown,
+      clusterVersionKnown + 1,
+      clusterVersionKnown + 1,
+      clusterVersionBaseline,
+    ]);
+  });
+
+  it("is refused records that contradict themselves", async () => {
+    for (const changed of [
+      { modRevision: 6 },
+      { createRevision: 6 },
+      { createRevision: 0 },
+      { version: 0 },
+      { version: 9 },
+    ])
+      await assert.rejects(recordsOf(await open({ key: [record(5, changed)] })), /record 5\/0 says/);
+    await assert.rejects(open({ key: [["short", "x"]] }), /a revision is none/);
+    await assert.rejects(open({ meta: [["term", "short"]] }), /a number is cut off/);
+    await assert.rejects(open({ meta: [["term", Buffer.alloc(8, 0xff)]] }), /out of range/);
+  });
+
+  it("is refused two leases of one id", async () => {
+    const lease = encodeLease({ id: 1n, ttlSeconds: 5, leftMs: undefined });
+    const leases = (await open({ lease: [1n, 2n].map((id) => [encodeUint64(id), lease]) })).leases();
+    await assert.rejects(leases.next(), /a lease stands under another one's id/);
+  });
+});

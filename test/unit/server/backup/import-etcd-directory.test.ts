@@ -1,0 +1,243 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { StorageFailure } from "../../../../src/lib/errors.ts";
+import { readWhole } from "../../../../src/lib/fs/file-operations.ts";
+import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { limits } from "../../../../src/lib/limits.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
+import { takeOver } from "../../../../src/server/backup/index.ts";
+import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
+import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
+import { DataDir } from "../../../../src/server/storage/index.ts";
+import { until } from "../../../cluster/harness/index.ts";
+import { findProgram, freePorts, ServerProcess } from "../../../harness/index.ts";
+import { skip, skipIf } from "../../../harness/skip.ts";
+import { SimClock } from "../../../sim/clock.ts";
+import { SimFs } from "../../../sim/disk.ts";
+import { createState, inMemory } from "../../../sim/member.ts";
+import { rocksSkipReason } from "../../../suites/rocks-module.ts";
+import { saying } from "../config/config-world.ts";
+import { ServerWorld } from "../server-world.ts";
+import { backupOf, busyState } from "./backup-world.ts";
+
+const etcdutl = findProgram("etcdutl");
+// Before 3.6 etcdctl restored by itself.
+const restorer = etcdutl ?? findProgram("etcdctl");
+const path = "/data";
+const segment = "member/wal/0000000000000000-0000000000000000.wal";
+const database = "member/snap/db";
+
+describe("A data directory that etcdutl has restored", function () {
+  this.timeout(120_000);
+  const source = busyState(3, 60);
+  let folder: string;
+  let world: ServerWorld;
+  let restores = 0;
+
+  before(function () {
+    if (restorer === undefined || findProgram("etcd") === undefined) {
+      skip(this, "etcd and its tools are not on the PATH");
+    }
+  });
+  beforeEach(async () => {
+    folder = mkdtempSync(join(tmpdir(), "metastore-take-over-"));
+    world = new ServerWorld();
+    writeFileSync(join(folder, "backup.db"), await backupOf(source));
+  });
+  afterEach(async () => {
+    await world.end();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  function restore(flags: Record<string, string> = {}): string {
+    const all = { "data-dir": join(folder, `restored-${restores++}`), ...flags };
+    const given = Object.entries(all).map(([flag, value]) => `--${flag}=${value}`);
+    const env = { ...process.env, ETCDCTL_API: "3" };
+    execFileSync(restorer!, ["snapshot", "restore", join(folder, "backup.db"), ...given], {
+      env,
+      stdio: "pipe",
+    });
+    return all["data-dir"];
+  }
+
+  /** Without most of the zeros at their ends. */
+  function filesOf(directory: string): Record<string, Buffer> {
+    const read = (name: string): Buffer => readFileSync(join(directory, name));
+    const bolt = read(database);
+    const pageBytes = bolt.readUInt32LE(24);
+    const pages = Math.max(bolt.readUInt32LE(56), bolt.readUInt32LE(pageBytes + 56));
+    return {
+      [database]: Buffer.from(bolt.subarray(0, pages * pageBytes)),
+      [segment]: Buffer.from(read(segment).subarray(0, 8_192)),
+    };
+  }
+
+  async function diskWith(files: Record<string, Buffer>): Promise<SimFs> {
+    const fs = new SimFs({ seed: 1 });
+    for (const [name, bytes] of Object.entries(files)) {
+      await fs.createDirectory(dirname(join(path, name)));
+      fs.place(join(path, name), bytes);
+    }
+    for (const each of ["/", path, `${path}/member`]) await fs.syncDirectory(each);
+    return fs.reboot("clean", { seed: 1 });
+  }
+
+  /** As a server begins. */
+  async function open(fs: SimFs) {
+    if (await DataDir.holdsEtcd(fs, path)) await takeOver({ fs, log: silentLog, path, engine: "memory" });
+    const state = createState();
+    const storage = await openMemberStorage({
+      ...{ fs, path, engine: "memory", clock: new SimClock(), log: silentLog, segmentBytes: 16_384 },
+      identify: () => Promise.reject(new Error("it would begin empty")),
+      openState: async () => inMemory(state),
+      onSync: () => {},
+      onFailure: () => {},
+    });
+    await storage.close();
+    return { state, ...storage.identity };
+  }
+
+  for (const storage of ["memory", "rocksdb"]) {
+    it(`is one cluster with two others, started with or without --initial-cluster, over a restart too (${storage})`, async function () {
+      skipIf(this, storage === "rocksdb" && rocksSkipReason);
+      const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
+      const cluster = { "initial-cluster": urls.map((url, i) => `m${i}=${url}`).join(",") };
+      const members = urls.map((url, i) => {
+        const own = { name: `m${i}`, "initial-advertise-peer-urls": url };
+        const place = { "data-dir": restore({ ...own, ...cluster }), "listen-peer-urls": url, storage };
+        return i === 0 ? { name: own.name, ...place } : { ...own, ...cluster, ...place };
+      });
+      const first = await Promise.all(members.map((flags) => world.start(flags)));
+      const revision = source.store.currentRevision;
+      await world.connect(first[0]!).kv.put("later", "1");
+      await Promise.all(first.map((server) => server.close()));
+      for (const server of await Promise.all(members.map((flags) => world.start(flags)))) {
+        const { kv, maintenance } = world.connect(server);
+        assert.equal((await kv.get("later"))?.value.toString(), "1");
+        assert.equal((await maintenance.hashKv(revision)).hash, (await source.store.hashKv(revision)).hash);
+      }
+    });
+  }
+
+  it("keeps its bump of the revision and its mark of compaction, up to restoredRevisionMax", async function () {
+    if (etcdutl === undefined) skip(this, "etcdutl is not on the PATH");
+    const bumped = async (by: number) =>
+      open(await diskWith(filesOf(restore({ "bump-revision": `${by}`, "mark-compacted": "true" }))));
+    const { store } = (await bumped(10_000)).state;
+    const revision = source.store.currentRevision + 10_000;
+    assert.deepEqual([store.currentRevision, store.compactRevision], [revision, revision]);
+    await assert.rejects(
+      bumped(limits.restoredRevisionMax),
+      saying(/was restored with revision \d+, beyond/),
+    );
+  });
+
+  it("never has the ids of members that begin empty, that have another token, or another backup", async () => {
+    const idOf = async (flags = {}) => (await open(await diskWith(filesOf(restore(flags))))).clusterId;
+    const id = await idOf();
+    assert.equal(await idOf(), id);
+    assert.notEqual(newClusterOf(world.config().peers).identity.clusterId, id);
+    assert.notEqual(await idOf({ "initial-cluster-token": "other" }), id);
+    writeFileSync(join(folder, "backup.db"), await backupOf(busyState(4, 60)));
+    assert.notEqual(await idOf(), id);
+  });
+
+  it("is taken over whole, with etcd's files kept, wherever a crash comes", async () => {
+    const files = filesOf(restore());
+    const whole = await diskWith(files);
+    await open(whole);
+    for (let crashAt = 1; crashAt <= whole.operations; crashAt++) {
+      for (const mode of ["clean", "dropped", "torn"] as const) {
+        const fs = (await diskWith(files)).reboot("clean", { seed: crashAt, crashAt });
+        await Promise.race([open(fs), fs.crashed]);
+        const survivor = fs.reboot(mode, { seed: crashAt });
+        const { state } = await open(survivor);
+        assert.deepEqual(await state.store.hashKv(0), await source.store.hashKv(0), `${crashAt}, ${mode}`);
+        assert.deepEqual(await readWhole(survivor, `${path}/member.etcd/snap/db`), files[database]);
+      }
+    }
+  });
+
+  it("is taken over if a small disk kept etcdutl from preallocating the next segment", async () => {
+    const files = filesOf(restore());
+    for (const sizeBytes of [0, 8]) {
+      const fs = await diskWith({ ...files, "member/wal/0.tmp": Buffer.alloc(sizeBytes) });
+      await takeOver({ fs, log: silentLog, path, engine: "memory" });
+      assert.equal(await DataDir.holdsEtcd(fs, path), false);
+    }
+  });
+
+  it("is refused, and stays as it is, when its log or its database is not as the restore left it", async () => {
+    const files = filesOf(restore());
+    const flipped = Buffer.from(files[segment]!);
+    flipped[flipped.indexOf("localhost")]! ^= 1;
+    const cases: [Record<string, Buffer>, (error: unknown) => boolean][] = [
+      [{ [database]: files[database]! }, saying(/its log is not in/)],
+      [{ ...files, [segment]: flipped }, saying(/its log is not one that a restore has written/)],
+      [
+        { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
+        saying(/an etcd has run on it/),
+      ],
+      [{ ...files, "member/wal/0.tmp": Buffer.alloc(files[segment]!.length) }, saying(/an etcd runs on it/)],
+      [{ ...files, [database]: await backupOf(source) }, saying(/its database is not where its log ends/)],
+      [
+        { ...files, [database]: files[database]!.subarray(0, 8_192) },
+        (error) => error instanceof StorageFailure,
+      ],
+    ];
+    for (const [changed, isRefusal] of cases) {
+      const fs = await diskWith(changed);
+      await assert.rejects(open(fs), isRefusal);
+      assert.deepEqual(await fs.readDirectory(path), ["member"]);
+      assert.deepEqual(await readWhole(fs, join(path, database)), changed[database]);
+    }
+  });
+
+  for (const isRestored of [true, false]) {
+    it(`is refused with the way to move the data once an etcd has run on it (${isRestored ? "restored" : "begun empty"})`, async () => {
+      const dataDir = join(folder, "etcd", "data");
+      if (isRestored) restore({ "data-dir": dataDir });
+      const etcd = await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd") });
+      await etcd.stop();
+      await assert.rejects(world.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
+        assert.match(error.message, /is a data directory of etcd, and (an etcd|its log is not one)/);
+        return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
+      });
+      assert.deepEqual(readdirSync(dataDir), ["member"]);
+    });
+  }
+
+  it("is refused while an etcd waits on it for a quorum, and has written nothing", async () => {
+    const [own, other, client] = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
+    const dataDir = restore({
+      name: "a",
+      "initial-advertise-peer-urls": own!,
+      "initial-cluster": `a=${own},b=${other}`,
+    });
+    const etcd = await ServerProcess.prepare({
+      kind: "bare",
+      folder: join(folder, "etcd"),
+      bareCommand: () => [],
+    });
+    etcd.setCommand([
+      ...[findProgram("etcd")!, `--data-dir=${dataDir}`, `--listen-peer-urls=${own}`],
+      ...[`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`],
+    ]);
+    const sizeOf = (name: string) => statSync(join(dataDir, name), { throwIfNoEntry: false })?.size;
+    etcd.spawn();
+    try {
+      await until(
+        "etcd has opened its log",
+        20_000,
+        () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
+      );
+      const options = { fs: new NodeFs(), log: silentLog, path: dataDir, engine: "memory" } as const;
+      await assert.rejects(takeOver(options), saying(/an etcd runs on it/));
+    } finally {
+      await etcd.kill();
+    }
+  });
+});

@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { SimClock } from "../../../sim/clock.ts";
+import { SimDiskDatabase } from "../../../sim/disk-database.ts";
+import { memberStateOver } from "../../../sim/member.ts";
+import { bytes, putOf, rangeOf, yieldTurn } from "../mvcc/store-fixture.ts";
+
+describe("The state of a member on disk", () => {
+  it("goes on with a compaction soon after a long read that it has waited for", async () => {
+    const clock = new SimClock();
+    const readEnds = createDeferred<void>();
+    let isReadBeginning = false;
+    const delay = async (operation: string): Promise<void> => {
+      if (operation !== "next" || !isReadBeginning) return;
+      isReadBeginning = false;
+      await readEnds.promise;
+    };
+    const database = new SimDiskDatabase({ seed: 1, delay });
+    const { state } = await memberStateOver(database, clock, (error) => assert.fail(error));
+    const { store } = state;
+    let isFinished = false;
+    const pass = async (seconds: number): Promise<void> => {
+      for (let passed = 0; passed < seconds && !isFinished; passed++) {
+        clock.advance(1_000);
+        for (let turns = 0; turns < 10; turns++) {
+          await yieldTurn();
+          clock.runDeferred();
+        }
+      }
+    };
+    for (let i = 0; i < 500; i++) {
+      await state.loader?.load([{ kind: "key", key: bytes("k"), revision: undefined }]);
+      store.put(putOf("k", `${i}`));
+    }
+    isReadBeginning = true;
+    const reading = store.range(rangeOf("k", { rangeEnd: "l", revision: 100, countOnly: true }));
+    store.compact(store.currentRevision);
+    void store.compactionFinished().then(() => {
+      isFinished = true;
+    });
+    await pass(300);
+    assert.equal(isFinished, false, "it waits for the read");
+    readEnds.resolve();
+    await reading;
+    await pass(60);
+    assert.equal(isFinished, true, "within a minute");
+  });
+
+  it("is closed without a word after a command that has ended halfway, and opens as it was before", async () => {
+    const clock = new SimClock();
+    const database = new SimDiskDatabase({ seed: 1 });
+    const { state, durable, close } = await memberStateOver(database, clock, (error) => assert.fail(error));
+    state.enter({ index: 1, term: 1 });
+    state.store.onCommit(() => {
+      throw new Error("a bug");
+    });
+    await durable?.sync();
+    state.enter({ index: 2, term: 1 });
+    const command = { kind: "put", request: putOf("k", "v") } as const;
+    await state.loader?.load(state.wants(command));
+    assert.throws(() => state.apply(command), /a bug/);
+    await close();
+    const again = await memberStateOver(database.reboot("clean", { seed: 2 }), clock, () => {});
+    assert.equal(again.state.appliedIndex, 1);
+  });
+});

@@ -1,0 +1,84 @@
+import assert from "node:assert/strict";
+import { UsageError } from "../../../../src/lib/errors.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
+import type { ClusterStart } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
+import { openByFlags } from "../../../../src/server/bootstrap/first-start.ts";
+import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
+import { type Entry, entryType, type HardState } from "../../../../src/server/raft/index.ts";
+import { DataDir, type MemberIdentity } from "../../../../src/server/storage/index.ts";
+import { SimClock } from "../../../sim/clock.ts";
+import { SimFs } from "../../../sim/disk.ts";
+import { createState, inMemory } from "../../../sim/member.ts";
+
+const before: MemberIdentity = { clusterId: 0xc1n, memberId: 0x51n };
+const flagged: MemberIdentity = { clusterId: 0xc2n, memberId: 0x52n };
+
+const openIn = (fs: SimFs) => (identify: () => Promise<MemberIdentity>) =>
+  openMemberStorage({
+    ...{ fs, identify, path: "/data", engine: "memory", clock: new SimClock(), log: silentLog },
+    openState: async () => inMemory(createState()),
+    ...{ segmentBytes: 16_384, onSync: () => {}, onFailure: () => {} },
+  });
+
+const decided = async (): Promise<ClusterStart> => ({ kind: "join", identity: flagged, members: [] });
+const refused = (): Promise<ClusterStart> =>
+  Promise.reject(new UsageError("the flags do not fit", "other ones"));
+
+/** What an earlier start has left. */
+async function left(hardState: HardState, entries: readonly Entry[]): Promise<SimFs> {
+  const fs = new SimFs({ seed: 1 });
+  const storage = await openIn(fs)(async () => before);
+  if (hardState.term > 0) {
+    await new Promise<void>((resolve) => storage.opened.wal.append({ hardState, entries }, resolve));
+  }
+  await storage.close();
+  return fs;
+}
+
+async function memberIn(fs: SimFs, decide: () => Promise<ClusterStart>): Promise<bigint> {
+  const { storage } = await openByFlags(openIn(fs), decide);
+  await storage.close();
+  return storage.identity.memberId;
+}
+
+const untouched: HardState = { term: 0, vote: 0n, commit: 0 };
+const first: Entry = { term: 1, index: 1, type: entryType.normal, data: Buffer.alloc(0) };
+
+describe("The directory of a member that starts", () => {
+  it("is made anew for the member that the flags name, where it has promised nothing to anybody", async () => {
+    assert.equal(await memberIn(new SimFs({ seed: 1 }), decided), flagged.memberId);
+    assert.equal(await memberIn(await left(untouched, []), decided), flagged.memberId);
+    assert.equal(
+      await memberIn(await left({ term: 1, vote: 0n, commit: 1 }, [first]), decided),
+      flagged.memberId,
+    );
+  });
+
+  it("stays as it is once it has a vote or an entry of a leader, whatever the flags say", async () => {
+    const entry = { ...first, term: 2 };
+    assert.equal(await memberIn(await left({ term: 2, vote: 7n, commit: 0 }, []), decided), before.memberId);
+    assert.equal(
+      await memberIn(await left({ term: 2, vote: 0n, commit: 0 }, [entry]), refused),
+      before.memberId,
+    );
+  });
+
+  it("begins no cluster over a vote, whose term would be forgotten", async () => {
+    const bootstrap = async (): Promise<ClusterStart> => ({
+      ...{ kind: "bootstrap", identity: flagged, members: [], changes: [] },
+    });
+    const fs = await left({ term: 7, vote: 7n, commit: 0 }, []);
+    const { storage, begin } = await openByFlags(openIn(fs), bootstrap);
+    await storage.close();
+    assert.equal(begin?.kind, "join");
+    assert.deepEqual(begin?.identity, before);
+  });
+
+  it("goes by its log where the flags are refused, and is removed where it has none", async () => {
+    const waiting = await left({ term: 1, vote: 0n, commit: 1 }, [first]);
+    assert.equal(await memberIn(waiting, refused), before.memberId);
+    const empty = await left(untouched, []);
+    await assert.rejects(memberIn(empty, refused), /do not fit/);
+    assert.equal(await DataDir.holdsMember(empty, "/data"), false);
+  });
+});

@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { Settings } from "../../../../../src/server/config/parse/settings.ts";
+import { authenticationOf } from "../../../../../src/server/config/sections/authentication.ts";
+import { saying } from "../config-world.ts";
+
+const read = (flags: Readonly<Record<string, string>>) =>
+  authenticationOf(
+    new Settings(new Map(Object.entries(flags).map(([name, text]) => [name, { text, source: `--${name}` }]))),
+  );
+
+describe("Flags of authentication", () => {
+  it("are simple tokens of five minutes, and bcrypt's usual cost, where nothing is said", () => {
+    const usual = {
+      jwt: undefined,
+      tokenTtlMs: 300_000,
+      bcryptCost: 10,
+      passwordLengthMin: 0,
+      isCertificateUser: false,
+    };
+    assert.deepEqual(read({}), usual);
+    assert.deepEqual(read({ "auth-token": "simple", "auth-token-ttl": "0" }), usual);
+  });
+
+  it("name the keys of JSON Web Tokens as etcd's do", () => {
+    const text = "jwt,pub-key=a.pem,priv-key=b.pem,sign-method=RS256,ttl=5s";
+    assert.deepEqual(read({ "auth-token": text }).jwt, {
+      ...{ signMethod: "RS256", ttlMs: 5_000, publicKeyFile: "a.pem", privateKeyFile: "b.pem" },
+    });
+    assert.equal(read({ "auth-token": "jwt,priv-key=b,sign-method=EdDSA" }).jwt?.ttlMs, 300_000);
+  });
+
+  it("are refused where they say something else", () => {
+    for (const text of [
+      "oauth",
+      "jwt",
+      "jwt,sign-method=none",
+      "jwt,sign-method=RS256,ttl",
+      "jwt,sign-method=RS256,sign-method=RS256",
+      "jwt,sign-method=RS256,key=x",
+    ])
+      assert.throws(() => read({ "auth-token": text }), saying(/^--auth-token/), text);
+    assert.throws(() => read({ "bcrypt-cost": "31" }), saying(/bcrypt-cost/));
+  });
+});

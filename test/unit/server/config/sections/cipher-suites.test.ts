@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { createSecureContext } from "node:tls";
+import { opensslCiphers } from "../../../../../src/server/config/sections/cipher-suites.ts";
+import { saying } from "../config-world.ts";
+
+describe("The cipher suites of --cipher-suites", () => {
+  it("are all known to Node, by the names of OpenSSL and in the order given, with those of TLS 1.3", () => {
+    const names = ["RSA", "ECDSA"].flatMap((kind) =>
+      [
+        "AES_256_GCM_SHA384",
+        "AES_128_GCM_SHA256",
+        "CHACHA20_POLY1305_SHA256",
+        "CHACHA20_POLY1305",
+        "AES_128_CBC_SHA",
+      ].map((cipher) => `TLS_ECDHE_${kind}_WITH_${cipher}`),
+    );
+    for (const name of names) createSecureContext({ ciphers: opensslCiphers([name])! });
+    assert.match(
+      opensslCiphers(names) ?? "",
+      /^TLS_AES_128_GCM_SHA256:.*:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-RSA-CHACHA20-POLY1305:/,
+    );
+    assert.equal(opensslCiphers([]), undefined);
+  });
+
+  it("are refused by name when Go does not know them, or they are broken (GHSA-5x4g-q5rc-36jp)", () => {
+    for (const name of ["x", "TLS_RSA_WITH_AES_128_CBC_SHA256"]) {
+      assert.throws(
+        () => opensslCiphers([name]),
+        saying(new RegExp(`unexpected TLS cipher suite "${name}"`)),
+      );
+    }
+  });
+});

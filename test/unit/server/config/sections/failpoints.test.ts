@@ -1,0 +1,18 @@
+import assert from "node:assert/strict";
+import { UsageError } from "../../../../../src/lib/errors.ts";
+import { failpointsOf } from "../../../../../src/server/config/sections/failpoints.ts";
+
+describe("Failpoints in the environment", () => {
+  it("are none unless GOFAIL_HTTP or GOFAIL_FAILPOINTS is there", () => {
+    assert.equal(failpointsOf({ PATH: "/bin" }), undefined);
+    assert.deepEqual(failpointsOf({ GOFAIL_HTTP: "127.0.0.1:22381" }), {
+      address: { host: "127.0.0.1", port: 22381 },
+      terms: "",
+    });
+    assert.deepEqual(failpointsOf({ GOFAIL_FAILPOINTS: "raftBeforeSave=panic" }), {
+      address: undefined,
+      terms: "raftBeforeSave=panic",
+    });
+    assert.throws(() => failpointsOf({ GOFAIL_HTTP: "22381" }), UsageError);
+  });
+});

@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { sortOrder, sortTarget } from "../../../../../src/codec/index.ts";
+import { createPrng } from "../../../../../src/lib/prng.ts";
+import { inOrder } from "../../../../../src/server/mvcc/range/sort.ts";
+import { putRecord } from "../../../../../src/server/mvcc/record.ts";
+import type { VersionedRecord } from "../../../../../src/server/storage/index.ts";
+import { bytes, rangeOf } from "../store-fixture.ts";
+
+/** Many versions and values are equal. */
+function recordsOf(count: number): VersionedRecord[] {
+  const prng = createPrng(count + 1);
+  return Array.from({ length: count }, (_, i) =>
+    putRecord({
+      key: bytes(`k${i}`.padStart(8)),
+      modRevision: prng.below(1_000_000),
+      sub: 0,
+      createRevision: prng.below(1_000_000),
+      version: prng.below(100),
+      value: bytes(`${prng.below(1_000)}`),
+      lease: 0n,
+    }),
+  );
+}
+
+const fields = {
+  [sortTarget.key]: "key",
+  [sortTarget.version]: "version",
+  [sortTarget.create]: "createRevision",
+  [sortTarget.mod]: "modRevision",
+  [sortTarget.value]: "value",
+} as const;
+
+describe("inOrder", () => {
+  it("gives what a stable sort gives, whatever the number of records and the limit, and equal ones in key order", () => {
+    for (const count of [0, 1, 4_096, 9_000]) {
+      for (const [target, field] of Object.entries(fields)) {
+        for (const order of [sortOrder.ascend, sortOrder.descend]) {
+          for (const limit of [0, 1, 4_500]) {
+            const records = recordsOf(count);
+            const sign = order === sortOrder.descend ? -1 : 1;
+            const expected = records.toSorted((left, right) => {
+              return left[field] < right[field] ? -sign : left[field] > right[field] ? sign : 0;
+            });
+            const steps = inOrder(
+              records,
+              rangeOf("a", { sortTarget: Number(target), sortOrder: order, limit }),
+              8_192,
+            );
+            let step = steps.next();
+            while (!step.done) step = steps.next();
+            const first = (list: readonly VersionedRecord[]) => (limit > 0 ? list.slice(0, limit) : list);
+            assert.ok(
+              first(step.value).every((record, i) => record === expected[i]) &&
+                first(step.value).length === first(expected).length,
+              `${count} by ${field}, order ${order}, limit ${limit}`,
+            );
+          }
+        }
+      }
+    }
+  });
+
+  it("lets others have a turn every few thousand records", () => {
+    const steps = inOrder(recordsOf(40_000), rangeOf("a", { sortTarget: sortTarget.value }), 8_192);
+    let turns = 0;
+    while (!steps.next().done) turns++;
+    assert.ok(turns >= 9, `${turns}`);
+  });
+});

@@ -1,0 +1,371 @@
+import assert from "node:assert/strict";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
+import { RequestError } from "../../../../../src/lib/errors.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import type { Lessor } from "../../../../../src/server/lease/index.ts";
+import { LeaseKeeper } from "../../../../../src/server/node/leader/lease-manager.ts";
+import type { Command } from "../../../../../src/server/state/index.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+import { createState } from "../../../../sim/member.ts";
+
+function setUp() {
+  const clock = new SimClock();
+  const state = createState();
+  const lessor: Lessor = state.lessor;
+  const proposed: Command[] = [];
+  const world = {
+    refusal: undefined as Error | undefined,
+    lost: undefined as Error | undefined,
+    isLeader: true,
+    confirmation: Promise.resolve(),
+    /** What proposals wait for. */
+    underWay: undefined as Promise<never> | undefined,
+  };
+  const propose = (async (command: Command) => {
+    proposed.push(command);
+    await world.underWay;
+    if (world.refusal !== undefined) throw world.refusal;
+    lessor.observe(clock.nowMs());
+    const answer = state.apply(command);
+    if (command.kind === "leaseRevoke") keeper.applied(command.request.id);
+    return answer;
+  }) as never;
+  const keeper: LeaseKeeper = new LeaseKeeper({
+    lessor,
+    clock,
+    log: silentLog,
+    propose,
+    proposeAsLeader: propose,
+    readBarrier: async () => {
+      await world.confirmation;
+      if (world.lost !== undefined) throw world.lost;
+    },
+    isLeaderOf: () => world.isLeader,
+    loggedIndex: () => 1,
+    appliedIndex: () => 1,
+    memberId: 0x1234n,
+    minTtlSeconds: 2,
+    timeoutMs: 7_000,
+    requestSizeBytesMax: limits.requestSizeBytesMax,
+  });
+  keeper.promote(1);
+  const pass = async (durationMs: number): Promise<void> => {
+    for (let passed = 0; passed < durationMs; passed += 100) {
+      clock.advance(100);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  const settle = async <T>(promise: Promise<T>): Promise<T> => {
+    let isSettled = false;
+    promise.then(
+      () => {
+        isSettled = true;
+      },
+      () => {
+        isSettled = true;
+      },
+    );
+    while (!isSettled) {
+      clock.runDeferred();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    return promise;
+  };
+  const kinds = (kind: Command["kind"]): number => proposed.filter((command) => command.kind === kind).length;
+  return { clock, lessor, keeper, proposed, world, pass, settle, kinds };
+}
+
+describe("LeaseKeeper", () => {
+  it("chooses positive ids that differ, and raises a short TTL to the minimum", async () => {
+    const { keeper } = setUp();
+    const ids = new Set<bigint>();
+    for (let i = 0; i < 600; i++) {
+      const { id, ttl } = await keeper.grant(0n, -5);
+      assert.ok(id > 0n && id < 2n ** 63n);
+      assert.equal(ttl, 2);
+      ids.add(id);
+    }
+    assert.equal(ids.size, 600);
+  });
+
+  it("keeps the id a client asks for, and refuses one in use and a TTL beyond leaseTtlSecondsMax", async () => {
+    const { keeper } = setUp();
+    assert.equal((await keeper.grant(-7n, 10)).id, -7n);
+    await assert.rejects(keeper.grant(-7n, 10), /already exists/);
+    await assert.rejects(keeper.grant(1n, limits.leaseTtlSecondsMax + 1), /too large lease TTL/);
+  });
+
+  it("revokes an expired lease through the log, once, and not early", async () => {
+    const { keeper, lessor, pass, kinds } = setUp();
+    await keeper.grant(1n, 5);
+    await pass(4_900);
+    assert.equal(lessor.has(1n), true);
+    await pass(1_000);
+    assert.equal(lessor.has(1n), false);
+    assert.equal(kinds("leaseRevoke"), 1);
+    assert.equal(keeper.expiredTotal, 1);
+  });
+
+  it("renews in memory after the first keep-alive, without the log", async () => {
+    const { keeper, lessor, pass, settle, kinds } = setUp();
+    await keeper.grant(1n, 6);
+    for (let i = 0; i < 20; i++) {
+      await pass(2_000);
+      assert.equal(await settle(keeper.renew(1n)), 6);
+    }
+    assert.equal(lessor.has(1n), true);
+    assert.equal(kinds("leaseFloat"), 1);
+  });
+
+  it("floats all leases that are renewed in one turn by one command", async () => {
+    const { keeper, settle, kinds } = setUp();
+    for (const id of [1n, 2n, 3n]) await keeper.grant(id, 60);
+    const renewals = [1n, 2n, 3n].map((id) => keeper.renew(id));
+    assert.deepEqual(await settle(Promise.all(renewals)), [60, 60, 60]);
+    assert.equal(kinds("leaseFloat"), 1);
+  });
+
+  it("moves the lease clock once a second while a lease needs it, and not otherwise", async () => {
+    const { keeper, pass, kinds } = setUp();
+    await pass(5_000);
+    assert.equal(kinds("leaseTick"), 0);
+    await keeper.grant(1n, 100);
+    await pass(5_000);
+    assert.ok(kinds("leaseTick") >= 4 && kinds("leaseTick") <= 6);
+  });
+
+  it("answers 0 for an unknown lease, and for one that expires while it asks", async () => {
+    const { keeper, clock, pass, settle } = setUp();
+    assert.equal(await keeper.renew(99n), 0);
+    await keeper.grant(1n, 2);
+    await pass(1_900);
+    clock.advance(150);
+    const late = keeper.renew(1n);
+    await pass(1_000);
+    assert.equal(await settle(late), 0);
+  });
+
+  it("tries a failed revoke again, and gives up on a renewal that waits for it too long", async () => {
+    const { keeper, lessor, world, pass } = setUp();
+    await keeper.grant(1n, 2);
+    world.refusal = new RequestError("timeout");
+    await pass(2_600);
+    const waiting = keeper.renew(1n);
+    waiting.catch(() => {});
+    await pass(7_200);
+    await assert.rejects(waiting, /timed out/);
+    assert.equal(lessor.has(1n), true);
+    world.refusal = undefined;
+    await pass(8_000);
+    assert.equal(lessor.has(1n), false);
+  });
+
+  it("begins no more revokes when it leads no longer, not even those that waited for room", async () => {
+    const { keeper, pass, world, kinds } = setUp();
+    for (let id = 1n; id <= 40n; id++) await keeper.grant(id, 2);
+    const deposed = createDeferred<never>();
+    deposed.promise.catch(() => {});
+    world.underWay = deposed.promise;
+    await pass(3_000);
+    const begun = kinds("leaseRevoke");
+    assert.ok(begun > 0 && begun < 40, `${begun} revokes`);
+    keeper.demote();
+    deposed.reject(new RequestError("notLeader"));
+    await pass(100);
+    assert.equal(kinds("leaseRevoke"), begun);
+  });
+
+  it("does not end a lease that was granted again under the id of one whose revoke waits for room", async () => {
+    const { keeper, lessor, proposed, pass, world } = setUp();
+    const ids = Array.from({ length: 40 }, (_, i) => BigInt(i + 1));
+    for (const id of ids) await keeper.grant(id, 2);
+    const slow = createDeferred<never>();
+    world.underWay = slow.promise;
+    await pass(3_000);
+    // A client ends its own and begins it again, while the first revokes are under way.
+    const begun = proposed.flatMap((command) => (command.kind === "leaseRevoke" ? [command.request.id] : []));
+    const waiting = ids.find((id) => !begun.includes(id)) as bigint;
+    lessor.revoke(waiting);
+    lessor.grant(waiting, 60, -1);
+    world.underWay = undefined;
+    slow.resolve(undefined as never);
+    await pass(1_000);
+    assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
+  });
+
+  it("floats a lease again when a tick that fixes it may still be applied", async () => {
+    const { keeper, lessor, proposed, world, pass, settle, kinds } = setUp();
+    await keeper.grant(1n, 10);
+    await settle(keeper.renew(1n));
+    assert.equal(kinds("leaseFloat"), 1);
+    world.refusal = new RequestError("timeout");
+    await pass(6_000);
+    world.refusal = undefined;
+    const tick = proposed.findLast((command) => command.kind === "leaseTick")!;
+    const renewal = keeper.renew(1n);
+    lessor.tick(tick);
+    assert.equal(await settle(renewal), 10);
+    assert.equal(kinds("leaseFloat"), 2);
+    assert.equal([...lessor.openSnapshot().leases][0]!.deadlineMs, undefined);
+  });
+
+  it("renews in memory again after a tick that fixes the lease was refused, and so is never applied", async () => {
+    for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
+      const { keeper, world, pass, settle, kinds } = setUp();
+      await keeper.grant(1n, 10);
+      await settle(keeper.renew(1n));
+      world.refusal = new RequestError(code);
+      await pass(6_000);
+      assert.ok(kinds("leaseTick") > 0);
+      world.refusal = undefined;
+      assert.equal(await settle(keeper.renew(1n)), 10, code);
+      assert.equal(kinds("leaseFloat"), 1, code);
+    }
+  });
+
+  it("floats more than leasesPerCommandMax leases by several commands", async () => {
+    const { keeper, lessor, settle, kinds } = setUp();
+    const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
+    for (const id of ids) lessor.grant(id, 60, 0);
+    const answers = await settle(Promise.all(ids.map((id) => keeper.renew(id))));
+    assert.deepEqual(new Set(answers), new Set([60]));
+    assert.equal(kinds("leaseFloat"), 2);
+  });
+
+  it("counts no time and refuses renewals on a member that does not lead; what it grants floats", async () => {
+    const { keeper, lessor, pass } = setUp();
+    await keeper.grant(1n, 2);
+    keeper.demote();
+    await pass(10_000);
+    assert.equal(lessor.has(1n), true);
+    assert.equal((await keeper.grant(2n, 10)).id, 2n);
+    const granted = [...lessor.openSnapshot().leases].find(({ id }) => id === 2n);
+    assert.deepEqual(granted, { id: 2n, ttlSeconds: 10, deadlineMs: undefined });
+    await assert.rejects(keeper.renew(1n), /not a primary lessor/);
+  });
+
+  it("answers a renewal only when a quorum confirms that it still leads", async () => {
+    const { keeper, settle, world } = setUp();
+    await keeper.grant(1n, 10);
+    await settle(keeper.renew(1n));
+    world.lost = new RequestError("leaderChanged");
+    await assert.rejects(settle(keeper.renew(1n)), /leader changed/);
+    await assert.rejects(settle(keeper.renew(7n)), /leader changed/);
+    world.lost = undefined;
+    assert.equal(await settle(keeper.renew(1n)), 10);
+  });
+
+  it("gives a lease all its time from the answer on, however long the quorum took", async () => {
+    const { keeper, lessor, world, pass, settle } = setUp();
+    await keeper.grant(1n, 4);
+    const confirmed = createDeferred<void>();
+    world.confirmation = confirmed.promise;
+    const renewal = keeper.renew(1n);
+    await pass(3_000);
+    confirmed.resolve();
+    assert.equal(await settle(renewal), 4);
+    await pass(3_800);
+    assert.equal(lessor.has(1n), true);
+    await pass(600);
+    assert.equal(lessor.has(1n), false);
+  });
+
+  it("gives it that with the next leader too, where a tick has fixed the lease while the quorum was asked", async () => {
+    const { clock, keeper, lessor, world, pass, settle, kinds } = setUp();
+    await keeper.grant(1n, 20);
+    await settle(keeper.renew(1n));
+    const confirmed = createDeferred<void>();
+    world.confirmation = confirmed.promise;
+    const renewal = keeper.renew(1n);
+    await pass(9_500);
+    assert.equal(lessor.openSnapshot().leases[Symbol.iterator]().next().value?.deadlineMs, 20_000);
+    confirmed.resolve();
+    assert.equal(await settle(renewal), 20);
+    assert.equal(kinds("leaseFloat"), 2);
+    lessor.demote();
+    lessor.promote(clock.nowMs());
+    assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 20);
+  });
+
+  it("begins to count anew in a new term, and only then", async () => {
+    const { keeper, clock, settle, lessor } = setUp();
+    await keeper.grant(1n, 10);
+    await settle(keeper.renew(1n));
+    clock.advance(3_000);
+    keeper.promote(1);
+    assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 7);
+    keeper.promote(2);
+    assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 10);
+  });
+
+  it("revokes no more than leaseRevokesPerScanMax leases in a scan, and all in the end", async () => {
+    const { keeper, lessor, pass } = setUp();
+    const count = limits.leaseRevokesPerScanMax + 100;
+    for (let i = 1; i <= count; i++) await keeper.grant(BigInt(i), 2);
+    await pass(10_000);
+    assert.equal(lessor.size, 0);
+    assert.equal(keeper.expiredTotal, count);
+  });
+
+  it("takes over many leases and lists them over many turns, one listing at a time", async () => {
+    const { keeper, lessor, clock } = setUp();
+    for (let i = 1; i <= 20_000; i++) lessor.grant(BigInt(i), 10, -1);
+    const defer = clock.defer.bind(clock);
+    let turns = 1;
+    clock.defer = (fn) => {
+      turns++;
+      defer(fn);
+    };
+    keeper.promote(2);
+    clock.runDeferred();
+    assert.equal(lessor.takeOver(0), false);
+    assert.ok(turns >= 4, `${turns} turns`);
+    const first = keeper.leases();
+    const others: Promise<bigint[]>[] = [];
+    let isListed = false;
+    first.then(() => {
+      isListed = true;
+    });
+    for (turns = 0; !isListed; turns++) {
+      if (turns === 1) others.push(keeper.leases(), keeper.leases());
+      clock.runDeferred();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    assert.ok(turns > 10, `${turns} turns`);
+    assert.equal((await first).length, 20_000);
+    assert.equal(others[0], others[1], "who comes meanwhile shares the next");
+    assert.notEqual(others[0], first);
+  });
+
+  it("revokes and moves the lease clock in its next reign, whatever the last one still waits for", async () => {
+    const { keeper, lessor, pass, world, kinds } = setUp();
+    for (let id = 1n; id <= 20n; id++) await keeper.grant(id, 2);
+    await keeper.grant(99n, 60);
+    world.underWay = new Promise(() => {});
+    await pass(3_000);
+    world.underWay = undefined;
+    keeper.demote();
+    keeper.promote(2);
+    const ticks = kinds("leaseTick");
+    await pass(3_000);
+    assert.equal(lessor.size, 1);
+    assert.ok(kinds("leaseTick") > ticks);
+  });
+
+  it("tells the time to live and lists leases by what is left", async () => {
+    const { keeper, pass, settle } = setUp();
+    await keeper.grant(1n, 100);
+    await keeper.grant(2n, 10);
+    await pass(3_000);
+    assert.deepEqual(await keeper.timeToLive(1n, true), {
+      header: undefined,
+      id: 1n,
+      ttl: 97,
+      grantedTtl: 100,
+      keys: [],
+    });
+    assert.equal((await keeper.timeToLive(3n, false)).ttl, -1);
+    assert.deepEqual(await settle(keeper.leases()), [2n, 1n]);
+  });
+});

@@ -1,0 +1,47 @@
+import assert from "node:assert/strict";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import { QuorumNotice } from "../../../../../src/server/node/leader/no-quorum-warning.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+
+const members = [1n, 2n, 3n].map((id) => ({
+  ...{ id, name: `m${id}`, clientUrls: [], isLearner: false },
+  peerUrls: [`http://h:${id}`],
+}));
+
+describe("A member that waits without a quorum", () => {
+  const clock = new SimClock();
+  const said: { text: string; missing: unknown }[] = [];
+  const connected = new Set<bigint>();
+  let hasLeader = true;
+  const notice = new QuorumNotice({
+    memberId: 1n,
+    clock,
+    log: { ...silentLog, warn: (text, facts) => said.push({ text, missing: facts?.["missing"] }) },
+    members: () => members,
+    hasLeader: () => hasLeader,
+    isConnected: (id) => connected.has(id),
+  });
+  const pass = (durationMs: number): number => {
+    said.length = 0;
+    for (let ms = 0; ms < durationMs; ms += 100) {
+      clock.advance(100);
+      notice.look();
+    }
+    return said.length;
+  };
+
+  it("says so every ten seconds, whom it misses, and both ways out", () => {
+    assert.equal(pass(30_000), 0, "not while there is a leader");
+    hasLeader = false;
+    assert.equal(pass(9_900), 0, "an election is no news");
+    assert.equal(pass(30_000), 3);
+    assert.match(said[0]!.text, /^no quorum: 2 of 3 voting members are needed, and 1 can be reached\./);
+    assert.match(
+      said[0]!.text,
+      /--force-new-cluster, or save its data: metastore snapshot save FILE --data-dir DIR$/,
+    );
+    assert.deepEqual(said[0]!.missing, ["m2 at http://h:2", "m3 at http://h:3"]);
+    connected.add(3n);
+    assert.equal(pass(30_000), 0, "two of three will find a leader");
+  });
+});

@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import { RequestError } from "../../../../../src/lib/errors.ts";
+import {
+  answerCall,
+  hashOf,
+  type PeerWork,
+  RemoteLeader,
+} from "../../../../../src/server/node/leader/peer-rpc.ts";
+import { noPeers } from "../../../../../src/server/node/peer-network.ts";
+import { confChangeType } from "../../../../../src/server/raft/index.ts";
+
+const timeToLive = { header: undefined, id: -5n, ttl: 7, grantedTtl: 10, keys: [fromUtf8("k")] };
+const member = { id: 2n ** 64n - 1n, name: "m", peerUrls: ["http://p"], clientUrls: [], isLearner: false };
+
+function setUp(work: Partial<PeerWork>) {
+  const network = {
+    ...noPeers,
+    call: (_peer: bigint, method: string, body: Uint8Array) => answerCall(work as PeerWork, method, body),
+  };
+  return new RemoteLeader(network, 1_000);
+}
+
+describe("The leader's work over the network", () => {
+  it("is answered as the leader answers it", async () => {
+    const remote = setUp({
+      leaseRenew: async (id) => (id === -5n ? 30 : 0),
+      leaseTimeToLive: async (id, keys) => (id === -5n && keys ? timeToLive : { ...timeToLive, ttl: -1 }),
+      memberPromote: async (id) => (id === member.id ? [member] : []),
+    });
+    assert.equal(await remote.leaseRenew(1n, -5n), 30);
+    assert.deepEqual(await remote.leaseTimeToLive(1n, -5n, true), timeToLive);
+    assert.deepEqual(await remote.memberPromote(1n, member.id), [member]);
+  });
+
+  it("is a membership change, as the member that asks has checked it", async () => {
+    const change = { type: confChangeType.addNode, nodeId: 5n, context: Buffer.from("urls") };
+    const remote = setUp({
+      memberChange: async ({ nodeId, context }) => [
+        { ...member, id: nodeId, name: Buffer.from(context).toString() },
+      ],
+    });
+    const [added] = await remote.memberChange(1n, change);
+    assert.deepEqual([added?.id, added?.name], [5n, "urls"]);
+  });
+
+  it("is to step back, when it is to be removed", async () => {
+    let resigned = 0;
+    await setUp({
+      leaderResign: async () => {
+        resigned++;
+      },
+    }).leaderResign(1n);
+    assert.equal(resigned, 1);
+  });
+
+  it("is refused as the leader refuses it", async () => {
+    const remote = setUp({ leaseRenew: () => Promise.reject(new RequestError("notLeader")) });
+    await assert.rejects(remote.leaseRenew(1n, 1n), { code: "notLeader" });
+  });
+
+  it("is not all that members ask for: each tells the hash of what it holds", async () => {
+    const network = {
+      ...noPeers,
+      call: (_peer: bigint, method: string, body: Uint8Array) =>
+        answerCall(
+          {
+            hashKv: async (hashRevision: number) => ({
+              hash: 4_000_000_000,
+              compactRevision: 2,
+              hashRevision,
+            }),
+          } as PeerWork,
+          method,
+          body,
+        ),
+    };
+    const { hash, compactRevision, hashRevision } = await hashOf(network, 1n, 9, 1_000);
+    assert.deepEqual([hash, compactRevision, hashRevision], [4_000_000_000, 2, 9]);
+  });
+
+  it("is no more than members ask each other for", async () => {
+    await assert.rejects(answerCall({} as PeerWork, "shutdown", Buffer.alloc(0)), /do not ask each other/);
+  });
+});

@@ -1,0 +1,36 @@
+import assert from "node:assert/strict";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import { VersionKeeper } from "../../../../../src/server/node/index.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+
+describe("The keeper of the cluster version", () => {
+  it("looks at once and then again and again, and marks the data when the version went up", async () => {
+    const clock = new SimClock();
+    const node = { clusterVersion: 0, looks: 0, raiseClusterVersion: () => void node.looks++ };
+    const marks: number[] = [];
+    const warnings: string[] = [];
+    const keeper = new VersionKeeper(node, {
+      clock,
+      log: { ...silentLog, warn: (text) => void warnings.push(text) },
+      markData: async (version) => {
+        marks.push(version);
+        if (version === 2) throw new Error("the disk is full");
+      },
+    });
+    keeper.start();
+    assert.equal(node.looks, 1);
+    node.clusterVersion = 1;
+    clock.advance(250);
+    assert.deepEqual([node.looks > 1, marks], [true, [1]]);
+    node.clusterVersion = 2;
+    clock.advance(250);
+    await new Promise((resolve) => setImmediate(resolve));
+    assert.deepEqual([marks, warnings.length], [[1, 2], 1]);
+    node.clusterVersion = 3;
+    await keeper.stop();
+    assert.deepEqual(marks, [1, 2, 3], "agreed on since the last look");
+    const { looks } = node;
+    clock.advance(1_000);
+    assert.equal(node.looks, looks);
+  });
+});

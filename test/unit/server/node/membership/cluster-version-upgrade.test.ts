@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { VersionAgreement } from "../../../../../src/server/node/membership/cluster-version-upgrade.ts";
+import { confChangeType } from "../../../../../src/server/raft/index.ts";
+import { clusterVersionKnown, encodePeerUrls } from "../../../../../src/server/state/index.ts";
+import { createState } from "../../../../sim/member.ts";
+
+const NEVER_STARTED = 4n;
+
+/** Member 1, and others of which it has heard what `known` says. */
+function worldOf(others: readonly bigint[], known: Readonly<Record<string, number>> = {}) {
+  const { membership } = createState();
+  for (const nodeId of [1n, ...others]) {
+    const type = nodeId === 3n ? confChangeType.addLearnerNode : confChangeType.addNode;
+    membership.applyConfChange({ type, nodeId, context: encodePeerUrls([`http://m${nodeId}:2380`]) });
+    if (nodeId !== NEVER_STARTED) membership.setAttributes(nodeId, `m${nodeId}`, []);
+  }
+  const state = { membership, clusterVersion: clusterVersionKnown - 2 };
+  const world = {
+    state,
+    raw: { isLeader: true, hasPendingConfChange: false },
+    known: new Map(Object.entries(known).map(([id, version]) => [BigInt(id), version])),
+    proposed: [] as number[],
+    answer: Promise.resolve(),
+  };
+  const agreement = new VersionAgreement({
+    memberId: 1n,
+    raw: world.raw,
+    state,
+    versionKnown: (id) => world.known.get(id),
+    propose: (version) => {
+      world.proposed.push(version);
+      return world.answer;
+    },
+  });
+  return { ...world, world, agreement };
+}
+
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+describe("The cluster version", () => {
+  it("goes up at once where a member is alone", () => {
+    const { agreement, proposed } = worldOf([]);
+    agreement.look();
+    assert.deepEqual(proposed, [clusterVersionKnown]);
+  });
+
+  it("waits for every member, learners too: who is down or older holds it", () => {
+    const { agreement, proposed, known } = worldOf([2n, 3n], { 2: clusterVersionKnown });
+    agreement.look();
+    known.set(3n, clusterVersionKnown - 2);
+    agreement.look();
+    assert.deepEqual(proposed, []);
+    known.set(3n, clusterVersionKnown + 1);
+    agreement.look();
+    assert.deepEqual(proposed, [clusterVersionKnown]);
+  });
+
+  it("does not wait for a member that has never started, unless it is connected with an older build", () => {
+    const { agreement, proposed, known } = worldOf([2n, NEVER_STARTED], { 2: clusterVersionKnown });
+    known.set(NEVER_STARTED, clusterVersionKnown - 2);
+    agreement.look();
+    assert.deepEqual(proposed, []);
+    known.delete(NEVER_STARTED);
+    agreement.look();
+    assert.deepEqual(proposed, [clusterVersionKnown]);
+  });
+
+  it("goes as far as the oldest member knows", () => {
+    const { agreement, proposed } = worldOf([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
+    agreement.look();
+    assert.deepEqual(proposed, [clusterVersionKnown - 1]);
+  });
+
+  it("is proposed by the leader alone, and not while a change of the members is under way", () => {
+    const { agreement, proposed, raw } = worldOf([]);
+    raw.isLeader = false;
+    agreement.look();
+    Object.assign(raw, { isLeader: true, hasPendingConfChange: true });
+    agreement.look();
+    assert.deepEqual(proposed, []);
+    raw.hasPendingConfChange = false;
+    agreement.look();
+    assert.equal(proposed.length, 1);
+  });
+
+  it("is proposed once at a time, again when that failed, and no more when it is reached", async () => {
+    const { agreement, proposed, world, state } = worldOf([]);
+    world.answer = Promise.reject(new Error("no longer the leader"));
+    agreement.look();
+    agreement.look();
+    assert.equal(proposed.length, 1);
+    await turn();
+    agreement.look();
+    assert.equal(proposed.length, 2);
+    await turn();
+    state.clusterVersion = clusterVersionKnown;
+    agreement.look();
+    assert.equal(proposed.length, 2);
+  });
+});

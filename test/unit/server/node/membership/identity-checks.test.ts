@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import type { Member } from "../../../../../src/codec/index.ts";
+import { Past } from "../../../../../src/server/node/membership/identity-checks.ts";
+import {
+  confChangeType,
+  encodeConfChange,
+  entryType,
+  MemoryLog,
+} from "../../../../../src/server/raft/index.ts";
+import { clusterMarkOf } from "../../../../../src/server/state/cluster-fingerprint.ts";
+import { encodeCommand, encodePeerUrls } from "../../../../../src/server/state/index.ts";
+import { createState } from "../../../../sim/member.ts";
+
+const id = { proposer: 1n, runId: 50, sequence: 1 };
+const members = [1n, 2n, 3n].map(
+  (each): Member => ({
+    ...{ id: each, name: "", peerUrls: [`http://m${each}:2380`] },
+    ...{ clientUrls: [], isLearner: false },
+  }),
+);
+const entry = (index: number, term: number) => ({ index, term, type: 0, data: new Uint8Array(0) }) as const;
+
+function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: number } = {}) {
+  const { snapshotIndex = 0, commit = 0 } = options;
+  const state = createState();
+  state.membership.restore({ members, removed: [], votersToBe: [] });
+  const log = new MemoryLog();
+  if (snapshotIndex > 0) log.reset(snapshotIndex, 4);
+  const past = new Past({
+    ...{ memberId: 1n, state, log },
+    recovered: {
+      hardState: { commit },
+      entries: [],
+      snapshot: snapshotIndex === 0 ? undefined : { index: snapshotIndex },
+    },
+  });
+  return { past, state, log };
+}
+
+describe("The past of a member", () => {
+  it("begins with the first command on its disk, whoever leads before and whether or not it is committed", () => {
+    const { past, log } = pastOf();
+    assert.equal(past.markHeld, undefined);
+    log.append([entry(1, 1), entry(2, 2)]);
+    assert.equal(past.markHeld, undefined);
+    log.append([{ ...entry(3, 2), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
+    assert.equal(past.markHeld, clusterMarkOf(id));
+    assert.equal(past.clusterMark, "");
+  });
+
+  it("begins anew with a restore", () => {
+    const { past, log } = pastOf({ snapshotIndex: 9 });
+    assert.ok(past.isRestored && past.markHeld === undefined);
+    log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
+    assert.equal(past.markHeld, clusterMarkOf(id));
+  });
+
+  it("has begun once a command was applied, wherever the log ends", () => {
+    const { past, state } = pastOf({ snapshotIndex: 9 });
+    state.admit(id);
+    assert.ok(
+      !past.isRestored && past.clusterMark === clusterMarkOf(id) && past.markHeld === past.clusterMark,
+    );
+  });
+
+  it("knows who has served by the names in the state", () => {
+    const { past, state } = pastOf();
+    assert.ok(!past.hasStarted(2n));
+    state.membership.setAttributes(2n, "m2", []);
+    assert.ok(past.hasStarted(2n));
+    assert.ok(!past.hasStarted(9n));
+  });
+
+  it("knows it by a name that came into the log and is not applied, as long as it is there", () => {
+    const { past, log } = pastOf();
+    const command = { kind: "memberAttributes", memberId: 2n, name: "m2", clientUrls: [] } as const;
+    log.append([entry(1, 2), { ...entry(2, 2), data: encodeCommand(id, command) }]);
+    assert.ok(past.hasStarted(2n) && !past.hasStarted(3n));
+    log.append([entry(2, 3)]);
+    assert.ok(!past.hasStarted(2n));
+  });
+
+  it("is replayed once the commit index found at startup is applied", () => {
+    const { past, state } = pastOf({ commit: 2 });
+    assert.ok(!past.isReplayed);
+    state.enter({ index: 2, term: 2 });
+    assert.ok(past.isReplayed);
+  });
+
+  it("is not empty while the log has entries that are not applied", () => {
+    const { past, state, log } = pastOf();
+    log.append([entry(1, 2)]);
+    assert.ok(!past.isEmpty);
+    state.enter({ index: 1, term: 2 });
+    assert.ok(past.isEmpty);
+  });
+
+  it("makes it the only voter without a peer only if no entry, applied or not, mentions that peer", () => {
+    const { past, state, log } = pastOf();
+    assert.ok(!past.isOnlyVoterWithout(9n) && !past.hasRemovedMembers);
+    state.membership.restore({ members: members.slice(0, 1), removed: [2n], votersToBe: [] });
+    assert.ok(past.isOnlyVoterWithout(9n) && !past.isOnlyVoterWithout(2n) && past.hasRemovedMembers);
+    const change = { type: confChangeType.addNode, nodeId: 4n, context: encodePeerUrls(["http://m4:2380"]) };
+    log.append([{ ...entry(1, 2), type: entryType.confChange, data: encodeConfChange(change) }]);
+    assert.ok(!past.isOnlyVoterWithout(4n) && !past.isOnlyVoterWithout(9n));
+  });
+});

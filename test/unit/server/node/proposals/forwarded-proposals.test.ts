@@ -1,0 +1,167 @@
+import assert from "node:assert/strict";
+import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import {
+  ForwardedProposals,
+  type ForwardedProposalsOptions,
+  RUNS_AHEAD_MAX,
+} from "../../../../../src/server/node/proposals/forwarded-proposals.ts";
+import {
+  confChangeType,
+  type Entry,
+  encodeConfChange,
+  entryType,
+  messageType,
+} from "../../../../../src/server/raft/index.ts";
+import { makeMessage } from "../../../../../src/server/raft/messages.ts";
+import {
+  type Command,
+  encodeCommand,
+  encodeMemberChange,
+  encodePeerUrls,
+  type MemberChange,
+} from "../../../../../src/server/state/index.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+import { RecordingLog } from "../../peer/peer-world.ts";
+import { putRequest } from "../node-world.ts";
+
+const entry = (type: Entry["type"], data: Uint8Array): Entry => ({ type, data, term: 0, index: 0 });
+const command = (each: Command): Entry =>
+  entry(entryType.normal, encodeCommand({ proposer: 2n, runId: 1, sequence: 1 }, each));
+const change = (nodeId: bigint, context: Uint8Array): Entry =>
+  entry(entryType.confChange, encodeConfChange({ type: confChangeType.addNode, nodeId, context }));
+const added: MemberChange = {
+  id: { proposer: 2n, runId: 1, sequence: 1 },
+  peerUrls: ["http://a:1"],
+  isPromotion: false,
+  learnersMax: 0,
+  isVoterToBe: false,
+};
+
+const sound = [
+  command({ kind: "put", request: putRequest("a", "1") }),
+  command({ kind: "leaseGrant", id: 5n, ttl: 9, leaseTimeMs: -1 }),
+  command({ kind: "memberAttributes", memberId: 2n, name: "b", clientUrls: [] }),
+  change(5n, encodeMemberChange(added)),
+  change(5n, encodeMemberChange({ ...added, peerUrls: [], isPromotion: true })),
+];
+const emptyOperation: Command = {
+  kind: "txn",
+  request: { compare: [], success: [{ case: undefined }], failure: [] },
+};
+const unsound: readonly (readonly [string, Entry])[] = [
+  ["bytes", entry(entryType.normal, Buffer.from([1, 2, 3]))],
+  ["nothing", entry(entryType.normal, Buffer.alloc(0))],
+  ["a newer command", entry(entryType.normal, Buffer.from([8, 1, 0xf8, 7, 1]))],
+  ["a put without a key", command({ kind: "put", request: { ...putRequest("a", "1"), key: fromUtf8("") } })],
+  ["an empty operation", command(emptyOperation)],
+  ["a lease without an id", command({ kind: "leaseGrant", id: 0n, ttl: 9, leaseTimeMs: -1 })],
+  ["a grant with a lease time", command({ kind: "leaseGrant", id: 5n, ttl: 9, leaseTimeMs: 7_200_000 })],
+  ["lease time", command({ kind: "leaseTick", leaseTimeMs: 2 ** 52, fixed: [] })],
+  ["a version from nowhere", command({ kind: "clusterVersion", version: 99 })],
+  ["a change of no member", change(0n, encodeMemberChange(added))],
+  ["a change that nobody has proposed", change(5n, encodePeerUrls(["http://a:1"]))],
+  ["a member from nowhere", change(5n, encodeMemberChange({ ...added, peerUrls: [] }))],
+  ["a change of nine bytes", change(0x138e_b2f6_bcc9_a077n, Buffer.alloc(0))],
+  ["a change without its context", change(5n, Buffer.from([1, 2, 3]))],
+  ["half a change", entry(entryType.confChange, Buffer.from([0]))],
+  ["a joint change", entry(entryType.confChangeV2, Buffer.alloc(0))],
+];
+
+/** Member 1, of a cluster of three. */
+function createForwarded(options: Partial<ForwardedProposalsOptions> = {}): ForwardedProposals {
+  return new ForwardedProposals({
+    memberId: 1n,
+    clock: new SimClock(),
+    log: new RecordingLog(),
+    isLeader: () => false,
+    isMember: (id) => [1n, 2n, 3n].includes(id),
+    runOf: () => 0,
+    isAwaited: () => false,
+    ...options,
+  });
+}
+
+describe("Proposals that other members hand on", () => {
+  const proposal = (entries: readonly Entry[]) =>
+    makeMessage({ type: messageType.prop, from: 2n, to: 1n, entries });
+
+  it("go on where this version could have proposed them; others are refused, and do not hold those beside them up", () => {
+    const log = new RecordingLog();
+    const forwarded = createForwarded({ log });
+    const heartbeat = makeMessage({ type: messageType.heartbeat, from: 2n, to: 1n });
+    const messages = [heartbeat, proposal(sound)];
+    assert.deepEqual(forwarded.admitted(messages), messages);
+    assert.equal(log.lines.length, 0);
+    for (const [what, each] of unsound) {
+      const [first, ...rest] = sound as [Entry, ...Entry[]];
+      const admitted = forwarded.admitted([proposal([first, each, ...rest]), heartbeat, proposal([each])]);
+      assert.deepEqual(admitted, [proposal(sound), heartbeat], what);
+    }
+  });
+
+  it("are named in the log when they are refused, not each time", () => {
+    const log = new RecordingLog();
+    const clock = new SimClock();
+    const forwarded = createForwarded({ clock, log });
+    const junk = proposal([entry(entryType.normal, Buffer.from([1, 2, 3]))]);
+    for (let i = 0; i < 100; i++) forwarded.admitted([junk]);
+    assert.equal(log.lines.length, 1);
+    assert.equal(log.lines[0]?.fields["peer"], "2");
+  });
+
+  it("name a member that can have proposed them, in a run that it can have had, whoever hands them on", () => {
+    const clock = new SimClock();
+    const ahead = clock.wallMs() + 2 ** 42;
+    const forwarded = createForwarded({
+      clock,
+      runOf: (member) => (member === 3n ? 2 ** 50 : 0),
+      isAwaited: ({ runId, sequence }) => runId === 7 && sequence === 5,
+    });
+    const isAdmitted = (proposer: bigint, runId: number, sequence = 1): boolean => {
+      const id = { proposer, runId, sequence };
+      const put = encodeCommand(id, { kind: "put", request: putRequest("a", "1") });
+      const context = encodeMemberChange({ ...added, id });
+      const [isPutTaken, isChangeTaken] = [entry(entryType.normal, put), change(5n, context)].map(
+        (each) => forwarded.admitted([proposal([each])]).length > 0,
+      );
+      assert.equal(isPutTaken, isChangeTaken);
+      return isPutTaken === true;
+    };
+    assert.ok(
+      isAdmitted(2n, clock.wallMs()) && isAdmitted(3n, clock.wallMs()),
+      "a follower hands on for a third",
+    );
+    assert.ok(isAdmitted(2n, ahead), "clocks may be wrong");
+    assert.ok(!isAdmitted(2n, ahead + 1));
+    assert.ok(isAdmitted(3n, 2 ** 50 + RUNS_AHEAD_MAX), "the run after one of the future goes on");
+    assert.ok(!isAdmitted(3n, 2 ** 50 + RUNS_AHEAD_MAX + 1));
+    assert.ok(!isAdmitted(9n, 1), "no member");
+    assert.ok(isAdmitted(1n, 7, 5), "its own command, back from a leader of before");
+    assert.ok(!isAdmitted(1n, 7, 6) && !isAdmitted(1n, 8, 5), "it has not proposed it");
+  });
+
+  it("are decoded once: the leader applies them as it has read them", () => {
+    let isLeader = false;
+    const forwarded = createForwarded({ isLeader: () => isLeader });
+    const put = sound[0] as Entry;
+    forwarded.admitted([proposal([put])]);
+    assert.equal(forwarded.take(put.data), undefined, "a follower hands them on");
+    isLeader = true;
+    forwarded.admitted([proposal([put])]);
+    assert.deepEqual(forwarded.take(put.data)?.command, { kind: "put", request: putRequest("a", "1") });
+    assert.equal(forwarded.take(put.data), undefined);
+    for (let i = 0; i < 5_000; i++) forwarded.admitted([proposal([{ ...put, data: Buffer.from(put.data) }])]);
+    forwarded.admitted([proposal([put])]);
+    assert.notEqual(forwarded.take(put.data), undefined, "however many were never applied");
+  });
+
+  it("take a bounded memory where raft does not take them", () => {
+    const forwarded = createForwarded({ isLeader: () => true });
+    const large = (i: number): Entry =>
+      command({ kind: "put", request: putRequest(`${i}`, "v".repeat(1_000_000)) });
+    const entries = Array.from({ length: 60 }, (_, i) => large(i));
+    for (const each of entries) forwarded.admitted([proposal([each])]);
+    const kept = entries.filter(({ data }) => forwarded.take(data) !== undefined);
+    assert.ok(kept.length > 0 && kept.length < 20, `${kept.length} of 60 MB`);
+  });
+});

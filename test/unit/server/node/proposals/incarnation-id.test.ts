@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { runIdAt } from "../../../../../src/server/node/proposals/incarnation-id.ts";
+import { entryType } from "../../../../../src/server/raft/index.ts";
+import { encodeCommand } from "../../../../../src/server/state/index.ts";
+
+const entryOf = (proposer: bigint, runId: number) => ({
+  term: 1,
+  index: 1,
+  type: entryType.normal,
+  data: encodeCommand({ proposer, runId, sequence: 7 }, { kind: "leaseRevoke", request: { id: 1n } }),
+});
+
+describe("The id of a member's run", () => {
+  it("is the time at which it starts", () => {
+    const entries = [entryOf(1n, 499), entryOf(2n, 500)];
+    assert.equal(runIdAt(500, { memberId: 1n, applied: 600, entries }), 500);
+  });
+
+  it("is none that the state or the log has of an earlier one", () => {
+    const entries = [entryOf(1n, 501), entryOf(1n, 502)];
+    assert.equal(runIdAt(500, { memberId: 1n, applied: 500, entries }), 503);
+    assert.equal(runIdAt(501, { memberId: 1n, applied: 0, entries }), 503);
+  });
+});

@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import { LOG_HOLD_MS_MAX, LogHolds } from "../../../../../src/server/node/snapshots/log-retention.ts";
+import { confChangeType, type Message, messageType } from "../../../../../src/server/raft/index.ts";
+import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
+import { simIdentity } from "../../../../sim/member.ts";
+import { NodeWorld } from "../node-world.ts";
+import { answerTo, message, ScriptedNetwork } from "../scripted-network.ts";
+
+describe("LogHolds", () => {
+  const bytesMax = 1_000_000;
+  let nowMs = 0;
+  let lastIndex = 0;
+  const matchIndexes = new Map<bigint, number>();
+  const log = { sizeBytes: 0, firstIndex: () => 1, lastIndex: () => lastIndex };
+  let holds: LogHolds;
+
+  beforeEach(() => {
+    matchIndexes.set(2n, 0).set(3n, 0);
+    [nowMs, lastIndex, log.sizeBytes] = [0, 500, 0];
+    const clock = { nowMs: () => nowMs };
+    holds = new LogHolds({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
+  });
+
+  it("retain the entries after a snapshot until its receiver has them", () => {
+    assert.equal(holds.droppable(500), 500);
+    holds.begin(2n, 100);
+    holds.begin(3n, 200);
+    assert.equal(holds.droppable(50), 50);
+    assert.equal(holds.droppable(500), 100);
+    matchIndexes.set(2n, 150);
+    assert.equal(holds.droppable(500), 150);
+    matchIndexes.set(2n, 500);
+    assert.equal(holds.droppable(500), 200);
+    matchIndexes.set(3n, 500);
+    assert.equal(holds.droppable(500), 500);
+  });
+
+  it("do not return if a member that has caught up falls behind again", () => {
+    holds.begin(2n, 100);
+    matchIndexes.set(2n, 500);
+    holds.droppable(500);
+    assert.equal(holds.droppable(900), 900);
+  });
+
+  it("end if this member is no longer the receiver's leader", () => {
+    holds.begin(2n, 100);
+    matchIndexes.delete(2n);
+    assert.equal(holds.droppable(500), 500);
+  });
+
+  it("begin again with the next snapshot", () => {
+    holds.begin(2n, 100);
+    holds.begin(2n, 300);
+    assert.equal(holds.droppable(500), 300);
+  });
+
+  it("end, oldest first, if the log takes more than bytesMax", () => {
+    holds.begin(2n, 100);
+    holds.begin(3n, 200);
+    log.sizeBytes = bytesMax / 2;
+    assert.equal(holds.droppable(500), 100);
+    log.sizeBytes = bytesMax;
+    assert.equal(holds.droppable(500), 200);
+    // Empty entries take memory too.
+    [lastIndex, log.sizeBytes] = [bytesMax / 100, 0];
+    assert.equal(holds.droppable(500), 500);
+  });
+
+  it("end after LOG_HOLD_MS_MAX", () => {
+    holds.begin(2n, 100);
+    nowMs = LOG_HOLD_MS_MAX;
+    assert.equal(holds.droppable(500), 100);
+    nowMs++;
+    assert.equal(holds.droppable(500), 500);
+  });
+
+  it("spare a member a second snapshot when the first takes longer than the log reaches back", async () => {
+    const [self, other, late] = [simIdentity.memberId, 2n, 3n];
+    const world = new NodeWorld();
+    const network = new ScriptedNetwork(() => world.clock);
+    // Down, it says nothing. Up, it takes what follows on what it has.
+    let isDown = true;
+    let lateIndex = 0;
+    network.answerTo = (sent: Message) => {
+      if (sent.to !== late) return answerTo(sent);
+      if (isDown) return undefined;
+      if (sent.type !== messageType.app) return answerTo(sent);
+      const { term, index } = sent;
+      if (index > lateIndex) {
+        const refusal = { to: self, from: late, term, index, reject: true, rejectHint: lateIndex };
+        return message({ type: messageType.appResp, ...refusal });
+      }
+      lateIndex = index + sent.entries.length;
+      return answerTo(sent);
+    };
+    const write = async (puts: number): Promise<void> => {
+      for (let i = 0; i < puts; i += 50) {
+        await world.settle(Promise.all(Array.from({ length: 50 }, () => world.put("k"))));
+      }
+    };
+    await world.start({
+      network,
+      catchUpEntries: 100,
+      bootstrap: [self, other, late].map((nodeId) => ({
+        type: confChangeType.addNode,
+        nodeId,
+        context: encodePeerUrls([`http://member-${nodeId}:2380`]),
+      })),
+    });
+    for (let snapshots = 1; snapshots <= 2; snapshots++) {
+      isDown = true;
+      await write(2_000);
+      isDown = false;
+      await world.pass(1_000);
+      assert.equal(network.snapshots.length, snapshots);
+      await write(2_000);
+      lateIndex = network.snapshots.at(-1)?.snapshot?.metadata.index ?? 0;
+      // The receiver acknowledges the snapshot, but more is written before it has received the retained entries.
+      const { answerTo: answerAll } = network;
+      network.answerTo = (sent) =>
+        sent.to === late && sent.entries.length > 0 ? undefined : answerAll(sent);
+      const acknowledgement = { to: self, from: late, term: world.node.term, index: lateIndex };
+      network.handler.snapshotSent(late, true);
+      network.handler.receive([message({ type: messageType.appResp, ...acknowledgement })]);
+      await write(300);
+      network.answerTo = answerAll;
+      await world.pass(1_000);
+      assert.equal(network.snapshots.length, snapshots);
+      assert.equal(lateIndex, world.node.raftIndex);
+    }
+  });
+});

@@ -1,0 +1,236 @@
+import assert from "node:assert/strict";
+import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import { silentLog } from "../../../../../src/lib/logger.ts";
+import { noPeers } from "../../../../../src/server/node/peer-network.ts";
+import { SnapshotExchange } from "../../../../../src/server/node/snapshots/snapshot-transfer.ts";
+import type { Snapshotter } from "../../../../../src/server/node/snapshots/snapshotter.ts";
+import { emptyConfState, type Message, messageType } from "../../../../../src/server/raft/index.ts";
+import { makeMessage } from "../../../../../src/server/raft/messages.ts";
+import { encodeStateChunk, type StateChunk } from "../../../../../src/server/state/index.ts";
+import { applyTo, createState } from "../../../../sim/member.ts";
+import { putRequest } from "../node-world.ts";
+
+const metadata = { index: 9, term: 2, confState: emptyConfState };
+const message = makeMessage({
+  type: messageType.snap,
+  to: 1n,
+  from: 2n,
+  term: 2,
+  snapshot: { metadata, data: new Uint8Array(0) },
+});
+
+async function* stream(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for (const chunk of chunks) yield chunk;
+}
+
+function setUp() {
+  const events: string[] = [];
+  const state = createState();
+  const stored: Uint8Array[] = [];
+  const sent: Message[] = [];
+  const said: string[] = [];
+  const world = {
+    committed: 5,
+    term: 0,
+    writeFails: false,
+    hold: undefined as Promise<void> | undefined,
+    objection: undefined as string | undefined,
+  };
+  const exchange = new SnapshotExchange({
+    log: { ...silentLog, info: (text) => void said.push(`${text} at ${state.appliedIndex}`) },
+    network: {
+      ...noPeers,
+      sendSnapshot: (each, _state, contentBytes) => {
+        sent.push(each);
+        events.push(`sent, ${contentBytes} bytes and more`);
+      },
+    },
+    state,
+    store: {
+      write: async (_metadata, chunks) => {
+        for await (const chunk of chunks) stored.push(chunk);
+        await world.hold;
+        if (world.writeFails) throw new Error("disk full");
+        events.push("stored");
+        return 1;
+      },
+      open: async () => ({ chunks: stream(stored) }),
+      removeBefore: async () => assert.fail("the snapshotter does that, in the background"),
+    },
+    wal: {
+      appendSnapshotMark: async ({ index }) => void events.push(`marked ${index}`),
+      release: (index) => events.push(`released ${index}`),
+    },
+    snapshotter: {
+      pauseFor: async (work: () => Promise<void>) => {
+        await work();
+        events.push("resumed");
+      },
+      removeBefore: (index: number) => void events.push(`removed before ${index}`),
+    } as Snapshotter,
+    open: () => ({ metadata: { ...metadata, index: 12 }, state: state.openSnapshot() }),
+    committed: () => world.committed,
+    term: () => world.term,
+    objectionTo: () => world.objection,
+    step: (each) => events.push(`stepped ${each.snapshot?.metadata.index}`),
+    sync: async () => void events.push("synced"),
+    onRestored: () => events.push(`restored ${state.appliedIndex}, revision ${state.store.currentRevision}`),
+  });
+  return { exchange, events, state, sent, said, world };
+}
+
+function otherState(): Uint8Array[] {
+  const other = createState();
+  for (let i = 0; i < 3; i++) applyTo(other, { kind: "put", request: putRequest("a", `${i}`) });
+  const snapshot = other.openSnapshot();
+  const chunks = [...(snapshot.chunks as Iterable<Buffer>)];
+  snapshot.close();
+  return chunks;
+}
+
+describe("Snapshots between members", () => {
+  it("go out as the state is now, whatever raft named", () => {
+    const { exchange, sent, events, state } = setUp();
+    applyTo(state, { kind: "put", request: putRequest("key", "value") });
+    exchange.send(message);
+    assert.deepEqual(events, ["sent, 8 bytes and more"]);
+    assert.equal(sent[0]?.snapshot?.metadata.index, 12);
+    assert.equal(sent[0]?.to, message.to);
+  });
+
+  it("are durable before raft hears of them", async () => {
+    const { exchange, events } = setUp();
+    await exchange.receive(message, stream(otherState()));
+    assert.deepEqual(events, ["stored", "stepped 9"]);
+  });
+
+  it("that bring nothing new are not stored", async () => {
+    const { exchange, events, world } = setUp();
+    world.committed = 9;
+    await exchange.receive(message, stream(otherState()));
+    assert.deepEqual(events, ["stepped 9"]);
+  });
+
+  it("end early, and are no failure, when the member has caught up by the log meanwhile", async () => {
+    const { exchange, events, world } = setUp();
+    let read = 0;
+    async function* slow(): AsyncGenerator<Uint8Array> {
+      for (const chunk of [...otherState(), ...otherState()]) {
+        read++;
+        yield chunk;
+        world.committed = 9;
+      }
+    }
+    await exchange.receive(message, slow());
+    assert.deepEqual(events, ["stepped 9"]);
+    assert.equal(read, 2);
+  });
+
+  it("of a leader that leads no longer end early, for the next one may have one too", async () => {
+    const { exchange, events, world } = setUp();
+    async function* slow(): AsyncGenerator<Uint8Array> {
+      for (const chunk of [...otherState(), ...otherState()]) {
+        yield chunk;
+        world.term = message.term + 1;
+      }
+    }
+    await exchange.receive(message, slow());
+    assert.deepEqual(events, ["stepped 9"]);
+  });
+
+  it("of a leader that has fallen silent give way to that of the next one", async () => {
+    const { exchange, events, world } = setUp();
+    async function* silent(): AsyncGenerator<Uint8Array> {
+      yield otherState()[0]!;
+      await new Promise(() => {});
+    }
+    const first = exchange.receive(message, silent());
+    await new Promise((resolve) => setImmediate(resolve));
+    world.term = message.term + 1;
+    await exchange.receive({ ...message, from: 3n, term: world.term }, stream(otherState()));
+    await first;
+    assert.deepEqual(events, ["stepped 9", "stored", "stepped 9"]);
+  });
+
+  it("come in one at a time, and one that fails does not reach raft", async () => {
+    const { exchange, events, world } = setUp();
+    let release = (): void => {};
+    world.hold = new Promise((resolve) => (release = resolve));
+    world.writeFails = true;
+    const first = assert.rejects(exchange.receive(message, stream(otherState())), /disk full/);
+    await assert.rejects(exchange.receive(message, stream([])), /another snapshot/);
+    release();
+    await first;
+    assert.deepEqual(events, []);
+    world.writeFails = false;
+    await exchange.receive(message, stream(otherState()));
+    assert.deepEqual(events, ["stored", "stepped 9"]);
+  });
+
+  it("take the place of the state after their mark is durable, then what is older goes", async () => {
+    const { exchange, events, state } = setUp();
+    applyTo(state, { kind: "put", request: putRequest("gone", "1") });
+    await exchange.receive(message, stream(otherState()));
+    events.length = 0;
+    await exchange.install(metadata);
+    assert.deepEqual(events, [
+      "marked 9",
+      "restored 9, revision 4",
+      "synced",
+      "released 9",
+      "resumed",
+      "removed before 9",
+    ]);
+    assert.equal(state.store.stats().liveKeys, 1);
+  });
+
+  it("are told in etcd's words when they are open, and when they are the state", async () => {
+    const { exchange, said } = setUp();
+    await exchange.receive(message, stream(otherState()));
+    await exchange.install(metadata);
+    assert.deepEqual(said.slice(1), ["applySnapshot: opened snapshot backend at 0", "applied snapshot at 9"]);
+  });
+
+  it("without a snapshot in the message are a defect", async () => {
+    const { exchange } = setUp();
+    const bare = makeMessage({ type: messageType.snap, to: 1n, from: 2n });
+    await assert.rejects(exchange.receive(bare, stream([])), /without a snapshot/);
+  });
+  it("that could not be restored, or that raft would refuse, do not get as far as the disk", async () => {
+    const { exchange, events, world } = setUp();
+    const meta = {
+      ...{ currentRevision: 4, compactRevision: 0, finishedCompactRevision: 0, leaseTimeMs: 0 },
+      ...{ alarms: [], members: [], removed: [], clusterVersion: 0, sessions: [], clusterMark: "" },
+      auth: EMPTY,
+      votersToBe: [],
+    };
+    const record = {
+      ...{ key: fromUtf8("a"), value: fromUtf8("b"), lease: 0n, version: 1, sub: 0, tombstone: false },
+      ...{ createRevision: 5, modRevision: 5 },
+    };
+    const chunk = (each: Partial<StateChunk>): Buffer =>
+      encodeStateChunk({ meta: undefined, leases: [], records: [], ...each });
+    const unsound: readonly (readonly [Uint8Array[], RegExp])[] = [
+      [[], /is empty/],
+      [[Buffer.from([1, 2, 3])], /out of range/],
+      [
+        otherState()
+          .slice(1)
+          .concat(chunk({ records: [record] })),
+        /begins with its meta data/,
+      ],
+      [[...otherState(), chunk({ meta })], /twice/],
+      [[chunk({ meta, records: [record] })], /of its future/],
+      [[chunk({ meta: { ...meta, compactRevision: 9 } })], /contradict/],
+    ];
+    for (const [chunks, reason] of unsound) {
+      await assert.rejects(exchange.receive(message, stream(chunks)), {
+        name: "DecodeError",
+        message: reason,
+      });
+    }
+    world.objection = "it lies";
+    await assert.rejects(exchange.receive(message, stream(otherState())), /it lies/);
+    assert.deepEqual(events, []);
+  });
+});

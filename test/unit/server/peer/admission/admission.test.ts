@@ -1,0 +1,313 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { type PeerPast, unknownPast } from "../../../../../src/server/node/index.ts";
+import {
+  Admission,
+  type AdmissionOptions,
+  admissionRules,
+  type Credential,
+  type Verdict,
+} from "../../../../../src/server/peer/admission/admission.ts";
+import type { Handshake } from "../../../../../src/server/peer/http/headers.ts";
+import { peerLimits } from "../../../../../src/server/peer/index.ts";
+import { SimClock } from "../../../../sim/clock.ts";
+
+const UNKNOWN = 9n;
+
+/** Member 1 of the members 1 to 3, with the fingerprint "x" and without a leader. */
+function fixture(past: Partial<PeerPast> = {}, options: Partial<AdmissionOptions> = {}) {
+  const clock = new SimClock();
+  const silenceMs = new Map<bigint, number>();
+  const removed = new Set<bigint>();
+  const members = [1n, 2n, 3n].map((id) => ({
+    id,
+    name: `m${id}`,
+    peerUrls: [],
+    clientUrls: [],
+    isLearner: false,
+  }));
+  const status = {
+    ...{ members: () => members, isRemoved: (id: bigint) => removed.has(id) },
+    ...{ clusterVersion: 0, isHealthy: true, hasLeaderContact: false },
+    past: { ...unknownPast, clusterMark: "x", markHeld: "x", isReplayed: true, lastIndex: 10, ...past },
+  };
+  const admission = new Admission({
+    ...{
+      identity: { memberId: 1n, clusterId: 0xfeedn },
+      process: "own",
+      serverVersion: "3.7.0",
+      versionKnown: 0,
+    },
+    ...{ ownUrls: [], hasPeerTls: false, isBegunByFlags: true, clock, limits: peerLimits },
+    ...{ status: () => status, silenceMs: (peer) => silenceMs.get(peer), ...options },
+  });
+  admission.setPeers([2n, 3n]);
+  return {
+    ...{ admission, clock, silenceMs, removed, members, status },
+    request: (fields: Partial<Handshake> = {}, credential: Credential = "member") =>
+      admission.checkRequest(handshake(fields), credential),
+    response: (fields: Partial<Handshake> = {}, code = 101, isMemberUrl = true) =>
+      admission.checkResponse(fields.from ?? 2n, handshake(fields), code, isMemberUrl),
+  };
+}
+
+function handshake(fields: Partial<Handshake>): Handshake {
+  return {
+    ...{ clusterId: 0xfeedn, from: 2n, to: 1n, serverVersion: "3.7.0", versionKnown: 0, peerUrls: [] },
+    ...{ fingerprint: "x", hasReceiverStarted: true, lastIndex: 10, hasLeaderContact: false },
+    ...{ process: "first", connectedProcess: "", ...fields },
+  };
+}
+
+/** Returns "admitted", the name of the rule, or "RULE: STOP REASON". */
+function outcome(verdict: Verdict | undefined): string | undefined {
+  if (verdict === undefined) return undefined;
+  if (verdict.isAdmitted) return "admitted";
+  return verdict.stop === undefined ? verdict.rule : `${verdict.rule}: ${verdict.stop.kind}`;
+}
+
+describe("Peer admission", () => {
+  it("has the rules and status codes of the table in DESIGN.md, in the same order", () => {
+    const design = readFileSync(new URL("../../../../../src/server/peer/DESIGN.md", import.meta.url), "utf8");
+    const rows = [...design.matchAll(/^\| `([a-z-]+)` \| (\d{3}) \|/gm)].map(([, name, status]) => [
+      name,
+      Number(status),
+    ]);
+    assert.deepEqual(
+      rows,
+      admissionRules.map(({ name, status }) => [name, status]),
+    );
+  });
+
+  it("rejects a handshake with missing ids, or for another cluster, receiver or major version", () => {
+    const { request } = fixture();
+    for (const [fields, expected] of [
+      [{}, "admitted"],
+      [{ serverVersion: "3.8.0-alpha.0" }, "admitted"],
+      [{ clusterId: 0n }, "malformed"],
+      [{ from: 0n }, "malformed"],
+      [{ to: 0n }, "malformed"],
+      [{ clusterId: 0xbeefn }, "cluster-id"],
+      [{ to: 3n }, "receiver"],
+      [{ from: 1n }, "receiver"],
+      [{ serverVersion: "4.0.0" }, "server-version"],
+      [{ serverVersion: "" }, "server-version"],
+    ] as const) {
+      assert.equal(outcome(request(fields)), expected, Object.keys(fields).join());
+    }
+  });
+
+  it("rejects a removed member, and drops it from the known peers", () => {
+    const { admission, request, removed } = fixture();
+    removed.add(2n);
+    assert.deepEqual(admission.setPeers([3n]), [2n]);
+    assert.equal(outcome(request({}, "client")), "removed");
+  });
+
+  it("believes status 410 only from the dialled member of the same cluster", () => {
+    const { admission, response } = fixture();
+    assert.equal(outcome(response({}, 410)), "removed: removed");
+    assert.equal(outcome(response({}, 404)), undefined);
+    assert.equal(outcome(response({ clusterId: 0xbeefn }, 410)), "cluster-id");
+    assert.equal(outcome(response({ fingerprint: "y" }, 410)), "fingerprint");
+    assert.equal(outcome(admission.checkResponse(3n, handshake({}), 410, true)), "malformed");
+  });
+
+  describe("of a member that is behind", () => {
+    it("keeps its leader while it replays memberships that do not contain the leader", () => {
+      const { admission, request, status } = fixture();
+      status.hasLeaderContact = true;
+      admission.setPeers([2n, 4n]);
+      assert.deepEqual(admission.setPeers([2n, 3n]), []);
+      assert.equal(outcome(request({ from: 4n })), "admitted");
+    });
+
+    it("accepts an unknown sender only without leader contact, and then its further connections", () => {
+      const { request, status, silenceMs } = fixture();
+      status.hasLeaderContact = true;
+      assert.equal(outcome(request({ from: UNKNOWN }, "host")), "unknown-member");
+      status.hasLeaderContact = false;
+      assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
+      silenceMs.set(UNKNOWN, 0);
+      status.hasLeaderContact = true;
+      assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
+    });
+
+    it("accepts a known member with a certificate for a new host only without leader contact", () => {
+      const { request, status } = fixture();
+      assert.equal(outcome(request({}, "host")), "admitted");
+      status.hasLeaderContact = true;
+      assert.equal(outcome(request({}, "host")), "certificate");
+    });
+
+    it("accepts at most provisionalPeersMax unknown senders at a time", () => {
+      const { request, silenceMs } = fixture();
+      for (let i = 0; i < peerLimits.provisionalPeersMax; i++) {
+        assert.equal(outcome(request({ from: BigInt(100 + i) })), "admitted");
+        silenceMs.set(BigInt(100 + i), 0);
+      }
+      assert.equal(outcome(request({ from: UNKNOWN })), "unknown-member");
+      assert.equal(outcome(request()), "admitted");
+      silenceMs.delete(100n);
+      assert.equal(outcome(request({ from: UNKNOWN })), "admitted");
+    });
+  });
+
+  describe("of a sender that is not a verified member", () => {
+    it("never admits a client certificate or stops because of it", () => {
+      for (const past of [{}, { markHeld: undefined }, { isOnlyVoterWithout: () => true }]) {
+        for (const from of [2n, UNKNOWN]) {
+          for (const fingerprint of ["x", "y"]) {
+            const verdict = fixture(past).request({ from, fingerprint, hasLeaderContact: true }, "client");
+            assert.equal(outcome(verdict), "certificate");
+          }
+        }
+      }
+    });
+
+    it("does not stop a new member that is said to have served", () => {
+      const { request, response } = fixture({ clusterMark: "", markHeld: undefined });
+      assert.equal(outcome(request({ from: UNKNOWN })), "data-lost");
+      assert.equal(outcome(request({}, "host")), "data-lost");
+      assert.equal(outcome(response({}, 101, false)), "data-lost");
+      assert.equal(outcome(request()), "data-lost: dataLost");
+      assert.equal(outcome(response()), "data-lost: dataLost");
+    });
+
+    it("stops a wiped member whose original peers were all replaced, but only if its listener trusts every sender", () => {
+      const { request } = fixture({ clusterMark: "", markHeld: undefined });
+      const successor = { from: UNKNOWN, hasLeaderContact: true };
+      assert.equal(outcome(request(successor)), "data-lost: dataLost");
+      assert.equal(outcome(request(successor, "host")), "data-lost");
+    });
+
+    it("follows announced URLs only for verified members, and with peer TLS only those that use TLS", () => {
+      const peerUrls = ["http://a:1", "https://b:1"];
+      const announced = (verdict: Verdict) => verdict.isAdmitted && verdict.announcedUrls;
+      const { request } = fixture({}, { hasPeerTls: true });
+      assert.deepEqual(announced(fixture().request({ peerUrls })), peerUrls);
+      assert.deepEqual(announced(request({ peerUrls })), ["https://b:1"]);
+      assert.deepEqual(announced(request({ peerUrls }, "host")), []);
+      assert.deepEqual(announced(request({ peerUrls, from: UNKNOWN })), []);
+    });
+  });
+
+  describe("of the only voter", () => {
+    const alone = (past: Partial<PeerPast> = {}, options: Partial<AdmissionOptions> = {}) => {
+      const { request, status } = fixture({ isOnlyVoterWithout: () => true, ...past }, options);
+      status.hasLeaderContact = true;
+      return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));
+    };
+
+    it("is suspended after a rollback, when a member connects that its log does not contain", () => {
+      assert.equal(alone()({}), "superseded: suspended");
+      assert.equal(alone()({ hasReceiverStarted: false }), "unknown-member");
+      assert.equal(alone()({ fingerprint: "" }), "unknown-member");
+    });
+
+    it("exits on the word of an unknown sender only if it is empty and does not require certificates", () => {
+      for (const fingerprint of ["x", "junk"]) {
+        for (const [isEmpty, credential, expected] of [
+          [false, "member", "suspended"],
+          [false, "host", "suspended"],
+          [true, "host", "suspended"],
+          [true, "member", "superseded"],
+        ] as const) {
+          const { request } = fixture({ isOnlyVoterWithout: () => true, isEmpty });
+          const verdict = request({ from: UNKNOWN, fingerprint, hasLeaderContact: true }, credential);
+          assert.equal(
+            outcome(verdict),
+            `superseded: ${expected}`,
+            `${fingerprint} ${isEmpty} ${credential}`,
+          );
+        }
+      }
+    });
+
+    it("continues after --force-new-cluster unless the other members have a leader", () => {
+      const forced = alone({ hasRemovedMembers: true });
+      assert.equal(forced({ lastIndex: 99 }), "unknown-member");
+      assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
+    });
+
+    it("is suspended after losing its disk if the old cluster has a leader or a longer log, unless it was restored", () => {
+      assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
+      assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
+      assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
+      assert.equal(alone({}, { isBegunByFlags: false })({ fingerprint: "y", lastIndex: 11 }), "fingerprint");
+    });
+  });
+
+  describe("of peers with a different fingerprint", () => {
+    const [second, third] = [2n, 3n].map((from) => ({ from, fingerprint: "y" }));
+
+    it("stops only for a majority of the voters that responded at their member URLs", () => {
+      const { request, response } = fixture();
+      assert.equal(outcome(response(second)), "fingerprint");
+      assert.equal(outcome(response(second)), "fingerprint");
+      assert.equal(outcome(request(third)), "fingerprint");
+      assert.equal(outcome(response(third, 412, false)), "fingerprint");
+      assert.equal(outcome(response(third)), "fingerprint: otherCluster");
+    });
+
+    it("does not count a peer that is connected, or a response older than foreignReportMsMax", () => {
+      const { response, clock, silenceMs } = fixture();
+      response(second);
+      clock.advance(peerLimits.foreignReportMsMax);
+      assert.equal(outcome(response(third)), "fingerprint");
+      silenceMs.set(3n, 0);
+      assert.equal(outcome(response(second)), "fingerprint");
+    });
+
+    it("does not stop before the log is replayed, or as a learner of a single voter", () => {
+      const replaying = fixture({ isReplayed: false });
+      for (const fields of [second, third]) assert.equal(outcome(replaying.response(fields)), "fingerprint");
+      const { response, members } = fixture();
+      for (const member of members) member.isLearner = member.id !== 2n;
+      assert.equal(outcome(response(second)), "fingerprint");
+    });
+  });
+
+  describe("of two processes with one member ID", () => {
+    it("admits a restarted peer at its first attempt, however late that comes", () => {
+      const { request, clock } = fixture();
+      request();
+      clock.advance(60_000);
+      assert.equal(outcome(request({ process: "second" })), "admitted");
+    });
+
+    it("prefers a live connection, and replaces one that has been silent for processSilenceMs", () => {
+      const { admission, request, silenceMs } = fixture();
+      request();
+      silenceMs.set(2n, peerLimits.processSilenceMs - 1);
+      const rejection = request({ process: "second" });
+      assert.ok(!rejection.isAdmitted && rejection.rule === "duplicate-peer");
+      assert.equal(admission.handshakeFor(2n, rejection).connectedProcess, "first");
+      silenceMs.set(2n, peerLimits.processSilenceMs);
+      assert.equal(admission.handshakeFor(2n).connectedProcess, "");
+      const verdict = request({ process: "second" });
+      assert.ok(verdict.isAdmitted && verdict.replacesProcess);
+    });
+
+    it("does not stop for reports of a duplicate from an unverified sender", () => {
+      const { request, clock } = fixture();
+      for (let elapsedMs = 0; elapsedMs <= 2 * peerLimits.duplicateReportMsMin; elapsedMs += 1_000) {
+        assert.equal(outcome(request({ connectedProcess: "other", from: UNKNOWN })), "duplicate-self");
+        assert.equal(outcome(request({ connectedProcess: "other" }, "host")), "duplicate-self");
+        clock.advance(1_000);
+      }
+    });
+
+    it("stops after reports for duplicateReportMsMin with no gap longer than duplicateReportGapMsMax", () => {
+      const { response, clock } = fixture();
+      const report = () => outcome(response({ connectedProcess: "other" }, 412));
+      report();
+      clock.advance(peerLimits.duplicateReportGapMsMax + 1);
+      for (let elapsedMs = 0; elapsedMs < peerLimits.duplicateReportMsMin; elapsedMs += 1_000) {
+        assert.equal(report(), "duplicate-self");
+        clock.advance(1_000);
+      }
+      assert.equal(report(), "duplicate-self: duplicateProcess");
+    });
+  });
+});

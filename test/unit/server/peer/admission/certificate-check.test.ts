@@ -1,0 +1,147 @@
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { connect, type PeerCertificate } from "node:tls";
+import { credentialOf, isCertificateOf } from "../../../../../src/server/peer/admission/certificate-check.ts";
+import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
+import { authority, certificate } from "../../../tls/tls-world.ts";
+import { introduce, PeerWorld, streamRequest, type TestMember, until } from "../peer-world.ts";
+
+describe("The certificate of a member", () => {
+  const madeOutTo = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
+    new X509Certificate((await certificate(name, { hosts })).cert).toLegacyObject();
+
+  it("is made out to its name, or to the host of one of its peer URLs", async () => {
+    const owner = {
+      name: "m1",
+      peerUrls: [
+        "no URL",
+        "https://a.example:1",
+        "https://b.a.example:1",
+        "https://10.0.0.1:1",
+        "https://[::1]:1",
+      ],
+    };
+    for (const [name, ...hosts] of [
+      ["m1", "b.example"],
+      ["", "b.example", "a.example"],
+      ["", "::1"],
+      ["", "*.a.example"],
+      ["", "10.0.0.1"],
+      ["10.0.0.1", "b.example"],
+    ] as const) {
+      assert.ok(isCertificateOf(await madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
+    }
+    for (const [name, ...hosts] of [
+      ["m2", "b.example"],
+      ["", "10.0.0.2"],
+      ["", "a.example.org"],
+    ] as const) {
+      assert.ok(!isCertificateOf(await madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
+    }
+    assert.ok(
+      !isCertificateOf(await madeOutTo("", "b.example"), { name: "", peerUrls: [] }),
+      "no name is no name",
+    );
+  });
+
+  it("can belong to a member only if it names a host and allows server authentication", async () => {
+    const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
+    const source = (rules: Partial<TlsSource["rules"]> = {}, dialling?: CertifiedKey): TlsSource => ({
+      rules: { isClientCertRequired: true, ...rules },
+      material: { cert: "", key: "", dialling },
+    });
+    const [client, host] = [await madeOutTo("alice"), await madeOutTo("m2", "b.example")];
+    const clientOnly = { ...host, ext_key_usage: ["1.3.6.1.5.5.7.3.2"] };
+    for (const [tls, shown, expected] of [
+      [source(), await madeOutTo("m1"), "member"],
+      [source(), host, "host"],
+      [source(), client, "client"],
+      [source(), clientOnly, "client"],
+      [source({}, await certificate("dialling")), clientOnly, "host"],
+      [source({ allowedNames: ["alice"] }), client, "host"],
+      [source({ isAnyNameTaken: true }), client, "member"],
+      [source({ isClientCertRequired: false }), client, "member"],
+    ] as const) {
+      assert.equal(credentialOf(tls, shown, claimed), expected, JSON.stringify([tls.rules, shown.subject]));
+    }
+  });
+
+  it("is not identified by its common name if it is for client authentication only", async () => {
+    const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
+    const tls: TlsSource = { rules: { isClientCertRequired: true }, material: { cert: "", key: "" } };
+    const withClientCert = { ...tls, material: { ...tls.material, dialling: await certificate("dialling") } };
+    const clientOnly = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> => ({
+      ...(await madeOutTo(name, ...hosts)),
+      ext_key_usage: ["1.3.6.1.5.5.7.3.2"],
+    });
+    for (const name of ["m1", "a.example"]) {
+      const shown = await clientOnly(name);
+      const withAllowedName = { ...tls, rules: { ...tls.rules, allowedNames: [name] } };
+      assert.equal(credentialOf(tls, shown, claimed), "client", name);
+      assert.equal(credentialOf(withClientCert, shown, claimed), "member", name);
+      assert.equal(credentialOf(withAllowedName, shown, claimed), "member", name);
+    }
+    assert.equal(credentialOf(tls, await clientOnly("other", "a.example"), claimed), "member");
+  });
+
+  describe("on a listener that requires one", () => {
+    const world = new PeerWorld();
+    afterEach(() => world.close());
+
+    /** Returns the status of the response to a request that is sent with the given certificate. */
+    async function statusOf(member: TestMember, shown: CertifiedKey, request: string): Promise<string> {
+      const { cert, key } = shown;
+      const socket = connect({
+        port: member.network.ports[0] ?? 0,
+        host: "127.0.0.1",
+        rejectUnauthorized: false,
+        cert,
+        key,
+      });
+      let response = "";
+      socket.on("error", () => {});
+      socket.on("data", (chunk) => (response += chunk));
+      socket.write(request);
+      await until(() => response.includes("\r\n\r\n"), "a response");
+      socket.destroy();
+      return response.slice(9, 12);
+    }
+
+    it("does not let a client certificate of the same CA connect, stop the member or make it dial", async () => {
+      const ca = await authority("CA");
+      const material = { ...(await certificate("m1", { authority: ca })), ca: Buffer.from(ca.cert) };
+      let [marks, dials] = [0, 0];
+      const member = await world.member(1n, {
+        ...{
+          tls: { rules: { isClientCertRequired: true }, material },
+          markSuperseded: async () => void marks++,
+        },
+        listen: [{ host: "127.0.0.1", port: 0, isTls: true }],
+      });
+      member.past = { ...member.past, clusterMark: "x", markHeld: "x", isOnlyVoterWithout: () => true };
+      member.hasLeaderContact = false;
+      introduce(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
+      const bait = createServer(() => dials++).unref();
+      await once(bait.listen(0, "127.0.0.1"), "listening");
+      const claims = {
+        ...{
+          "X-Metastore-Cluster-Mark": "y",
+          "X-Metastore-Has-Started": "true",
+          "X-Metastore-Is-Led": "true",
+        },
+        "X-Peer-URLs": `http://127.0.0.1:${(bait.address() as AddressInfo).port}`,
+      };
+      const alice = await certificate("alice", { authority: ca, hosts: [] });
+      for (const from of [2n, 0x1234n]) {
+        for (const headers of [{}, claims])
+          assert.equal(await statusOf(member, alice, streamRequest(from, 1n, headers)), "403");
+      }
+      const added = await certificate("m3", { authority: ca });
+      assert.equal(await statusOf(member, added, streamRequest(3n, 1n)), "101");
+      bait.close();
+      assert.deepEqual([member.handler.stops, marks, dials], [[], 0, 0]);
+    });
+  });
+});

@@ -1,0 +1,156 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { SystemClock } from "../../../../../src/lib/clock.ts";
+import { Dialer } from "../../../../../src/server/peer/http/dialer.ts";
+import { fetchMembers } from "../../../../../src/server/peer/index.ts";
+import { messageType } from "../../../../../src/server/raft/index.ts";
+import type { TlsSource } from "../../../../../src/tls/index.ts";
+import {
+  introduce,
+  isConnected,
+  message,
+  PeerWorld,
+  rawConnection,
+  snapshotMessage,
+  stateOf,
+  until,
+} from "../peer-world.ts";
+
+const pem = (name: string): Buffer =>
+  readFileSync(fileURLToPath(new URL(`../../../../suites/tls/${name}`, import.meta.url)));
+const cert = pem("localhost.cert.pem");
+const key = pem("localhost.key.pem");
+/** Knows no authority of its own. */
+const unbelieving: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key } };
+const mutual: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } };
+const listen = [{ host: "127.0.0.1", port: 0, isTls: true }];
+
+describe("Dialling other members", () => {
+  it("refuses URLs that are none: MemberUpdate takes any text", () => {
+    const dialer = new Dialer(undefined);
+    for (const url of [
+      "",
+      "http://",
+      "http://host",
+      "http://host:0",
+      "http://host:65536",
+      "http://host:1/path",
+      "http://user@host:1",
+      "http://host:1?x",
+      "unix://",
+      "http://ho st:1",
+      "http://host:1\r\nX: y",
+      `http://${"a".repeat(300)}:1`,
+    ]) {
+      assert.throws(() => dialer.request({ url, method: "GET", path: "/", headers: {} }), /is no URL/, url);
+    }
+  });
+
+  it("reaches IPv4 and IPv6 addresses, names, and a slash at the end", () => {
+    const dialer = new Dialer(undefined);
+    for (const url of [
+      "http://127.0.0.1:1",
+      "http://[::1]:1",
+      "http://my-host_1.example:1",
+      "http://localhost:1/",
+    ]) {
+      const request = dialer.request({ url, method: "GET", path: "/", headers: {} });
+      request.on("error", () => {});
+      request.destroy();
+    }
+  });
+
+  describe("over TLS", () => {
+    const world = new PeerWorld();
+    afterEach(() => world.close());
+
+    it("carries streams, snapshots, calls and the list of members, each side showing its certificate", async () => {
+      const [a, b] = await world.cluster(2, { listen, tls: mutual });
+      a!.network.send([message(messageType.heartbeat, 1n, 2n)]);
+      a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.alloc(400_000)]));
+      const answer = await a!.network.call(2n, "hello", Buffer.from("x"), 3_000);
+      assert.equal(Buffer.from(answer).toString(), "hello:x");
+      await until(
+        () => b!.handler.messages.length === 1 && a!.handler.snapshotsSent.length === 1,
+        "all arrived",
+      );
+      assert.ok(a!.handler.snapshotsSent[0]!.succeeded);
+      const { members } = await fetchMembers([b!.url], mutual, 2_000, new SystemClock());
+      assert.equal(members[0]?.id, 2n);
+    });
+
+    it("refuses who shows no certificate, and says so in the log", async () => {
+      const [a, b] = [
+        await world.member(1n, { listen, tls: mutual }),
+        await world.member(2n, { tls: undefined }),
+      ];
+      b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
+      b.network.start(b.handler);
+      await until(() => a.log.count("rejected connection on peer endpoint") > 0, "refused");
+      assert.ok(!isConnected(b, 1n));
+      await assert.rejects(fetchMembers([a.url], unbelieving, 1_000, new SystemClock()));
+    });
+
+    it("holds a member to the names in its certificate, unless any name is to be taken", async () => {
+      for (const isAnyNameTaken of [false, true]) {
+        const [a, b] = [
+          await world.member(1n, {
+            listen,
+            tls: { ...mutual, rules: { isClientCertRequired: true, isAnyNameTaken } },
+          }),
+          await world.member(2n, { listen, tls: mutual }),
+        ];
+        introduce(a, [{ ...b, url: "https://10.255.255.1:1" }]);
+        introduce(b, [a]);
+        if (isAnyNameTaken) await until(() => isConnected(b, 1n), "let in");
+        else {
+          await until(() => a.log.count("refused a request of another member") > 0, "refused");
+          assert.match(
+            String(a.log.lines.find(({ level }) => level === "warn")?.fields["reason"]),
+            /certificate/,
+          );
+          assert.ok(!isConnected(b, 1n));
+          a.network.setPeers([{ id: 2n, peerUrls: [b.url] }]);
+          await until(() => isConnected(b, 1n), "let in at its own address");
+        }
+      }
+    });
+
+    it("tells a member whose certificate is not taken why, for its log", async () => {
+      const rules = { isClientCertRequired: true, allowedNames: ["n1"] };
+      const a = await world.member(1n, { listen, tls: { ...mutual, rules } });
+      const b = await world.member(2n, { listen, tls: mutual });
+      introduce(b, [a]);
+      const reasons = (): string => JSON.stringify(b.log.lines.map(({ fields }) => fields));
+      await until(() => reasons().includes("remote error: tls: bad certificate"), "told");
+      assert.match(reasons(), /client certificate authentication failed/);
+    });
+
+    it("refuses a server whose authority is not trusted", async () => {
+      const a = await world.member(1n, {
+        listen,
+        tls: { ...mutual, rules: { isClientCertRequired: false } },
+      });
+      const b = await world.member(2n, { listen, tls: unbelieving });
+      introduce(a, [a, b]);
+      introduce(b, [a, b]);
+      await until(() => b.log.count("cannot connect to peer; trying again") > 0, "refused");
+      assert.ok(!isConnected(b, 1n));
+    });
+
+    it("survives plain text and handshakes that never end on its port (GHSA-6vch-q96h-7gc3)", async () => {
+      const a = await world.member(1n, { listen, tls: mutual, limits: { headersTimeoutMs: 100 } });
+      const plain = new URL(a.url);
+      plain.protocol = "http:";
+      await assert.rejects(fetch(plain));
+      const silent = await rawConnection(a.url);
+      const half = await rawConnection(a.url);
+      // The header of a record that never comes.
+      half.socket.write(Buffer.from("1603010200", "hex"));
+      await until(() => silent.isClosed && half.isClosed, "both closed");
+      const { members } = await fetchMembers([a.url], mutual, 2_000, new SystemClock());
+      assert.equal(members.length, 1);
+    });
+  });
+});

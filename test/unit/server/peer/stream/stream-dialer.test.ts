@@ -1,0 +1,185 @@
+import assert from "node:assert/strict";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo, Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { setTimeout as delay } from "node:timers/promises";
+import type { PeerLimits } from "../../../../../src/server/peer/limits.ts";
+import { encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
+import { messageType } from "../../../../../src/server/raft/index.ts";
+import {
+  isConnected,
+  memberHeaders,
+  message,
+  PeerWorld,
+  streamAcceptance,
+  type TestMember,
+  until,
+} from "../peer-world.ts";
+
+const NOWHERE = "http://127.0.0.1:1";
+
+/** Returns the URL and the reason of each log line with the given message. */
+function logged({ log }: TestMember, text: string): string[] {
+  const lines = log.lines.filter((line) => line.message.startsWith(text));
+  return lines.map(({ fields }) => `${fields["url"]} ${fields["reason"]}`);
+}
+
+describe("A stream that this member dials", () => {
+  const servers: Server[] = [];
+  const sockets = new Set<Duplex>();
+  const world = new PeerWorld();
+
+  afterEach(async () => {
+    await world.close();
+    for (const socket of sockets) socket.destroy();
+    for (const server of servers.splice(0)) server.close();
+  });
+
+  /** A peer of which the test decides what it does with each upgrade; its URL. */
+  async function peer(
+    onUpgrade: (socket: Socket, attempt: number) => void,
+    isForBoth = false,
+  ): Promise<string> {
+    const server = createServer();
+    let attempts = 0;
+    server.on("connection", (socket: Socket) => sockets.add(socket));
+    server.on("upgrade", (request, socket: Socket) => {
+      socket.on("error", () => {});
+      // The tests are about the urgent stream. The bulk stream is accepted and kept alive.
+      if (request.headers["x-raft-stream"] === "urgent" || isForBoth) onUpgrade(socket, ++attempts);
+      else acceptAndRespond(socket);
+    });
+    servers.push(server);
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
+  async function open(peerUrls: readonly string[], limits: Partial<PeerLimits> = {}): Promise<TestMember> {
+    const member = await world.member(1n, { limits });
+    member.network.setPeers([{ id: 2n, peerUrls }]);
+    member.network.start(member.handler);
+    return member;
+  }
+
+  const accept = (socket: Socket): void => void socket.write(streamAcceptance(2n, 1n));
+  const pong = (number: number): Buffer => encodeFrame({ messages: [], ping: 0, pong: number });
+  const acceptAndRespond = (socket: Socket): void => {
+    accept(socket);
+    socket.on("data", () => socket.write(pong(0)));
+  };
+
+  it("reports the peer as gone only if every URL refuses the connection", async () => {
+    const gone = await open([NOWHERE, "http://127.0.0.1:2"]);
+    await until(() => gone.handler.gonePeers.length > 0, "reported");
+    let attempts = 0;
+    const hangsUp = await peer((socket) => {
+      attempts++;
+      socket.destroy();
+    }, true);
+    const alive = await open([NOWHERE, hangsUp]);
+    await until(() => attempts >= 6, "three rounds");
+    assert.deepEqual(alive.handler.gonePeers, []);
+  });
+
+  it("tries every URL, and logs why the others failed", async () => {
+    const member = await open([NOWHERE, "gopher://x", await peer(acceptAndRespond)]);
+    await until(() => isConnected(member, 2n), "connected");
+    assert.match(logged(member, "cannot connect").join("\n"), /:1 .*ECONNREFUSED.*"gopher:\/\/x" is no URL/s);
+  });
+
+  it("reaches a live URL after dialStaggerMs without waiting for dead URLs to time out", async () => {
+    const dead = [await peer(() => {}, true), await peer(() => {}, true)];
+    const live = await peer((socket, attempt) => (attempt < 3 ? socket.destroy() : acceptAndRespond(socket)));
+    const member = await open([...dead, live], { dialTimeoutMs: 600_000, dialStaggerMs: 20 });
+    await until(() => isConnected(member, 2n), "connected");
+  });
+
+  it("backs off up to redialMsMax", async () => {
+    const timesMs: number[] = [];
+    const url = await peer((socket) => {
+      timesMs.push(performance.now());
+      socket.destroy();
+    });
+    await open([url], { redialMsMin: 10, redialMsMax: 80 });
+    await until(() => timesMs.length >= 8, "eight attempts");
+    assert.ok(timesMs[7]! - timesMs[4]! >= 3 * 39, timesMs.join());
+  });
+
+  it("logs the text of a rejection, and believes a removal only from the peer itself", async () => {
+    let sender = "";
+    const url = await peer((socket) =>
+      socket.end(`HTTP/1.1 410 Gone\r\n${sender}Content-Length: 5\r\n\r\ngone\u0007`),
+    );
+    const member = await open([url]);
+    await until(() => logged(member, "cannot connect").includes(`${url} answered 410: gone`), "logged");
+    assert.equal(member.handler.stops.length, 0);
+    sender = memberHeaders(2n, 1n);
+    await until(() => member.handler.stops[0]?.kind === "removed", "stopped");
+  });
+
+  it("rejects an upgrade by a server that is not the dialled member", async () => {
+    const member = await open([await peer((socket) => socket.write(streamAcceptance(3n, 1n)), true)]);
+    await until(() => logged(member, "cannot connect").length > 0, "rejected");
+    assert.ok(!isConnected(member, 2n));
+  });
+
+  it("abandons an attempt after dialTimeoutMs", async () => {
+    const member = await open([await peer(() => {})], { dialTimeoutMs: 60 });
+    await until(() => /no response in time/.test(logged(member, "cannot connect").join()), "timed out");
+  });
+
+  it("dials again if a half-open connection stays silent", async () => {
+    const member = await open([await peer(accept)]);
+    await until(() => member.log.count("connected to peer") >= 2, "connected again");
+    assert.match(logged(member, "lost the connection").join(), /did not respond in time/);
+  });
+
+  it("stays connected while data arrives, even if no ping is answered", async () => {
+    const member = await open([await peer(acceptAndRespond)], { linkSilenceHeartbeatsMax: 6 });
+    await until(() => isConnected(member, 2n), "connected");
+    await delay(500);
+    assert.deepEqual(
+      [logged(member, "lost the connection"), member.observer.count("roundTrip", 2n)],
+      [[], 0],
+    );
+  });
+
+  it("delivers the peer's messages, and dials again after a forbidden one", async () => {
+    const frameOf = (from: bigint, to: bigint): Buffer =>
+      encodeFrame({ messages: [message(messageType.vote, from, to)], ping: 0, pong: 0 });
+    const forbidden = [frameOf(2n, 9n), frameOf(9n, 1n), Buffer.alloc(1_000, 255)];
+    const url = await peer((socket, attempt) => {
+      acceptAndRespond(socket);
+      socket.write(Buffer.concat([frameOf(2n, 1n), forbidden[attempt - 1] ?? Buffer.alloc(0)]));
+    });
+    const member = await open([url]);
+    await until(() => member.handler.messages.length > forbidden.length, "the allowed messages");
+    assert.equal(member.observer.count("receiveFailed", 2n), forbidden.length);
+  });
+
+  it("reconnects at the last working URL after the membership has changed it", async () => {
+    const streams: Socket[] = [];
+    const url = await peer((socket) => {
+      acceptAndRespond(socket);
+      streams.push(socket);
+    });
+    const member = await open([url]);
+    await until(() => isConnected(member, 2n), "connected");
+    member.network.setPeers([{ id: 2n, peerUrls: [NOWHERE] }]);
+    streams[0]?.destroy();
+    await until(() => streams.length >= 2, "connected again");
+  });
+
+  it("stops dialling when the network closes", async () => {
+    let attempts = 0;
+    const url = await peer((socket) => {
+      attempts++;
+      acceptAndRespond(socket);
+    });
+    const member = await open([url], { linkHeartbeatMs: 60_000 });
+    await until(() => isConnected(member, 2n), "connected");
+    await member.network.close();
+    await delay(100);
+    assert.equal(attempts, 1);
+  });
+});

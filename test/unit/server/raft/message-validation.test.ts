@@ -1,0 +1,184 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { StorageFailure } from "../../../../src/lib/errors.ts";
+import {
+  emptyConfState,
+  LOCAL_APPEND,
+  type Message,
+  type MessageType,
+  messageType,
+} from "../../../../src/server/raft/index.ts";
+import { objectionTo } from "../../../../src/server/raft/message-validation.ts";
+import { makeMessage } from "../../../../src/server/raft/messages.ts";
+import { TestCluster } from "./cluster.ts";
+
+const END = Number.MAX_SAFE_INTEGER;
+const nothing = new Uint8Array(0);
+const entry = (index: number, term: number) => ({ index, term, type: 0 as const, data: nothing });
+
+/** Numbers around those that the members have, and around the ends of what a number can be. */
+const number = fc.oneof(fc.nat(12), fc.constantFrom(2 ** 32, 2 ** 52, END - 2 ** 32, END - 1, END));
+const bytes = fc.constantFrom(nothing, new Uint8Array(3), new Uint8Array(8).fill(255), new Uint8Array(12));
+const ids = fc.array(fc.constantFrom(0n, 1n, 2n, 3n, 9n), { maxLength: 4 });
+
+const hostile = fc.record({
+  type: fc.constantFrom(...Object.values(messageType)),
+  from: fc.constantFrom(2n, 2n, 3n, 1n, 9n, 0n, LOCAL_APPEND),
+  term: number,
+  logTerm: number,
+  index: number,
+  commit: number,
+  reject: fc.boolean(),
+  rejectHint: number,
+  context: bytes,
+  entries: fc.array(fc.record({ index: number, term: number, type: fc.constantFrom(0, 1, 2), data: bytes }), {
+    maxLength: 3,
+  }),
+  hasSnapshot: fc.boolean(),
+  confState: fc.record({
+    voters: ids,
+    learners: ids,
+    votersOutgoing: ids,
+    learnersNext: ids,
+    autoLeave: fc.boolean(),
+  }),
+});
+
+describe("Messages of other members that raft refuses", () => {
+  it("are all those over which it would end: whatever comes, a member goes on", () => {
+    const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 300);
+    const schedule = fc.array(
+      fc.oneof({ weight: 4, arbitrary: hostile }, { weight: 1, arbitrary: fc.nat(12) }),
+      { minLength: 5, maxLength: 60, size: "max" },
+    );
+    fc.assert(
+      fc.property(schedule, (steps) => {
+        const cluster = new TestCluster(3);
+        for (const text of ["a", "b", "c"]) cluster.propose(text);
+        const target = cluster.member(1);
+        for (const step of steps) {
+          if (typeof step === "number") {
+            for (let i = 0; i < step; i++) target.raw.tick();
+          } else {
+            const { hasSnapshot, confState, ...fields } = step;
+            const metadata = { index: fields.index, term: fields.logTerm, confState };
+            const snapshot = hasSnapshot ? { metadata, data: Buffer.from("[]") } : undefined;
+            try {
+              target.raw.receive(
+                makeMessage({ ...(fields as Partial<Message>), type: fields.type, to: 1n, snapshot }),
+              );
+            } catch (error) {
+              // A leader says that this member has lost what it had acknowledged: that alone ends it.
+              if (!(error instanceof StorageFailure) || fields.type !== messageType.heartbeat) throw error;
+              const { log } = target.raw.state;
+              assert.ok(fields.commit > log.lastIndex() || fields.logTerm !== log.term(fields.commit));
+            }
+          }
+          const { term } = target.raw;
+          for (let i = 0; i < 3; i++) {
+            target.collect();
+            target.sync();
+          }
+          assert.ok(target.raw.term >= term && Number.isSafeInteger(target.raw.term + 1), "terms go on");
+        }
+      }),
+      { numRuns: runs },
+    );
+  });
+
+  it("are named, each for its reason", () => {
+    const cluster = new TestCluster(3);
+    const leader = cluster.elect();
+    const { state } = leader.raw;
+    const { term } = state;
+    const last = state.log.lastIndex();
+    const from = leader.id === 2n ? 3n : 2n;
+    const object = (type: MessageType, fields: Partial<Message>): string =>
+      objectionTo(state, makeMessage({ type, from, to: leader.id, term, ...fields })) ?? "";
+    const { app, appResp, heartbeat, prop, readIndex, vote, snap, hup, storageAppendResp } = messageType;
+    assert.match(object(vote, { from: 0n }), /from no member/);
+    assert.match(object(vote, { from: leader.id }), /from this member/);
+    assert.match(object(vote, { term: 0 }), /no term/);
+    assert.match(object(vote, { term: term + 2 ** 32 + 1 }), /out of reach/);
+    assert.match(object(vote, { term: END }), /out of reach/);
+    assert.match(object(prop, { entries: [entry(0, 0)] }), /has no term/);
+    assert.match(object(prop, { term: 0 }), /proposes nothing/);
+    assert.match(object(readIndex, { term: 0 }), /speaks of no read/);
+    assert.match(object(app, { index: 3, logTerm: 1, entries: [entry(5, 1)] }), /do not follow/);
+    assert.match(object(app, { index: 3, logTerm: 2, entries: [entry(4, 1)] }), /fall/);
+    assert.match(object(app, { index: 3, logTerm: 1, entries: [entry(4, term + 1)] }), /of the future/);
+    assert.match(object(heartbeat, { commit: END }), /nobody has sent/);
+    assert.match(object(appResp, { index: last + 1 }), /nobody has sent/);
+    assert.match(object(snap, {}), /without one/);
+    for (const type of [hup, storageAppendResp]) assert.match(object(type, {}), /within a member/);
+    const membersOf = (voters: bigint[], learners: bigint[]): string => {
+      const confState = { ...emptyConfState, voters, learners };
+      return object(snap, { snapshot: { metadata: { index: 9, term, confState }, data: nothing } });
+    };
+    assert.match(membersOf([1n, 2n], [2n]), /members that cannot be/);
+    assert.match(membersOf([], []), /members that cannot be/);
+    assert.equal(membersOf([1n, 2n], [3n]), "");
+  });
+
+  it("are not those that show a loss: a member that lacks what it had acknowledged ends, and never votes for others that lack it", () => {
+    const cluster = new TestCluster(3);
+    const leader = cluster.elect();
+    const follower = cluster.member(leader.id === 1n ? 2 : 1);
+    const last = follower.raw.state.log.lastIndex();
+    const heartbeat = (fields: Partial<Message>): Message =>
+      makeMessage({
+        type: messageType.heartbeat,
+        from: leader.id,
+        to: follower.id,
+        term: leader.raw.term,
+        ...fields,
+      });
+    follower.raw.receive(heartbeat({ commit: last }));
+    follower.raw.receive(heartbeat({ commit: last + 1, term: leader.raw.term - 1 }));
+    assert.equal(follower.raw.state.log.committed, last, "leaders of the past show nothing");
+    const memberAddedSince = 9n;
+    for (const from of [leader.id, memberAddedSince]) {
+      assert.throws(() => follower.raw.receive(heartbeat({ commit: last + 1, from })), {
+        name: "StorageFailure",
+        message: new RegExp(`has lost entries of its log: it ends at ${last}, .* of ${last + 1}$`),
+      });
+    }
+  });
+
+  it("are not those that show a loss behind which the log is longer: the entry that was acknowledged is another one there", () => {
+    const cluster = new TestCluster(3);
+    const leader = cluster.elect();
+    const follower = cluster.member(leader.id === 1n ? 2 : 1);
+    const { log, term } = follower.raw.state;
+    const commit = log.lastIndex();
+    const [heartbeat] = leader.raw.outgoing([
+      makeMessage({ type: messageType.heartbeat, from: leader.id, to: follower.id, term, commit }),
+    ]) as [Message];
+    assert.equal(heartbeat.logTerm, log.term(commit));
+    follower.raw.receive(heartbeat);
+    assert.throws(() => follower.raw.receive({ ...heartbeat, logTerm: term + 1, term: term + 1 }), {
+      name: "StorageFailure",
+      message: new RegExp(`its entry ${commit} is of term ${term}, .* of that of term ${term + 1}$`),
+    });
+  });
+
+  it("cost a moment, however many members a snapshot names", () => {
+    const target = new TestCluster(3).member(1);
+    const ids = Array.from({ length: 40_000 }, (_, i) => BigInt(i + 1));
+    const half = ids.length / 2;
+    const joint = {
+      voters: ids.slice(half),
+      votersOutgoing: ids.slice(0, half),
+      learnersNext: ids.slice(0, half),
+    };
+    const mixed = { voters: ids.slice(half), learners: ids.slice(0, half) };
+    for (const part of [{ voters: ids }, { learners: ids }, mixed, joint]) {
+      const metadata = { index: 100, term: 9, confState: { ...emptyConfState, ...part } };
+      const snapshot = { metadata, data: nothing };
+      const before = process.cpuUsage();
+      target.raw.objectionTo(makeMessage({ type: messageType.snap, from: 2n, to: 1n, term: 9, snapshot }));
+      const tookMs = process.cpuUsage(before).user / 1_000;
+      assert.ok(tookMs < 1_000, `${tookMs} ms`);
+    }
+  });
+});

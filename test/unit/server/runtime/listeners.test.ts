@@ -1,0 +1,280 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { connect as connectHttp2 } from "node:http2";
+import { request as httpsRequest } from "node:https";
+import { connect as connectTcp, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { connect } from "../../../../src/client/index.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { SystemClock } from "../../../../src/lib/clock.ts";
+import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { limits } from "../../../../src/lib/limits.ts";
+import { silentLog } from "../../../../src/lib/logger.ts";
+import { rpcTable } from "../../../../src/server/api/index.ts";
+import { authChange } from "../../../../src/server/auth/index.ts";
+import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
+import { type Listeners, openListeners } from "../../../../src/server/runtime/listeners.ts";
+import { openMemberTls } from "../../../../src/server/secrets/member-tls.ts";
+import { freePorts } from "../../../harness/ports.ts";
+import { skipIf } from "../../../harness/skip.ts";
+import { authority, certificate } from "../../tls/tls-world.ts";
+import { FakeNode } from "../api/fake-node.ts";
+import { load } from "../config/config-world.ts";
+import { tlsFile } from "../server-world.ts";
+
+const everyPort = "http://127.0.0.1:0";
+
+describe("The listeners of a server", () => {
+  const open: { listeners: Listeners; metrics: ServerMetrics; node: FakeNode }[] = [];
+
+  async function listen(flags: Record<string, string | number | boolean>): Promise<Listeners> {
+    const [clock, fs] = [new SystemClock(), new NodeFs()];
+    const node = new FakeNode();
+    const metrics = new ServerMetrics({
+      clock,
+      versions: { server: "3.7.0", product: "0" },
+      methods: rpcTable,
+      isExtensive: false,
+    });
+    try {
+      const config = load({ flags: { "listen-client-urls": everyPort, ...flags } });
+      const listeners = await openListeners({
+        node,
+        config,
+        metrics,
+        tls: (await openMemberTls(config, fs, clock, silentLog)).client,
+        tracer: undefined,
+        fs,
+        clock,
+        log: silentLog,
+      });
+      open.push({ listeners, metrics, node });
+      return listeners;
+    } catch (error) {
+      metrics.close();
+      node.watchHub.close();
+      throw error;
+    }
+  }
+
+  afterEach(async () => {
+    for (const { listeners, metrics, node } of open.splice(0)) {
+      await listeners.close(0);
+      metrics.close();
+      node.watchHub.close();
+    }
+  });
+
+  const put = async (endpoints: string): Promise<void> => {
+    const client = connect({ endpoints, timeoutMs: 1_000 });
+    try {
+      await client.kv.put("a", "1");
+    } finally {
+      client.close();
+    }
+  };
+
+  it("tell a client of the JSON gateway to go on with a large body, and refuse it one that is too large", async () => {
+    const { clientPorts } = await listen({});
+    const answerTo = async (bytes: number): Promise<string> => {
+      const socket = connectTcp(clientPorts[0]!, "127.0.0.1");
+      const head = `Host: a\r\nExpect: 100-continue\r\nContent-Length: ${bytes}`;
+      socket.write(`POST /v3/kv/put HTTP/1.1\r\n${head}\r\n\r\n`);
+      const [answer] = (await once(socket, "data")) as [Buffer];
+      socket.destroy();
+      return answer.toString("latin1").slice(0, 12);
+    };
+    assert.equal(await answerTo(3_100_000), "HTTP/1.1 100");
+    assert.equal(await answerTo(3_200_000), "HTTP/1.1 429");
+  });
+
+  it("serve every client address, and say which ports they have", async () => {
+    const { addresses, clientPorts } = await listen({
+      "listen-client-urls": `${everyPort},http://localhost:0`,
+    });
+    assert.equal(addresses.client.length, 2);
+    assert.deepEqual(addresses.client, [`127.0.0.1:${clientPorts[0]}`, `localhost:${clientPorts[1]}`]);
+    for (const address of addresses.client) {
+      await put(address);
+      assert.equal((await fetch(`http://${address}/version`)).status, 200);
+    }
+    assert.equal(addresses.keys, undefined);
+    assert.deepEqual(addresses.metrics, []);
+  });
+
+  it("serve a unix socket, where one that was killed has left its file too", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
+    const path = join(folder, "client.sock");
+    try {
+      spawnSync(process.execPath, [
+        "-e",
+        `require("node:net").createServer().listen(${JSON.stringify(path)}, () => process.kill(process.pid, "SIGKILL"))`,
+      ]);
+      assert.ok(existsSync(path));
+      const { addresses } = await listen({ "listen-client-urls": `unix://${path}` });
+      assert.deepEqual(addresses.client, [`unix://${path}`]);
+      await put(`unix://${path}`);
+      await assert.rejects(listen({ "listen-client-urls": `unix://${path}` }), /EADDRINUSE/);
+      await put(`unix://${path}`);
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  });
+
+  it("stream what the JSON gateway answers over HTTP/2 too", async () => {
+    const { addresses } = await listen({});
+    const session = connectHttp2(`http://${addresses.client[0]}`);
+    try {
+      const watch = session.request({ ":method": "POST", ":path": "/v3/watch" });
+      watch.end('{"create_request":{"key":"Zm9v"}}');
+      const [line] = (await once(watch, "data")) as [Buffer];
+      assert.equal(JSON.parse(line.toString()).result.created, true);
+      watch.close();
+    } finally {
+      session.destroy();
+    }
+  });
+
+  it("tell who shows a certificate to the JSON gateway that it is nobody's user there (CVE-2018-16886)", async () => {
+    const ca = await authority("CA");
+    const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
+    const caFile = join(folder, "ca.crt");
+    writeFileSync(caFile, ca.cert);
+    const { addresses, clientPorts } = await listen({
+      "listen-client-urls": "https://localhost:0",
+      "cert-file": tlsFile("cert"),
+      "key-file": tlsFile("key"),
+      "trusted-ca-file": caFile,
+      "client-cert-auth": true,
+    });
+    const alice = { ...(await certificate("alice", { authority: ca })), ca: readFileSync(tlsFile("cert")) };
+    const post = async (): Promise<number[]> => {
+      const options = { port: clientPorts[0], method: "POST", path: "/v3/kv/range", ...alice };
+      const one = httpsRequest(options).end('{"key":"YQ=="}');
+      const [answer] = (await once(one, "response")) as [IncomingMessage];
+      answer.resume();
+      const session = connectHttp2(`https://${addresses.client[0]}`, alice);
+      const two = session.request({ ":method": "POST", ":path": options.path });
+      two.end('{"key":"YQ=="}');
+      const [headers] = (await once(two, "response")) as [Record<string, number>];
+      session.destroy();
+      return [answer.statusCode ?? 0, headers[":status"] ?? 0];
+    };
+    try {
+      assert.deepEqual(await post(), [200, 200]);
+      for (const change of [
+        authChange("userAdd", { name: "root" }),
+        authChange("userGrantRole", { name: "root", role: "root" }),
+        authChange("enable", { tokenKey: fromUtf8("key") }),
+      ])
+        open[0]?.node.access.users.apply(change);
+      assert.deepEqual(await post(), [400, 400]);
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  });
+
+  it("serve clients with TLS and without on one port that is named as https and http", async () => {
+    const [port] = await freePorts(1);
+    await listen({
+      "listen-client-urls": `http://localhost:${port},https://localhost:${port}`,
+      "cert-file": tlsFile("cert"),
+      "key-file": tlsFile("key"),
+    });
+    await put(`http://localhost:${port}`);
+    assert.equal((await fetch(`http://localhost:${port}/version`)).status, 200);
+    const client = connect({
+      endpoints: `https://localhost:${port}`,
+      tls: { ca: readFileSync(tlsFile("cert")) },
+    });
+    try {
+      await client.kv.put("a", "1");
+    } finally {
+      client.close();
+    }
+  });
+
+  it("write an IPv6 address so that the port can be told from it", async function () {
+    const server = createServer();
+    const isServed = await new Promise<boolean>((resolve) => {
+      server.once("error", () => resolve(false));
+      server.listen(0, "::1", () => resolve(true));
+    });
+    server.close();
+    skipIf(this, !isServed && "this host has no IPv6 loopback address");
+    const { addresses, clientPorts } = await listen({ "listen-client-urls": "http://[::1]:0" });
+    assert.deepEqual(addresses.client, [`[::1]:${clientPorts[0]}`]);
+    await put(addresses.client[0] ?? "");
+  });
+
+  it("serve no HTTP beside gRPC when HTTP has addresses of its own", async () => {
+    const http = createServer();
+    await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
+    const address = http.address();
+    const port = typeof address === "object" && address !== null ? address.port : 0;
+    await new Promise((resolve) => http.close(resolve));
+    const { addresses } = await listen({ "listen-client-http-urls": `http://127.0.0.1:${port}` });
+    await put(addresses.client[0] ?? "");
+    await assert.rejects(fetch(`http://${addresses.client[0]}/version`));
+    assert.equal((await fetch(`http://127.0.0.1:${port}/version`)).status, 200);
+  });
+
+  it("keep the plain key API and the metrics to their own ports", async () => {
+    const { addresses } = await listen({ port: 0, "listen-metrics-urls": `${everyPort},${everyPort}` });
+    assert.equal(addresses.metrics.length, 2);
+    for (const at of addresses.metrics) {
+      assert.equal((await fetch(`http://${at}/metrics`)).status, 200);
+      assert.equal((await fetch(`http://${at}/a`)).status, 404);
+    }
+    await put(addresses.client[0] ?? "");
+    assert.equal(await (await fetch(`http://${addresses.keys}/a`)).text(), "1");
+    assert.equal((await fetch(`http://${addresses.client[0]}/a`)).status, 404);
+  });
+
+  for (const [state, sent] of [
+    ["silent", ""],
+    ["partway through a request", "G"],
+    ["idle after a request", "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n"],
+  ] as const) {
+    it(`serve /livez on a metrics URL while metricsConnectionsMax connections are ${state}`, async () => {
+      const { addresses } = await listen({ "listen-metrics-urls": everyPort });
+      const [host = "", port] = addresses.metrics[0]?.split(":") ?? [];
+      const idle: Socket[] = [];
+      while (idle.length < limits.metricsConnectionsMax) {
+        const socket = connectTcp(Number(port), host).on("error", () => {});
+        idle.push(socket.resume());
+        await new Promise((resolve) => socket.write(sent, resolve));
+        if (sent.endsWith("\n")) await once(socket, "data");
+      }
+      const firstClosed = new Promise((resolve) => {
+        for (const socket of idle) socket.once("close", () => resolve(idle.indexOf(socket)));
+      });
+      assert.equal((await fetch(`http://${host}:${port}/livez`)).status, 200);
+      assert.equal(await firstClosed, 0);
+      for (const socket of idle) socket.destroy();
+    });
+  }
+
+  it("are all closed again when one of them cannot be opened", async () => {
+    const taken = createServer();
+    await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
+    const address = taken.address();
+    const port = typeof address === "object" && address !== null ? address.port : 0;
+    const free = createServer();
+    await new Promise<void>((resolve) => free.listen(0, "127.0.0.1", resolve));
+    const other = free.address();
+    const freePort = typeof other === "object" && other !== null ? other.port : 0;
+    await new Promise((resolve) => free.close(resolve));
+    const flags = {
+      "listen-client-urls": `http://127.0.0.1:${freePort}`,
+      "listen-metrics-urls": `http://127.0.0.1:${port}`,
+    };
+    await assert.rejects(listen(flags), { code: "EADDRINUSE" });
+    await new Promise((resolve) => taken.close(resolve));
+    await listen(flags);
+  });
+});

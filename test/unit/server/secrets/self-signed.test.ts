@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { SystemClock } from "../../../../src/lib/clock.ts";
+import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
+import { RecordingLog } from "../peer/peer-world.ts";
+
+describe("A self-signed certificate", () => {
+  const root = mkdtempSync(join(tmpdir(), "metastore-self-signed-"));
+  const folder = join(root, "fixtures", "client");
+  const log = new RecordingLog();
+  after(() => rmSync(root, { recursive: true, force: true }));
+
+  const make = async (clock = new SystemClock()): Promise<X509Certificate> => {
+    const hosts = ["127.0.0.1", "a.example"];
+    const pair = await selfSignedPair({
+      flag: "--auto-tls",
+      folder,
+      hosts,
+      years: 2,
+      fs: new NodeFs(),
+      clock,
+      log,
+    });
+    assert.equal(pair.cert.path, join(folder, "cert.pem"));
+    return new X509Certificate(readFileSync(pair.cert.path));
+  };
+
+  it("is made where there is none, for the member's hosts and the years asked for, with a key for the member alone", async () => {
+    const made = await make();
+    assert.equal(made.subjectAltName, "IP Address:127.0.0.1, DNS:a.example");
+    const days = (Date.parse(made.validTo) - Date.now()) / 86_400_000;
+    assert.equal(Math.round(days), 730);
+    assert.equal(statSync(join(folder, "key.pem")).mode & 0o777, 0o600);
+    assert.equal(log.lines.length, 1);
+  });
+
+  it("is kept over starts, until its last month", async () => {
+    const { serialNumber } = await make();
+    assert.equal((await make()).serialNumber, serialNumber);
+    const later = new (class extends SystemClock {
+      override wallMs = (): number => Date.now() + 701 * 86_400_000;
+    })();
+    assert.notEqual((await make(later)).serialNumber, serialNumber);
+  });
+});

@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import { readFileSync } from "node:fs";
+import type { TlsFiles } from "../../../../src/server/config/index.ts";
+import { loadTlsFiles, tlsMaterialOf } from "../../../../src/server/secrets/tls-files.ts";
+import type { TlsMaterial } from "../../../../src/tls/index.ts";
+import { SimFs } from "../../../sim/disk.ts";
+import { saying } from "../config/config-world.ts";
+import { tlsFile } from "../server-world.ts";
+
+describe("The files of TLS", () => {
+  const cert = readFileSync(tlsFile("cert"));
+  const key = readFileSync(tlsFile("key"));
+  const fs = new SimFs({ seed: 1 });
+  fs.place("/cert", cert);
+  fs.place("/key", key);
+  const pem = { type: "pkcs8", format: "pem" } as const;
+  const others = {
+    "/same-kind": generateKeyPairSync("ec", { namedCurve: "prime256v1" }).privateKey.export(pem),
+    "/other-kind": generateKeyPairSync("ed25519").privateKey.export(pem),
+    "/locked": generateKeyPairSync("ed25519").privateKey.export({
+      ...pem,
+      cipher: "aes-256-cbc",
+      passphrase: "x",
+    }),
+  };
+  for (const [path, other] of Object.entries(others)) fs.place(path, Buffer.from(other));
+  fs.place("/text", Buffer.from("no PEM at all"));
+
+  const file = (flag: string, path: string) => ({ flag, path });
+  async function read(
+    certPath = "/cert",
+    keyPath = "/key",
+    more: Partial<TlsFiles> = {},
+  ): Promise<TlsMaterial> {
+    const pair = { cert: file("--cert-file", certPath), key: file("--key-file", keyPath) };
+    const files = { diallingPair: undefined, ca: undefined, crl: undefined, ...more, pair };
+    return tlsMaterialOf(files, await loadTlsFiles(fs, files));
+  }
+
+  it("are read as they are", async () => {
+    const bare = { cert, key, dialling: undefined, ca: undefined, revoked: undefined };
+    assert.deepEqual(await read(), bare);
+    const diallingPair = { cert: file("--a", "/cert"), key: file("--b", "/key") };
+    const more = { ca: file("--trusted-ca-file", "/cert"), diallingPair };
+    assert.deepEqual(await read("/cert", "/key", more), { ...bare, ca: cert, dialling: { cert, key } });
+  });
+
+  it("are named, by flag and path, when they cannot be read", async () => {
+    await assert.rejects(read("/none"), saying(/^--cert-file: .*\/none/));
+    await assert.rejects(read("/cert", "/none"), saying(/^--key-file: .*\/none/));
+    const none = file("--trusted-ca-file", "/none");
+    await assert.rejects(read("/cert", "/key", { ca: none }), saying(/^--trusted-ca-file: .*\/none/));
+  });
+
+  it("are named when they hold something else", async () => {
+    await assert.rejects(read("/text"), saying(/^--cert-file: \/text holds no certificate/));
+    await assert.rejects(read("/key"), saying(/^--cert-file: \/key holds no certificate/));
+    await assert.rejects(read("/cert", "/cert"), saying(/^--key-file: \/cert holds no private key/));
+    const text = file("--x", "/text");
+    await assert.rejects(read("/cert", "/key", { ca: text }), saying(/^--x: \/text holds no certificate/));
+    await assert.rejects(
+      read("/cert", "/key", { crl: text }),
+      saying(/^--x: \/text holds no list of revoked/),
+    );
+  });
+
+  it("are refused when the key is another certificate's", async () => {
+    for (const path of ["/same-kind", "/other-kind"]) {
+      await assert.rejects(read("/cert", path), saying(/^--key-file: .* is not the key of \/cert$/));
+    }
+  });
+
+  it("are refused when the key is locked by a passphrase, since none could be given", async () => {
+    await assert.rejects(read("/cert", "/locked"), saying(/^--key-file: \/locked/));
+  });
+});

@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import {
+  confChangeType,
+  type Entry,
+  encodeConfChange,
+  entryType,
+} from "../../../../src/server/raft/index.ts";
+import { clusterMarkOf } from "../../../../src/server/state/cluster-fingerprint.ts";
+import {
+  type Command,
+  encodeCommand,
+  encodePeerUrls,
+  pastInLog,
+} from "../../../../src/server/state/index.ts";
+import { createState } from "../../../sim/member.ts";
+
+const id = { proposer: 1n, runId: 50, sequence: 1 };
+const normal = (index: number, data: Uint8Array): Entry => ({ term: 2, index, type: entryType.normal, data });
+const founder = (nodeId: bigint): Entry => ({
+  ...{ term: 1, index: Number(nodeId), type: entryType.confChange },
+  data: encodeConfChange({
+    type: confChangeType.addNode,
+    nodeId,
+    context: encodePeerUrls([`http://m${nodeId}:2380`]),
+  }),
+});
+const attributes = (memberId: bigint): Command => ({
+  ...{ kind: "memberAttributes", memberId, name: `m${memberId}` },
+  clientUrls: [],
+});
+
+const entries = [
+  founder(1n),
+  founder(2n),
+  normal(3, new Uint8Array(0)),
+  normal(4, encodeCommand(id, attributes(1n))),
+  normal(5, encodeCommand({ ...id, proposer: 2n }, attributes(2n))),
+];
+
+describe("What the log of a member that starts says of the past", () => {
+  it("are the members with their names, also those that may not be committed", () => {
+    const { members, clusterMark } = pastInLog(createState(), entries, 4);
+    assert.deepEqual(
+      members.map(({ name, peerUrls }) => [name, ...peerUrls]),
+      [
+        ["m1", "http://m1:2380"],
+        ["m2", "http://m2:2380"],
+      ],
+    );
+    assert.equal(clusterMark, clusterMarkOf(id));
+  });
+
+  it("are those too whose removal may not be committed: whose the directory is must be told by name", () => {
+    const removal = encodeConfChange({
+      type: confChangeType.removeNode,
+      nodeId: 2n,
+      context: new Uint8Array(0),
+    });
+    const log = [...entries, { term: 2, index: 6, type: entryType.confChange, data: removal }];
+    const namesUpTo = (commit: number): string[] =>
+      pastInLog(createState(), log, commit).members.map(({ name }) => name);
+    assert.deepEqual([namesUpTo(5), namesUpTo(6)], [["m1", "m2"], ["m1"]]);
+  });
+
+  it("is no mark that another leader may still replace", () => {
+    assert.equal(pastInLog(createState(), entries, 3).clusterMark, "");
+  });
+
+  it("is nothing but what the state has where the log adds nothing", () => {
+    assert.deepEqual(pastInLog(createState(), [], 0), { members: [], clusterMark: "" });
+  });
+});

@@ -1,0 +1,99 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { SystemClock } from "../../../../src/lib/clock.ts";
+import { grpcCode } from "../../../../src/lib/errors.ts";
+import { type LogFields, silentLog } from "../../../../src/lib/logger.ts";
+import { openTracing, tracingPackages } from "../../../../src/server/tracing/tracing.ts";
+import { startFakeServer, stopFakeServers } from "../../client/fake-server.ts";
+
+const exportPath = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+const traceId = "0af7651916cd43dd8448eb211c80319c";
+const sampled = `00-${traceId}-b7ad6b7169203331-01`;
+
+/** What a collector gets of one call with this header. */
+async function exported(
+  samplesPerMillion: number,
+  traceparent: string | undefined,
+  code: 0 | 13,
+): Promise<Buffer> {
+  const requests: Buffer[] = [];
+  const { endpoint: address } = await startFakeServer({
+    unary: {
+      [exportPath]: (request) => {
+        requests.push(request);
+        return Buffer.alloc(0);
+      },
+    },
+  });
+  const config = { address, serviceName: "store", instanceId: "n1", samplesPerMillion };
+  const tracing = await openTracing(config, new SystemClock(), silentLog);
+  const metadata = new Map(traceparent === undefined ? [] : [["traceparent", traceparent]]);
+  const context = {
+    metadata,
+    timeoutMs: undefined,
+    peer: "",
+    onCancel: () => {},
+    isCancelled: false,
+    isAbandoned: false,
+  };
+  tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(code);
+  await tracing.close();
+  return Buffer.concat(requests);
+}
+
+describe("Tracing", () => {
+  after(stopFakeServers);
+
+  it("sends a collector the call with its code, within the trace that its caller names", async () => {
+    const told = await exported(0, sampled, grpcCode.internal);
+    for (const part of ["store", "n1", "etcdserverpb.KV/Put", "rpc.grpc.status_code", "Internal"])
+      assert.ok(told.includes(part), part);
+    assert.ok(told.includes(Buffer.from(traceId, "hex")), "the caller's trace");
+  });
+
+  it("begins traces of its own at the rate that is asked for, and none for a header that is none", async () => {
+    assert.equal((await exported(0, undefined, grpcCode.ok)).length, 0);
+    assert.equal((await exported(0, `00-${traceId}-b7ad6b7169203331-00`, grpcCode.ok)).length, 0);
+    assert.equal((await exported(0, "00-none-01", grpcCode.ok)).length, 0);
+    assert.ok((await exported(1_000_000, undefined, grpcCode.ok)).includes("etcdserverpb.KV/Put"));
+  });
+
+  it("keeps nobody from stopping whose collector is away or silent, and says so once", async function () {
+    this.timeout(10_000);
+    const sockets: Socket[] = [];
+    const silent = createServer((socket) => sockets.push(socket.resume())).listen(0, "127.0.0.1");
+    await once(silent, "listening");
+    const { port } = silent.address() as AddressInfo;
+    const reasons = {
+      "127.0.0.1:1": /^[^\n{]*ECONNREFUSED[^\n]*$/,
+      [`127.0.0.1:${port}`]: /^it does not answer$/,
+    };
+    for (const [address, expected] of Object.entries(reasons)) {
+      const config = { address, serviceName: "store", instanceId: "", samplesPerMillion: 1_000_000 };
+      const warnings: LogFields[] = [];
+      const warn = (message: string, fields: LogFields = {}): void =>
+        void warnings.push({ message, ...fields });
+      const tracing = await openTracing(config, new SystemClock(), { ...silentLog, warn });
+      const unknown = { metadata: new Map(), timeoutMs: undefined, peer: "" };
+      const context = { ...unknown, onCancel: () => {}, isCancelled: false, isAbandoned: false };
+      tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(grpcCode.ok);
+      const startMs = performance.now();
+      await tracing.close();
+      assert.ok(performance.now() - startMs < 4_000);
+      assert.equal(warnings.length, 1);
+      assert.match(String(warnings[0]!.message), /^traces are lost/);
+      assert.match(String(warnings[0]!.reason), expected);
+    }
+    silent.close();
+    for (const socket of sockets) socket.destroy();
+  });
+
+  it("needs the modules that package.json names as optional", async () => {
+    const { default: manifest } = (await import("../../../../package.json", { with: { type: "json" } })) as {
+      readonly default: { readonly peerDependencies: Readonly<Record<string, string>> };
+    };
+    for (const [name, version] of Object.entries(tracingPackages))
+      assert.equal(manifest.peerDependencies[name], version);
+  });
+});

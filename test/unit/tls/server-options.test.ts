@@ -1,0 +1,274 @@
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { type AddressInfo, connect as connectTcp } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
+import { type ConnectionOptions, connect, createServer, type Server, type TLSSocket } from "node:tls";
+import { SystemClock } from "../../../src/lib/clock.ts";
+import { type LogFields, silentLog } from "../../../src/lib/logger.ts";
+import {
+  type CertifiedKey,
+  listeningOptions,
+  secure,
+  type TlsMaterial,
+  type TlsRules,
+  type TlsSource,
+  verifiedCommonName,
+} from "../../../src/tls/index.ts";
+import { authority, caFile, canRenegotiate, certificate, serialsOf, threeLevels } from "./tls-world.ts";
+
+const ca = await authority("CA");
+const pair = await certificate("server", { authority: ca });
+const member = await certificate("n1", { authority: ca, hosts: ["a.example", "10.0.0.1"] });
+
+describe("A listener with TLS", () => {
+  const open: Server[] = [];
+  const refusals: LogFields[] = [];
+
+  afterEach(() => {
+    for (const server of open.splice(0)) server.close();
+    refusals.length = 0;
+  });
+
+  /** Tells whoever comes the common name of his certificate. */
+  async function listen(
+    rules: Partial<TlsRules> = {},
+    material: Partial<TlsMaterial> = {},
+  ): Promise<Listening> {
+    const source = {
+      rules: { isClientCertRequired: true, ...rules },
+      material: { ...pair, ca: Buffer.from(ca.cert), ...material } as TlsMaterial,
+    } satisfies TlsSource;
+    const server = createServer(listeningOptions(source, 1_000), (socket) => {
+      socket.on("error", () => {});
+      socket.end(`hello ${verifiedCommonName(socket)}`);
+    });
+    const warn = (message: string, fields: LogFields = {}): void => {
+      assert.equal(message, "rejected connection on peer endpoint");
+      refusals.push(fields);
+    };
+    const log = { ...silentLog, warn };
+    secure(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });
+    open.push(server.listen(0, "127.0.0.1"));
+    await once(server, "listening");
+    return { source, port: (server.address() as AddressInfo).port };
+  }
+
+  it("lets in who shows a certificate of the authority, and knows its common name", async () => {
+    const { port } = await listen();
+    assert.equal(await said(port, member), "hello n1");
+    assert.equal(await said((await listen({ isClientCertRequired: false })).port), "hello undefined");
+    assert.deepEqual(refusals, []);
+  });
+
+  it("closes all others, and says in the log whom and why, as etcd does", async () => {
+    const { port } = await listen();
+    const stranger = await certificate("stranger", { authority: await authority("CA") });
+    const late = await certificate("late", { authority: ca, startWallMs: 0, endWallMs: 1_000 });
+    for (const [shown, reason] of [
+      [undefined, "tls: client didn't provide a certificate"],
+      [stranger, "tls: failed to verify certificate: x509: certificate signed by unknown authority"],
+      [late, "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"],
+    ] as const) {
+      assert.equal(await said(port, shown), "");
+      assert.equal(refusals.at(-1)?.["error"], reason);
+    }
+    const { "remote-addr": from, ...fields } = refusals[1] ?? {};
+    assert.match(String(from), /^127\.0\.0\.1:\d+$/);
+    assert.deepEqual(fields, {
+      "server-name": "localhost",
+      "ip-addresses": ["127.0.0.1"],
+      "dns-names": ["localhost"],
+      error: "tls: failed to verify certificate: x509: certificate signed by unknown authority",
+    });
+  });
+
+  it("says whose handshake was none, and who left in its middle, and nothing of who has said nothing", async () => {
+    const { port } = await listen();
+    const plain = connectTcp(port, "127.0.0.1").resume();
+    plain.write("GET / HTTP/1.1\r\n\r\n");
+    await once(plain, "close");
+    for (const bytes of [[], [0x16, 0x03, 0x01]]) {
+      const brief = connectTcp(port, "127.0.0.1");
+      brief.write(Buffer.from(bytes), () => brief.destroy());
+      await once(brief, "close");
+    }
+    await delay(20);
+    assert.equal(refusals.length, 2);
+    for (const { "remote-addr": from } of refusals) assert.match(String(from), /^127\.0\.0\.1:\d+$/);
+    assert.equal(refusals[0]?.["error"], "tls: first record does not look like a TLS handshake");
+    assert.match(String(refusals[1]?.["error"]), /left during the handshake/);
+  });
+
+  it("takes only certificates with an allowed name, or made out to an allowed host", async () => {
+    for (const [rules, isIn] of [
+      [{ allowedNames: ["n0", "n1"] }, true],
+      [{ allowedNames: ["n2", "a.example"] }, false],
+      [{ allowedHosts: ["x", "a.example"] }, true],
+      [{ allowedHosts: ["10.0.0.1"] }, true],
+      [{ allowedHosts: ["n1", "10.0.0.2"] }, false],
+    ] as const) {
+      const { port } = await listen(rules);
+      assert.equal(await said(port, member), isIn ? "hello n1" : "", JSON.stringify(rules));
+    }
+    assert.equal(refusals[0]?.["error"], "client certificate authentication failed");
+  });
+
+  it("refuses revoked certificates, also where it is one between the client's and the authority", async () => {
+    const between = await certificate("between", { authority: ca, isAuthority: true });
+    const leaf = await certificate("leaf", { authority: between });
+    const chained = { cert: leaf.cert + between.cert, key: leaf.key };
+    const { port, source } = await listen();
+    assert.equal(await said(port, chained), "hello leaf");
+    for (const { cert } of [leaf, between]) {
+      const serial = new X509Certificate(cert).serialNumber;
+      source.material = { ...source.material, revoked: new Set([serial]) };
+      assert.equal(await said(port, chained), "");
+      assert.match(String(refusals.at(-1)?.["error"]), /revoked/);
+      assert.equal(await said(port, member), "hello n1");
+    }
+  });
+
+  it("trusts an intermediate CA without its root, also after the CA file was replaced", async () => {
+    const { root, intermediate, leaf } = await threeLevels();
+    const { port, source } = await listen({}, { ca: caFile(intermediate) });
+    assert.equal(await said(port, leaf), "hello leaf");
+    assert.equal(await said(port, await certificate("sibling", { authority: root })), "");
+    source.material = { ...source.material, ca: caFile(ca, intermediate), revoked: serialsOf(member) };
+    assert.equal(await said(port, leaf), "hello leaf");
+  });
+
+  it("rejects a revoked intermediate CA that is preceded by an expired, forged intermediate", async () => {
+    const { root, intermediate, leaf } = await threeLevels();
+    const chain = {
+      cert: leaf.cert.replace(intermediate.cert, expiredCopyOf(intermediate) + intermediate.cert),
+      key: leaf.key,
+    };
+    for (const trusted of [caFile(root), caFile(root, intermediate)]) {
+      const { port, source } = await listen({}, { ca: trusted });
+      assert.equal(await said(port, chain), "hello leaf", "OpenSSL ignores the copy");
+      source.material = { ...source.material, revoked: serialsOf(intermediate) };
+      assert.equal(await said(port, chain), "");
+    }
+  });
+
+  it("rejects a handshake that began before its CA was replaced", async () => {
+    const { port, source } = await listen();
+    const next = { ...source.material, ca: caFile(await authority("next")) };
+    open[0]!.once("keylog", () => (source.material = next));
+    assert.equal(await said(port, member), "");
+    assert.match(String(refusals[0]?.["error"]), /no valid chain/);
+  });
+
+  for (const isClientCertRequired of [true, false]) {
+    it(`rejects renegotiation if client certificates are ${isClientCertRequired ? "required" : "not requested"}`, async () => {
+      const source = { rules: { isClientCertRequired }, material: { ...pair, ca: Buffer.from(ca.cert) } };
+      const server = createServer(listeningOptions(source, 10_000), (socket) => socket.on("error", () => {}));
+      open.push(server.listen(0, "127.0.0.1"));
+      await once(server, "listening");
+      assert.equal(await canRenegotiate((server.address() as AddressInfo).port, member), false);
+    });
+  }
+
+  it("gives nobody a ticket to come back without the certificates that would be looked at", async () => {
+    const { port } = await listen({ versionMax: "TLSv1.2" });
+    const first = connect({
+      port,
+      host: "127.0.0.1",
+      ca: ca.cert,
+      servername: "localhost",
+      ...member,
+    }).resume();
+    await once(first, "end");
+    const session = first.getSession();
+    const again = connect({
+      port,
+      host: "127.0.0.1",
+      ca: ca.cert,
+      servername: "localhost",
+      ...member,
+      session,
+    }).resume();
+    await once(again, "end");
+    assert.equal(again.isSessionReused(), false);
+  });
+
+  it("shows its new certificate, and asks the new authority, from the next connection on; open ones stay", async () => {
+    const { port, source } = await listen();
+    const server = open[0]!;
+    server.removeAllListeners("secureConnection");
+    const held: TLSSocket[] = [];
+    server.on("secureConnection", (socket) => held.push(socket.on("error", () => {})));
+    const dial = async (pins: CertifiedKey, shown: CertifiedKey): Promise<TLSSocket> => {
+      const socket = connect({ port, host: "127.0.0.1", ca: pins.cert, servername: "localhost", ...shown });
+      await once(socket, "secureConnect");
+      return socket;
+    };
+    const old = await dial(ca, member);
+    const newCa = await authority("New CA");
+    source.material = { ...(await certificate("server", { authority: newCa })), ca: Buffer.from(newCa.cert) };
+    const now = await dial(newCa, await certificate("n1", { authority: newCa }));
+    await assert.rejects(dial(ca, member));
+    await delay(20);
+    held[0]!.write("still here");
+    assert.equal(String((await once(old, "data"))[0]), "still here");
+    for (const socket of [old, now, ...held]) socket.destroy();
+  });
+
+  it("speaks no cipher without forward secrecy and authentication, unless it is told to (GHSA-5x4g-q5rc-36jp)", async () => {
+    const old = {
+      maxVersion: "TLSv1.2",
+      ciphers: "ECDHE-ECDSA-AES128-SHA:ECDHE-ECDSA-AES128-SHA256",
+    } as const;
+    assert.equal(await said((await listen()).port, member, old), "");
+    assert.equal(refusals[0]?.["error"], "tls: no shared cipher");
+    assert.equal(await said((await listen({ ciphers: old.ciphers })).port, member, old), "hello n1");
+  });
+
+  it("speaks the versions and ciphers that it is told", async () => {
+    const { port } = await listen({ versionMax: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES256-GCM-SHA384" });
+    const socket = connect({ port, host: "127.0.0.1", ca: ca.cert, servername: "localhost", ...member });
+    await once(socket, "secureConnect");
+    assert.deepEqual(
+      [socket.getProtocol(), socket.getCipher().standardName],
+      ["TLSv1.2", "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"],
+    );
+    socket.destroy();
+    const { port: modern } = await listen({ versionMin: "TLSv1.3" });
+    assert.equal(await said(modern, member, { maxVersion: "TLSv1.2" }), "");
+    assert.equal(refusals.at(-1)?.["error"], "tls: unsupported protocol");
+  });
+
+  /** What the server says to a client with this certificate; "" where it closes the connection. */
+  async function said(port: number, shown?: CertifiedKey, options: ConnectionOptions = {}): Promise<string> {
+    const socket = connect({
+      port,
+      host: "127.0.0.1",
+      ca: ca.cert,
+      servername: "localhost",
+      ...shown,
+      ...options,
+    });
+    let text = "";
+    socket.on("error", () => {});
+    socket.on("data", (chunk) => {
+      text += chunk;
+    });
+    await new Promise((resolve) => socket.once("close", resolve));
+    return text;
+  }
+});
+
+/** Returns a forgery with the same subject and key, another serial number, and an expiry date in the year 2000. */
+function expiredCopyOf({ cert }: CertifiedKey): string {
+  const { raw, serialNumber, validTo } = new X509Certificate(cert);
+  const copy = Buffer.from(raw);
+  copy[copy.indexOf(Buffer.from(serialNumber, "hex")) + 8]! ^= 1;
+  copy.write("00", copy.indexOf(new Date(validTo).toISOString().replaceAll(/\D/g, "").slice(2, 14)));
+  return new X509Certificate(copy).toString();
+}
+
+interface Listening {
+  readonly port: number;
+  readonly source: { rules: TlsRules; material: TlsMaterial };
+}
