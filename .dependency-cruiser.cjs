@@ -1,4 +1,4 @@
-// Enforces the layers of docs/ARCHITECTURE.md. Imports point to lower layers, a module is imported only
+// Enforces the layers of docs/internals/architecture.md. Imports point to lower layers, a module is imported only
 // through its index.ts, and the deterministic core depends on neither Node nor npm packages.
 const layers = [
   ["lib", "^src/lib/"],

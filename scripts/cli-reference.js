@@ -1,4 +1,4 @@
-// Makes docs/CLI.md of the built commands: `npm run build && node scripts/cli-reference.js`.
+// Makes docs/reference/cli.md of the built commands: `npm run build && node scripts/cli-reference.js`.
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ const intro = `# Command line
 
 Made by \`npm run build && node scripts/cli-reference.js\` of what the commands say with \`--help\`; do not edit.`;
 
-/** The text of docs/CLI.md, of the package that was built in `root`. */
+/** The text of docs/reference/cli.md, of the package that was built in `root`. */
 export function cliReference(root) {
   const { commands } = JSON.parse(readFileSync(join(root, "oclif.manifest.json"), "utf8"));
   const exitCodes = execFileSync(process.execPath, [join(root, "bin/run.js"), "help", "exit-codes"], {
@@ -91,5 +91,5 @@ function escaped(text) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const root = fileURLToPath(new URL("..", import.meta.url));
-  writeFileSync(join(root, "docs/CLI.md"), cliReference(root));
+  writeFileSync(join(root, "docs/reference/cli.md"), cliReference(root));
 }

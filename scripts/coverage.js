@@ -42,7 +42,7 @@ run("c8/bin/c8.js", [
   ...[process.execPath, join(root, "node_modules/mocha/bin/mocha.js"), "--no-config", "--timeout", "20000"],
   ...["--reporter", "dot", "--enable-source-maps"],
   ...folders.map((folder) => `coverage/build/test/unit/server/${folder}/**/*.test.js`),
-  "coverage/build/test/suites/**/*.test.js",
+  "coverage/build/test/contract/**/*.test.js",
 ]);
 
 const measured = Object.entries(JSON.parse(readFileSync(join(report, "coverage-final.json"), "utf8")));

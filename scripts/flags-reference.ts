@@ -1,4 +1,4 @@
-// Makes docs/FLAGS.md of the flags that a member knows: `npx tsx scripts/flags-reference.ts`.
+// Makes docs/reference/server-flags.md of the flags that a member knows: `npx tsx scripts/flags-reference.ts`.
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { environmentNames, type FlagSpec } from "../src/server/config/flags/flag-spec.ts";
@@ -19,7 +19,7 @@ const groupNames: Readonly<Record<FlagSpec["group"], string>> = {
   STORAGE: "Storage",
 };
 
-/** The text of docs/FLAGS.md. */
+/** The text of docs/reference/server-flags.md. */
 export function flagsReference(): string {
   const served = serveFlags.filter(({ support }) => support === "served");
   const sections = Object.entries(groupNames).map(
@@ -56,4 +56,4 @@ function cell(text: string): string {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url))
-  writeFileSync(new URL("../docs/FLAGS.md", import.meta.url), flagsReference());
+  writeFileSync(new URL("../docs/reference/server-flags.md", import.meta.url), flagsReference());

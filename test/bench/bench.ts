@@ -3,24 +3,31 @@
  * [--seconds 3] [--repeat 5] [--keys 10000] [--members 3 [--to all|leader]] [--against etcd|none|<another etcd program>]
  * [--storage memory|rocksdb|both] [--tls] [--rate N] [--write], or the working tree
  * and a revision of it: npm run bench -- --compare REV. `--only growth [--huge]` is a part that takes minutes, and so is
- * `--only store`, which a run that nothing narrows has too. `--write` puts the result into docs/BENCHMARKS.md.
+ * `--only store`, which a run that nothing narrows has too. `--write` puts the result into docs/reports/benchmarks.md.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { build, checkBuild } from "../harness/build.ts";
-import { repositoryRoot } from "../harness/index.ts";
-import { buildRevision, type Revision } from "../harness/revision.ts";
-import { engineAimOf, etcdAimOf, growthAim, transportAim } from "./aims.ts";
-import { bareGrpcJs, bareWire, type Contender, etcd, findEtcd, metaStore } from "./contender.ts";
-import { type ContestSettings, contest } from "./contest.ts";
-import { writePart } from "./document.ts";
-import { type BenchFlags, readFlags } from "./flags.ts";
-import { Generator } from "./generator.ts";
-import { groupsOf, type Point, planOf } from "./plan.ts";
-import { type Pairing, pairingLines } from "./report.ts";
-import { settingLines } from "./setting.ts";
-import { measureStores } from "./store-bench.ts";
+import { build, checkBuild } from "../support/harness/build.ts";
+import { repositoryRoot } from "../support/harness/index.ts";
+import { buildRevision, type Revision } from "../support/harness/revision.ts";
+import { type ContestSettings, contest } from "./harness/comparison.ts";
+import { type BenchFlags, readFlags } from "./harness/flags.ts";
+import { Generator } from "./harness/generator.ts";
+import { groupsOf, type Point, planOf } from "./harness/plan.ts";
+import {
+  bareGrpcJs,
+  bareWire,
+  type Contender,
+  etcd,
+  findEtcd,
+  metaStore,
+} from "./harness/server-under-test.ts";
+import { measureStores } from "./micro/store-bench.ts";
+import { writePart } from "./report/document.ts";
+import { settingLines } from "./report/environment.ts";
+import { type Pairing, pairingLines } from "./report/report.ts";
+import { engineAimOf, etcdAimOf, growthAim, transportAim } from "./report/targets.ts";
 
 const BARE_POINT: Point = { workload: "put", clients: 100, members: 1 };
 const GROWTH_KEYS = [1_000, 100_000, 1_000_000];

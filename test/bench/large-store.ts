@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { ServerProcess } from "../harness/index.ts";
-import { mebibytes, QUOTA_FLAGS, say } from "./disk-load.ts";
-import { Generator, type Load, type Measurement, unwatched } from "./generator.ts";
+import { ServerProcess } from "../support/harness/index.ts";
+import { mebibytes, QUOTA_FLAGS, say } from "./harness/disk-load.ts";
+import { Generator, type Load, type Measurement, unwatched } from "./harness/generator.ts";
 
 const { values: flags } = parseArgs({
   options: {

@@ -13,9 +13,9 @@ import { parseArgs, promisify } from "node:util";
 import { connect } from "../../src/client/index.ts";
 import type { Histogram } from "../../src/monitor/cluster-sample.ts";
 import { observedSince, quantileOf } from "../../src/monitor/model/histogram.ts";
-import { RawClient, repositoryRoot, ServerProcess } from "../harness/index.ts";
-import { loadKeys, mebibytes, prng, QUOTA_FLAGS, say, writeSteadily } from "./disk-load.ts";
-import { quantile } from "./ratio.ts";
+import { RawClient, repositoryRoot, ServerProcess } from "../support/harness/index.ts";
+import { loadKeys, mebibytes, prng, QUOTA_FLAGS, say, writeSteadily } from "./harness/disk-load.ts";
+import { quantile } from "./harness/statistics.ts";
 
 const { values: flags } = parseArgs({
   options: {

@@ -11,11 +11,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { ServerProcess } from "../harness/index.ts";
-import { mebibytes, QUOTA_FLAGS, say } from "./disk-load.ts";
-import { Generator, type Measurement, unwatched } from "./generator.ts";
-import { hashMs, stolenMs } from "./machine.ts";
-import { quantile, type Spread, spreadOf } from "./ratio.ts";
+import { ServerProcess } from "../support/harness/index.ts";
+import { mebibytes, QUOTA_FLAGS, say } from "./harness/disk-load.ts";
+import { Generator, type Measurement, unwatched } from "./harness/generator.ts";
+import { hashMs, stolenMs } from "./harness/machine.ts";
+import { quantile, type Spread, spreadOf } from "./harness/statistics.ts";
 
 const { values: flags } = parseArgs({
   options: {

@@ -1,7 +1,7 @@
 import { areas } from "./mutant.ts";
 import { describeScore, type Verdict } from "./verdict.ts";
 
-/** docs/MUTANTS.md. */
+/** docs/reports/mutation-testing.md. */
 export function describeRun(verdicts: readonly Verdict[], tookMs: number): string {
   const equivalent = verdicts.filter(({ mutant }) => mutant.equivalent !== undefined);
   const tables = areas.flatMap((area) => {

@@ -4,7 +4,7 @@ export type Area = (typeof areas)[number];
 
 /** One broken rule: `from`, which stands in the file exactly once, is replaced by `to`. */
 export interface Mutant {
-  /** Its row in docs/MUTANTS.md; never given to another. */
+  /** Its row in docs/reports/mutation-testing.md; never given to another. */
   readonly number: number;
   /** What holds without the mutant. */
   readonly rule: string;

@@ -1,13 +1,13 @@
-import { apiMutants } from "./api-mutants.ts";
-import { leaseMutants } from "./lease-mutants.ts";
+import { apiMutants } from "./catalog/api-mutants.ts";
+import { leaseMutants } from "./catalog/lease-mutants.ts";
+import { mvccMutants } from "./catalog/mvcc-mutants.ts";
+import { nodeMutants } from "./catalog/node-mutants.ts";
+import { peerMutants } from "./catalog/peer-mutants.ts";
+import { raftMutants } from "./catalog/raft-mutants.ts";
+import { stateMutants } from "./catalog/state-mutants.ts";
+import { storageMutants } from "./catalog/storage-mutants.ts";
+import { watchMutants } from "./catalog/watch-mutants.ts";
 import type { Area, Mutant } from "./mutant.ts";
-import { mvccMutants } from "./mvcc-mutants.ts";
-import { nodeMutants } from "./node-mutants.ts";
-import { peerMutants } from "./peer-mutants.ts";
-import { raftMutants } from "./raft-mutants.ts";
-import { stateMutants } from "./state-mutants.ts";
-import { storageMutants } from "./storage-mutants.ts";
-import { watchMutants } from "./watch-mutants.ts";
 
 export const mutantsOf: Readonly<Record<Area, readonly Mutant[]>> = {
   raft: raftMutants,

@@ -1,7 +1,7 @@
 /**
  * Breaks one rule after the other in a copy of the tree, and sees who notices: npm run test:mutants [-- --only 7,101]
  * [--area raft,node] [--public DIR] [--write]. `--public` adds etcd's public traces to ours; `--write` writes
- * docs/MUTANTS.md. Ends with 1 when a mutant survives that is not known to be equivalent, with 2 when the tree is
+ * docs/reports/mutation-testing.md. Ends with 1 when a mutant survives that is not known to be equivalent, with 2 when the tree is
  * red without a mutant, with 64 when called wrongly.
  */
 import { writeFileSync } from "node:fs";
@@ -115,7 +115,8 @@ async function main(options: Options): Promise<number> {
   }
   console.log(describeScore(verdicts));
   const tookMs = performance.now() - startMs;
-  if (options.isWritten) writeFileSync(join(root, "docs", "MUTANTS.md"), describeRun(verdicts, tookMs));
+  if (options.isWritten)
+    writeFileSync(join(root, "docs/reports/mutation-testing.md"), describeRun(verdicts, tookMs));
   return verdicts.every((verdict) => ["killed", "equivalent"].includes(judge(verdict))) ? 0 : 1;
 }
 

@@ -15,11 +15,11 @@ export interface TrialPlan {
   readonly worldSeeds: number;
 }
 
-const OWN_TRACES = "test/scripts/raft";
+const OWN_TRACES = "test/raft-traces/testdata";
 /** The traces run on their own, before the tests. */
 const TRACES_TEST = "traces.test.ts";
 /** A member that crashes at one operation of its disk after the other. */
-const CRASH_TEST = "test/sim/member-crash.test.ts";
+const CRASH_TEST = "test/simulation/scenarios/member-crash.test.ts";
 const CORE_SEEDS = 60;
 const WORLD_SEEDS = 25;
 

@@ -25,7 +25,7 @@ export function abandonTrial(): void {
  */
 export function runTrial(root: string, plan: TrialPlan, limitMs: number): Promise<TrialOutcome> {
   const startMs = performance.now();
-  const child = fork(join(root, "test", "mutants", "trial.ts"), {
+  const child = fork(join(root, "test/mutants/trial.ts"), {
     cwd: root,
     execArgv: ["--import", "tsx", "--enable-source-maps"],
     stdio: ["ignore", "ignore", "pipe", "ipc"],

@@ -1,11 +1,11 @@
 import { relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import Mocha from "mocha";
-import { mochaHooks } from "../root-hooks.ts";
-import { runCoreWorld } from "../sim/core-world.ts";
-import { InvariantBroken } from "../sim/tripwire.ts";
-import { runWorld } from "../sim/world.ts";
-import { runTraceFile, traceFilesBelow } from "../traces/trace-file.ts";
+import { runTraceFile, traceFilesBelow } from "../raft-traces/trace-file.ts";
+import { InvariantBroken } from "../simulation/invariants/violation.ts";
+import { runCoreWorld } from "../simulation/members/raft-simulation.ts";
+import { runWorld } from "../simulation/simulation.ts";
+import { mochaHooks } from "../support/root-hooks.ts";
 import type { TrialPlan } from "./trial-plan.ts";
 
 /** What the process of a trial tells the one that started it. */

@@ -8,7 +8,7 @@ export { errorCode } from "../errors.ts";
 export { DirectoryLocked } from "./file-lock.ts";
 
 /**
- * The file system as storage sees it; tests bring one that loses power (test/sim/disk.ts). All rejections are
+ * The file system as storage sees it; tests bring one that loses power (test/simulation/environment/disk.ts). All rejections are
  * errors with a `code` such as ENOENT or ENOSPC (see errorCode). Durability is never implied: contents need
  * `durable` or sync(), names need syncDirectory() of their directory.
  */

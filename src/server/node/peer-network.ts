@@ -10,7 +10,7 @@ export interface Peer {
 }
 
 /**
- * The way to the other members: sockets in a server (peer/), the simulated network in test/sim. Nothing here
+ * The way to the other members: sockets in a server (peer/), the simulated network in test/simulation. Nothing here
  * blocks or throws; what cannot be delivered is dropped and reported, as raft expects of a network.
  */
 export interface PeerNetwork {

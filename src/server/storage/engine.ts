@@ -163,7 +163,7 @@ export interface KeptCursor {
  * The versioned store under MVCC. It sits at versioned records rather than raw bytes, so that a memory engine
  * and a disk engine can each be good at it.
  *
- * Law (test/suites/engine-suite.ts):
+ * Law (test/contract/engine-suite.ts):
  *  E1 append() takes records in ascending (modRevision, sub) and makes them visible at once to every read.
  *  E2 reads at revision R see, for each key, its newest record with modRevision <= R; a tombstone reads as absent.
  *  E3 compact removes exactly: records with modRevision <= R that are not the newest <= R of their key, and

@@ -2,7 +2,7 @@ import type { EngineStats, VersionedRecord } from "./engine.ts";
 
 /**
  * What one record counts beyond its key and value, in bytes: about what the heap of a 64-bit V8 holds for a key
- * with one record (scripts/bench-store.ts measures it). The same on every member and every machine, so that equal
+ * with one record (test/bench/micro/store-memory.ts measures it). The same on every member and every machine, so that equal
  * states report equal sizes.
  */
 export const RECORD_OVERHEAD_BYTES = 256;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type MetaStoreClient, MetaStoreError } from "../../../src/client/index.ts";
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
-import { startFakeNetwork, stopFakeNetworks } from "../../harness/fake-network.ts";
+import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { openClients, type ReadScript, startFakeServer, unusedPort } from "./fake-server.ts";
 
 function message(text: string, remainingBytes: number): Buffer {

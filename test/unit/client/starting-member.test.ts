@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { encodeLeaseKeepAliveResponse, encodePutResponse } from "../../../src/codec/index.ts";
-import { startFakeNetwork, stopFakeNetworks } from "../../harness/fake-network.ts";
+import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };

@@ -8,11 +8,11 @@ import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { until } from "../../cluster/harness/index.ts";
-import { freePorts } from "../../harness/index.ts";
-import { failureOf, newServerWorld, spanOf } from "./api/auth-world.ts";
+import { until } from "../../e2e/cluster/harness/index.ts";
+import { freePorts } from "../../support/harness/index.ts";
+import { failureOf, newServerWorld, spanOf } from "./api/auth-fixture.ts";
 import { base64, type Door, GatewayDoor, GrpcDoor, type Json, methodOf, routes } from "./api/doors.ts";
-import type { ServerWorld } from "./server-world.ts";
+import type { ServerWorld } from "./server-fixture.ts";
 
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const oneOf = <T>(prng: Prng, all: readonly T[]): T => all[prng.below(all.length)] as T;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { op } from "../../../src/client/index.ts";
-import { skipIf } from "../../harness/skip.ts";
-import { rocksSkipReason } from "../../suites/rocks-module.ts";
-import { ServerWorld } from "./server-world.ts";
+import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { ServerWorld } from "./server-fixture.ts";
 
 /** Families that a healthy member leaves at zero; what feeds each of them is tested where it is counted. */
 const restingFamilies = new Set([

@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { until } from "../../cluster/harness/index.ts";
-import { ServerProcess } from "../../harness/index.ts";
-import { failureOf } from "./api/auth-world.ts";
+import { until } from "../../e2e/cluster/harness/index.ts";
+import { ServerProcess } from "../../support/harness/index.ts";
+import { failureOf } from "./api/auth-fixture.ts";
 import { GatewayDoor, GrpcDoor } from "./api/doors.ts";
 
 describe("A password that a server was told", function () {

@@ -5,12 +5,12 @@ import { StorageFailure } from "../../../src/lib/errors.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { startServer } from "../../../src/server/server.ts";
 import { clusterVersionKnown } from "../../../src/server/state/index.ts";
-import { until } from "../../cluster/harness/index.ts";
-import { freePorts } from "../../harness/index.ts";
-import { skipIf } from "../../harness/skip.ts";
-import { rocksSkipReason } from "../../suites/rocks-module.ts";
-import { saying } from "./config/config-world.ts";
-import { ServerWorld, tlsFile } from "./server-world.ts";
+import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { until } from "../../e2e/cluster/harness/index.ts";
+import { freePorts } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { saying } from "./config/config-fixture.ts";
+import { ServerWorld, tlsFile } from "./server-fixture.ts";
 
 describe("A server", () => {
   let world: ServerWorld;

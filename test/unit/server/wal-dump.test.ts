@@ -19,8 +19,8 @@ import {
 } from "../../../src/server/state/index.ts";
 import { createWal, DataDir, openWal, type Wal } from "../../../src/server/storage/index.ts";
 import { dumpWal } from "../../../src/server/wal-dump.ts";
-import { SimFs } from "../../sim/disk.ts";
-import { putRequest } from "./node/node-world.ts";
+import { SimFs } from "../../simulation/environment/disk.ts";
+import { putRequest } from "./node/node-fixture.ts";
 
 type Content = Pick<Entry, "type" | "data">;
 

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import { validateChain } from "../../../src/tls/chain.ts";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { authority, caFile, certificate, serialsOf, threeLevels } from "./tls-world.ts";
+import { authority, caFile, certificate, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const { root, intermediate, leaf } = await threeLevels();
 

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { createServer, type Server } from "node:tls";
 import { connectTls, type TlsMaterial, type TlsRules } from "../../../src/tls/index.ts";
-import { authority, caFile, certificate, listenOnLoopback, serialsOf, threeLevels } from "./tls-world.ts";
+import { authority, caFile, certificate, listenOnLoopback, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const ca = await authority("CA");
 const served = await certificate("server", { authority: ca });

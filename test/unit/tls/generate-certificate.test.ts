@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { authority, certificate, requireOpenssl } from "./tls-world.ts";
+import { authority, certificate, requireOpenssl } from "./tls-fixture.ts";
 
 const parsed = ({ cert }: CertifiedKey): X509Certificate => new X509Certificate(cert);
 

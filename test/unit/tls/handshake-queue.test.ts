@@ -7,7 +7,8 @@ import { connect as connectTls, createServer, type Server } from "node:tls";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { queueHandshakes } from "../../../src/tls/handshake-queue.ts";
 
-const tlsFile = (name: string): Buffer => readFileSync(new URL(`../../suites/tls/${name}`, import.meta.url));
+const tlsFile = (name: string): Buffer =>
+  readFileSync(new URL(`../../support/fixtures/tls/${name}`, import.meta.url));
 
 /** Deferred work waits until the test ends the turn. */
 class TurnClock extends SystemClock {

@@ -12,7 +12,7 @@ import {
   type TlsMaterial,
   type Trust,
 } from "../../../src/tls/index.ts";
-import { authority, caFile, certificate, listenOnLoopback, serialsOf } from "./tls-world.ts";
+import { authority, caFile, certificate, listenOnLoopback, serialsOf } from "./tls-fixture.ts";
 
 const [oldCa, newCa] = [await authority("old"), await authority("new")];
 const oldPair = await certificate("old member", { authority: oldCa });

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readRevocationList } from "../../../src/tls/index.ts";
-import { authority, certificate, requireOpenssl, revocationList, serialsOf } from "./tls-world.ts";
+import { authority, certificate, requireOpenssl, revocationList, serialsOf } from "./tls-fixture.ts";
 
 const ca = await authority("CA");
 const derOf = (pem: Buffer): Buffer =>

@@ -15,7 +15,7 @@ import {
   type TlsSource,
   verifiedCommonName,
 } from "../../../src/tls/index.ts";
-import { authority, caFile, canRenegotiate, certificate, serialsOf, threeLevels } from "./tls-world.ts";
+import { authority, caFile, canRenegotiate, certificate, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const ca = await authority("CA");
 const pair = await certificate("server", { authority: ca });

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { connect, createServer, type TLSSocket } from "node:tls";
 import { admitConnection, certificateOf, verifiedCommonName } from "../../../src/tls/index.ts";
-import { authority, certificate } from "./tls-world.ts";
+import { authority, certificate } from "./tls-fixture.ts";
 
 describe("The certificate of the other side", () => {
   it("is recorded only if it was verified, and remains available after the connection closes", async () => {

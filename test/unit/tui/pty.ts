@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { findProgram } from "../../harness/index.ts";
+import { findProgram } from "../../support/harness/index.ts";
 
 /** Makes a terminal of the given size, runs a command in it, and copies between it and its own pipes. */
 const script = `

@@ -14,7 +14,7 @@ import type { EarlyPort } from "./startup-listener.ts";
 /**
  * What a gRPC transport does for the services, in bytes: it knows paths, streams, deadlines, metadata and status,
  * and nothing of messages. Our own HTTP/2 stands behind it (wire/), and in tests
- * @grpc/grpc-js to compare with; one suite (test/suites/transport-suite.ts) runs over both.
+ * @grpc/grpc-js to compare with; one suite (test/contract/transport-suite.ts) runs over both.
  */
 export interface CallContext {
   /** Lower-case request metadata; the first value of each key. Binary (`-bin`) keys are left out. */

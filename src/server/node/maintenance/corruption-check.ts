@@ -99,7 +99,7 @@ export class CorruptionCheck {
     if (!differing.includes(memberId) && !differing.includes(0n)) return;
     throw new StorageFailure(
       `this member holds other data than the others at revision ${revision}`,
-      'Copy its data directory, then replace the member: docs/WHEN-THINGS-GO-WRONG.md, "A member holds other data".',
+      'Copy its data directory, then replace the member: docs/operations/troubleshooting.md, "A member holds other data".',
     );
   }
 
@@ -163,7 +163,7 @@ export class CorruptionCheck {
     if (isRaised || isGone) return;
     const hashes = Object.fromEntries(compared.map(({ member, hash }) => [member.toString(16), hash]));
     const who = memberId === 0n ? "the members hold different data" : "a member holds other data than most";
-    this.#log.error(`${who}: writes stop (docs/WHEN-THINGS-GO-WRONG.md)`, {
+    this.#log.error(`${who}: writes stop (docs/operations/troubleshooting.md)`, {
       ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
       ...{ revision, hashes },
     });

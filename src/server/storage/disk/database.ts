@@ -1,9 +1,9 @@
 /**
  * The ordered byte store on disk under the disk engine: all it needs of RocksDB, so that the binding can be exchanged
- * (docs/adr/0001-rocksdb-binding.md) and the simulator can bring one that loses power (test/sim/disk-database.ts).
+ * (docs/internals/adr/0001-rocksdb-binding.md) and the simulator can bring one that loses power (test/simulation/environment/disk-database.ts).
  * Keys are compared byte by byte. Rejections are StorageFailure; after a failed write the database takes no other.
  *
- * Law (test/suites/disk-database-suite.ts):
+ * Law (test/contract/disk-database-suite.ts):
  *  D1 a write is whole or not at all, also over a crash; writes happen in the order of the calls.
  *  D2 a read sees every write that was resolved before the call; getMany may also see later ones.
  *  D3 an iterator sees exactly the writes that had happened when iterate() was called, of one that was under way all or

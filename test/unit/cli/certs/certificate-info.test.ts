@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { certificateRow, certificatesAt } from "../../../../src/cli/certs/certificate-info.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { authority, certificate } from "../../tls/tls-world.ts";
+import { authority, certificate } from "../../tls/tls-fixture.ts";
 
 describe("What is told of certificates", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-facts-"));

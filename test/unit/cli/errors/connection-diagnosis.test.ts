@@ -11,7 +11,7 @@ import * as library from "../../../../src/client/index.ts";
 import { startFakeServer, stopFakeServers } from "../../client/fake-server.ts";
 
 const pem = (name: string): Buffer =>
-  readFileSync(new URL(`../../../suites/tls/${name}.pem`, import.meta.url));
+  readFileSync(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
 const key = pem("localhost.key");
 
 describe("A server that cannot be reached although it listens", () => {

@@ -8,7 +8,7 @@ import { readAuthorities, readPair } from "../../../../src/cli/input/pem-files.t
 import { UsageError } from "../../../../src/lib/errors.ts";
 
 const pem = (name: string): string =>
-  fileURLToPath(new URL(`../../../suites/tls/${name}.pem`, import.meta.url));
+  fileURLToPath(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
 const cert = pem("localhost.cert");
 const key = pem("localhost.key");
 

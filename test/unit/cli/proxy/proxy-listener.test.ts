@@ -8,7 +8,7 @@ import {
   proxyConnectionsMax,
 } from "../../../../src/cli/proxy/proxy-listener.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { canRenegotiate, certificate } from "../../tls/tls-world.ts";
+import { canRenegotiate, certificate } from "../../tls/tls-fixture.ts";
 
 const { cert, key } = await certificate("proxy");
 const tls: ProxyTls = {

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { type GatewayTarget, TcpGateway } from "../../../../src/cli/proxy/tcp-gateway.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
-import { freePorts } from "../../../harness/ports.ts";
+import { freePorts } from "../../../support/harness/ports.ts";
 
 const host = "127.0.0.1";
 

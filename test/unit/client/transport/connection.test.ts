@@ -8,8 +8,8 @@ import { setTimeout as sleep, setImmediate as turn } from "node:timers/promises"
 import { promisify } from "node:util";
 import { connect } from "../../../../src/client/index.ts";
 import { encodePutResponse, encodeRangeResponse } from "../../../../src/codec/index.ts";
-import { startDeafHost, startFakeNetwork, stopFakeNetworks } from "../../../harness/fake-network.ts";
-import { skipIf } from "../../../harness/skip.ts";
+import { startDeafHost, startFakeNetwork, stopFakeNetworks } from "../../../support/harness/fake-network.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 import {
   type FakeServer,
   openClients,

@@ -4,11 +4,11 @@ import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
 import { connect } from "../../../../src/client/index.ts";
-import { caFile, listenOnLoopback, threeLevels } from "../../tls/tls-world.ts";
+import { caFile, listenOnLoopback, threeLevels } from "../../tls/tls-fixture.ts";
 import { unusedPort } from "../fake-server.ts";
 
 const pem = (name: string): Buffer =>
-  readFileSync(new URL(`../../../suites/tls/${name}.pem`, import.meta.url));
+  readFileSync(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
 
 describe("A client over TLS", () => {
   const ca = pem("localhost.cert");

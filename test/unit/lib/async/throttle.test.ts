@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { rest } from "../../../../src/lib/async/throttle.ts";
-import { SimClock } from "../../../sim/clock.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
 
 /** How long the rest after 5 ms of work is, by its factor and limit. */
 async function restMs(factor: number, restMsMax?: number, isHurried = false): Promise<number> {

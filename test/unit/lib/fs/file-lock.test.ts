@@ -16,8 +16,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { assertUnlocked, lockFile } from "../../../../src/lib/fs/file-lock.ts";
 import { DirectoryLocked, errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { skipIf } from "../../../harness/skip.ts";
-import { inPidNamespace, pidNamespaceSkipReason } from "../../../suites/pid-namespace.ts";
+import { inPidNamespace, pidNamespaceSkipReason } from "../../../contract/pid-namespace.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("A lock of the real file system", () => {
   const fs = new NodeFs();

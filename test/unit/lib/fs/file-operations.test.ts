@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { freeInSteps, retire, writeFully } from "../../../../src/lib/fs/file-operations.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimFs } from "../../../sim/disk.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const MIB = 1024 * 1024;
 

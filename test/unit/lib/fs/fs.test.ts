@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { writeFully } from "../../../../src/lib/fs/file-operations.ts";
 import { errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { skipIf } from "../../../harness/skip.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("The real file system without file descriptors", () => {
   it("still opens, lists and syncs what the log and a snapshot need at a time, again and again", async function () {

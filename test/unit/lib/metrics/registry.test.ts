@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { exponentialBuckets, MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
-import { skipIf } from "../../../harness/skip.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("The metrics registry", () => {
   let registry: MetricsRegistry;

@@ -6,10 +6,10 @@ import { Pending } from "../../../../src/lib/async/pending.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { createWireTransport } from "../../../../src/server/api/grpc/index.ts";
 import type { ClientCall } from "../../../../src/server/node/index.ts";
-import { transportOptions } from "../../../suites/transport-suite.ts";
+import { transportOptions } from "../../../contract/transport-suite.ts";
 import { FakeApi, until } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
-import { HttpWorld } from "./http/http-world.ts";
+import { HttpWorld } from "./http/http-fixture.ts";
 import { putRequest } from "./requests.ts";
 
 /** Makes writes wait for ever, as without a leader. Returns the list of their calls. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { until } from "../../../cluster/harness/index.ts";
-import { AuthWorld, doorNames, failureOf, type Grant, holds, type Span, spanOf } from "./auth-world.ts";
+import { until } from "../../../e2e/cluster/harness/index.ts";
+import { AuthWorld, doorNames, failureOf, type Grant, holds, type Span, spanOf } from "./auth-fixture.ts";
 import { base64, type Call, type Json, published, routes } from "./doors.ts";
 
 const world = new AuthWorld();

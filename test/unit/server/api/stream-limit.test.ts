@@ -6,7 +6,7 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { silentLog } from "../../../../src/lib/logger.ts";
 import { StreamLimit, streamsMaxOf, streamWeightOf } from "../../../../src/server/api/stream-limit.ts";
 import { startServer } from "../../../../src/server/server.ts";
-import { ServerWorld } from "../server-world.ts";
+import { ServerWorld } from "../server-fixture.ts";
 
 describe("StreamLimit", () => {
   let limit: StreamLimit;

@@ -2,7 +2,7 @@
  * Who may ask for what, written down from etcd's rules (semantics-cluster-maintenance-auth C2, C5, D, E). It imports nothing of the
  * server: a wrong row there is not a wrong row here.
  */
-import { BAD_TOKEN, DENIED, type Grant, holds, NO_USER, type Span, spanOf } from "./auth-world.ts";
+import { BAD_TOKEN, DENIED, type Grant, holds, NO_USER, type Span, spanOf } from "./auth-fixture.ts";
 import { base64, type Json } from "./doors.ts";
 
 /** The keys that there are, with their leases. The lease 4 has none. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { httpRoutes } from "../../../../src/codec/index.ts";
-import { AuthWorld, BAD_TOKEN, DENIED, doorNames, failureOf, NO_USER, spanOf } from "./auth-world.ts";
+import { AuthWorld, BAD_TOKEN, DENIED, doorNames, failureOf, NO_USER, spanOf } from "./auth-fixture.ts";
 import { base64, type Door, Failure, type Headers, type Json, methodOf, published, routes } from "./doors.ts";
 import {
   type Case,

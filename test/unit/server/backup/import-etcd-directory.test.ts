@@ -12,16 +12,16 @@ import { takeOver } from "../../../../src/server/backup/index.ts";
 import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
-import { until } from "../../../cluster/harness/index.ts";
-import { findProgram, freePorts, ServerProcess } from "../../../harness/index.ts";
-import { skip, skipIf } from "../../../harness/skip.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { createState, inMemory } from "../../../sim/member.ts";
-import { rocksSkipReason } from "../../../suites/rocks-module.ts";
-import { saying } from "../config/config-world.ts";
-import { ServerWorld } from "../server-world.ts";
-import { backupOf, busyState } from "./backup-world.ts";
+import { rocksSkipReason } from "../../../contract/rocks-module.ts";
+import { until } from "../../../e2e/cluster/harness/index.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { createState, inMemory } from "../../../simulation/members/state-member.ts";
+import { findProgram, freePorts, ServerProcess } from "../../../support/harness/index.ts";
+import { skip, skipIf } from "../../../support/harness/skip.ts";
+import { saying } from "../config/config-fixture.ts";
+import { ServerWorld } from "../server-fixture.ts";
+import { backupOf, busyState } from "./backup-fixture.ts";
 
 const etcdutl = findProgram("etcdutl");
 // Before 3.6 etcdctl restored by itself.

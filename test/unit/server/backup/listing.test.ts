@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../src/lib/bytes.ts";
 import { listBackup } from "../../../../src/server/backup/listing.ts";
-import { backupOf, busyState, fileOf, liveKeys } from "./backup-world.ts";
+import { backupOf, busyState, fileOf, liveKeys } from "./backup-fixture.ts";
 
 describe("The keys of a backup", () => {
   it("are those that are there, in order, however far compaction has come", async () => {

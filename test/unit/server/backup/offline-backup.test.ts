@@ -6,13 +6,13 @@ import { silentLog } from "../../../../src/lib/logger.ts";
 import { backupOfStopped, readStoppedMember } from "../../../../src/server/backup/offline-backup.ts";
 import { inspectBackup } from "../../../../src/server/backup/reader.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
-import { skipIf } from "../../../harness/skip.ts";
-import { memberStateOver } from "../../../sim/member.ts";
-import { rocksSkipReason } from "../../../suites/rocks-module.ts";
-import { saying } from "../config/config-world.ts";
-import { ServerWorld } from "../server-world.ts";
-import { fileOf, joined } from "./backup-world.ts";
-import { StoppedWorld } from "./stopped-world.ts";
+import { rocksSkipReason } from "../../../contract/rocks-module.ts";
+import { memberStateOver } from "../../../simulation/members/state-member.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
+import { saying } from "../config/config-fixture.ts";
+import { ServerWorld } from "../server-fixture.ts";
+import { fileOf, joined } from "./backup-fixture.ts";
+import { StoppedWorld } from "./stopped-fixture.ts";
 
 async function save(world: StoppedWorld, path = "/data") {
   const { fs, clock } = world;

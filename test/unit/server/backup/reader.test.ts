@@ -8,7 +8,7 @@ import { BackupReader, inspectBackup } from "../../../../src/server/backup/reade
 import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
 import { encodeStateChunk } from "../../../../src/server/state/index.ts";
 import { encodeSnapshot, type VersionedRecord } from "../../../../src/server/storage/index.ts";
-import { backupOf, busyState, fileOf, header, joined, liveKeys, note } from "./backup-world.ts";
+import { backupOf, busyState, fileOf, header, joined, liveKeys, note } from "./backup-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 

@@ -19,11 +19,11 @@ import {
   type StateMachine,
 } from "../../../../src/server/state/index.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { createState, inMemory } from "../../../sim/member.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { createState, inMemory } from "../../../simulation/members/state-member.ts";
 import { putRequest, rangeRequest } from "../api/requests.ts";
-import { backupOf, busyState, fileOf, header } from "./backup-world.ts";
+import { backupOf, busyState, fileOf, header } from "./backup-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 const path = "/restored";

@@ -8,10 +8,10 @@ import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { checkDigest } from "../../../../src/server/backup/digest-check.ts";
 import { type BackupReport, inspectBackup } from "../../../../src/server/backup/reader.ts";
 import { saveBackup } from "../../../../src/server/backup/save.ts";
-import { SimFs, type SimFsOptions } from "../../../sim/disk.ts";
-import { createState } from "../../../sim/member.ts";
+import { SimFs, type SimFsOptions } from "../../../simulation/environment/disk.ts";
+import { createState } from "../../../simulation/members/state-member.ts";
 import { putRequest } from "../api/requests.ts";
-import { backupOf, blocksOf, busyState, fileOf } from "./backup-world.ts";
+import { backupOf, blocksOf, busyState, fileOf } from "./backup-fixture.ts";
 
 const path = "/backups/b.snap";
 const old = Buffer.from("an older backup");

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import type { InitialMember, InitialMembers } from "../../../../src/server/config/sections/members.ts";
 import { confChangeType, encodeConfChange } from "../../../../src/server/raft/index.ts";
-import { saying } from "../config/config-world.ts";
+import { saying } from "../config/config-fixture.ts";
 
 const nobody: FetchMembers = () => Promise.reject(new Error("connection refused"));
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
-import { memberStateOver } from "../../../sim/member.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
+import { memberStateOver } from "../../../simulation/members/state-member.ts";
 import { bytes, putOf, rangeOf, yieldTurn } from "../mvcc/store-fixture.ts";
 
 describe("The state of a member on disk", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { markForgottenPast, refuseForgottenPast } from "../../../../src/server/bootstrap/data-loss-marker.ts";
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
-import { StoppedWorld, self } from "../backup/stopped-world.ts";
+import { StoppedWorld, self } from "../backup/stopped-fixture.ts";
 
 describe("A member that was told that it lost its disk", () => {
   let world: StoppedWorld;

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { findMembers } from "../../../../src/cli/cluster/discovery.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 import { type RunningServer, startServer } from "../../../../src/server/server.ts";
-import { ServerWorld } from "../server-world.ts";
+import { ServerWorld } from "../server-fixture.ts";
 
 const token = "t-1";
 const registry = `/_etcd/registry/${token}`;

@@ -6,9 +6,9 @@ import { openByFlags } from "../../../../src/server/bootstrap/first-start.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { type Entry, entryType, type HardState } from "../../../../src/server/raft/index.ts";
 import { DataDir, type MemberIdentity } from "../../../../src/server/storage/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { createState, inMemory } from "../../../sim/member.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { createState, inMemory } from "../../../simulation/members/state-member.ts";
 
 const before: MemberIdentity = { clusterId: 0xc1n, memberId: 0x51n };
 const flagged: MemberIdentity = { clusterId: 0xc2n, memberId: 0x52n };

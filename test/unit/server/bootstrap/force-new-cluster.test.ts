@@ -6,8 +6,8 @@ import type { MemberStorage } from "../../../../src/server/bootstrap/open-storag
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { confChangeType, encodeConfChange, entryType } from "../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../src/server/state/index.ts";
-import { others, StoppedWorld, self } from "../backup/stopped-world.ts";
-import { saying } from "../config/config-world.ts";
+import { others, StoppedWorld, self } from "../backup/stopped-fixture.ts";
+import { saying } from "../config/config-fixture.ts";
 
 const nobody: FetchMembers = () => Promise.reject(new Error("connection refused"));
 

@@ -8,11 +8,11 @@ import {
 } from "../../../../src/server/bootstrap/open-storage.ts";
 import { type Entry, emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
 import type { StateMachine } from "../../../../src/server/state/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { applyTo, createState, digestOf, inMemory } from "../../../sim/member.ts";
-import { saying } from "../config/config-world.ts";
-import { putRequest } from "../node/node-world.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { applyTo, createState, digestOf, inMemory } from "../../../simulation/members/state-member.ts";
+import { saying } from "../config/config-fixture.ts";
+import { putRequest } from "../node/node-fixture.ts";
 
 const fresh = { clusterId: 0xc1n, memberId: 0x51n };
 const metadata = { index: 3, term: 1, confState: { ...emptyConfState, voters: [fresh.memberId] } };

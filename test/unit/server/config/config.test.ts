@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../src/lib/limits.ts";
 import { serveFlags } from "../../../../src/server/config/flags/flags.ts";
-import { load, saying } from "./config-world.ts";
+import { load, saying } from "./config-fixture.ts";
 
 describe("The configuration", () => {
   it("without any flag serves 127.0.0.1:2379 with data in default.metastore", () => {

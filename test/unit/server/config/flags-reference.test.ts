@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { flagsReference } from "../../../../scripts/flags-reference.ts";
 
-describe("docs/FLAGS.md", () => {
+describe("docs/reference/server-flags.md", () => {
   it("is what the code says", () => {
-    const path = new URL("../../../../docs/FLAGS.md", import.meta.url);
+    const path = new URL("../../../../docs/reference/server-flags.md", import.meta.url);
     assert.equal(readFileSync(path, "utf8"), flagsReference());
   });
 });

@@ -5,7 +5,7 @@ import { silentLog } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FailpointConfig } from "../../../../src/server/config/index.ts";
 import { openFailpoints } from "../../../../src/server/failpoints/open.ts";
-import { freePorts } from "../../../harness/index.ts";
+import { freePorts } from "../../../support/harness/index.ts";
 
 const open = (config: FailpointConfig) => openFailpoints(config, new SystemClock(), createPrng(1), silentLog);
 

@@ -1,6 +1,6 @@
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { Failpoints } from "../../../../src/server/failpoints/failpoints.ts";
-import { SimClock } from "../../../sim/clock.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
 
 export function createFailpoints(): {
   failpoints: Failpoints;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { skipIf } from "../../../harness/skip.ts";
-import { ServerWorld } from "../server-world.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
+import { ServerWorld } from "../server-fixture.ts";
 
 describe("--audit-log", () => {
   let world: ServerWorld;

@@ -8,7 +8,7 @@ import {
   type ServerLog,
   type ServerLogOptions,
 } from "../../../../src/server/logging/logger.ts";
-import { skipIf } from "../../../harness/skip.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 function recorded(options: Partial<ServerLogOptions> = {}): { log: ServerLog; lines: string[] } {
   const lines: string[] = [];

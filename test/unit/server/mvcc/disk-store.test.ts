@@ -5,10 +5,10 @@ import type { WatchEvent } from "../../../../src/server/mvcc/types.ts";
 import { DiskEngine, keysLoadedMin, MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { watchCatchUpLimits } from "../../../../src/server/watch/catch-up.ts";
 import { WatchHub } from "../../../../src/server/watch/hub.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { PlainDiskDatabase } from "../storage/disk/plain-disk-database.ts";
-import { createRequest } from "../watch/watch-world.ts";
+import { createRequest } from "../watch/watch-fixture.ts";
 import {
   bytes,
   codeOfLater,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { DiskEngine, MemoryEngine } from "../../../../src/server/storage/index.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { deleteOf, putOf, rangeOf, StoreDriver, yieldTurn } from "./store-fixture.ts";
 
 const all = rangeOf("\0", { rangeEnd: "\0" });

@@ -1,4 +1,4 @@
-import { engineSuite } from "../../../suites/engine-suite.ts";
+import { engineSuite } from "../../../contract/engine-suite.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
 
 engineSuite("LoadingEngine", createLoadingEngine, 100);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { DiskEngine, MemoryEngine } from "../../../../src/server/storage/index.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
-import type { EngineUnderTest } from "../../../suites/engine-suite.ts";
-import { storeSuite } from "../../../suites/store-suite.ts";
+import type { EngineUnderTest } from "../../../contract/engine-suite.ts";
+import { storeSuite } from "../../../contract/store-suite.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
 import { yieldTurn } from "./store-fixture.ts";
 

@@ -1,6 +1,6 @@
 import { strict as assert } from "node:assert";
 import { RecordEvents } from "../../../../src/server/mvcc/watch-events.ts";
-import { bytes, ModelSource } from "../watch/watch-world.ts";
+import { bytes, ModelSource } from "../watch/watch-fixture.ts";
 
 describe("RecordEvents", () => {
   it("makes each of its two events once", () => {

@@ -17,10 +17,10 @@ import {
   encodePeerUrls,
   type ProposedCommand,
 } from "../../../../src/server/state/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { createState, digestOf } from "../../../sim/member.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { rangeRequest } from "../api/requests.ts";
-import { putRequest } from "./node-world.ts";
+import { putRequest } from "./node-fixture.ts";
 
 const run = { proposer: 1n, runId: 7 };
 

@@ -8,11 +8,11 @@ import { DurableState } from "../../../../src/server/node/durable-state.ts";
 import { MemberChanges } from "../../../../src/server/node/membership/member-changes.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import type { DiskEngine, EngineSeal, SideChange } from "../../../../src/server/storage/index.ts";
-import { randomCommands } from "../../../sim/commands.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
-import { createState, startMember } from "../../../sim/member.ts";
-import { NodeWorld, SlowClock } from "./node-world.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
+import { createState, startMember } from "../../../simulation/members/state-member.ts";
+import { randomCommands } from "../../../simulation/workload/commands.ts";
+import { NodeWorld, SlowClock } from "./node-fixture.ts";
 
 /** Two members that get the same commands: one has its records in memory, the other on disk. */
 async function twins(seed: number): Promise<{ readonly memory: NodeWorld; readonly disk: NodeWorld }> {

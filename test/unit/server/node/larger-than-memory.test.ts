@@ -7,9 +7,9 @@ import { Applier } from "../../../../src/server/node/applier.ts";
 import { entryType } from "../../../../src/server/raft/index.ts";
 import { type Command, encodeCommand, StateMachine } from "../../../../src/server/state/index.ts";
 import { DiskEngine } from "../../../../src/server/storage/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
-import { createState, digestOf } from "../../../sim/member.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
+import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { compareOf, deleteOf, op, putOf, txnOf, yieldTurn } from "../mvcc/store-fixture.ts";
 
 /** The keys have eight times what one answer may take, and sixteen times what is loaded at once. */

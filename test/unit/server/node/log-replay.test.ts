@@ -3,9 +3,9 @@ import { silentLog } from "../../../../src/lib/logger.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { type Entry, entryType } from "../../../../src/server/raft/index.ts";
 import { encodeCommand } from "../../../../src/server/state/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { createState } from "../../../sim/member.ts";
-import { putRequest } from "./node-world.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { createState } from "../../../simulation/members/state-member.ts";
+import { putRequest } from "./node-fixture.ts";
 
 const entries = Array.from({ length: 2_500 }, (_, i): Entry => {
   const command = { kind: "put", request: putRequest(`k${i}`, "v") } as const;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { NodeObserver } from "../../../../src/server/node/index.ts";
-import { NodeWorld } from "./node-world.ts";
+import { NodeWorld } from "./node-fixture.ts";
 
 /** Writes down what it is told, without durations. */
 class RecordingObserver implements NodeObserver {

@@ -15,8 +15,8 @@ import {
   encodeMemberChange,
   encodePeerUrls,
 } from "../../../../src/server/state/index.ts";
-import { simIdentity } from "../../../sim/member.ts";
-import { NodeWorld } from "./node-world.ts";
+import { simIdentity } from "../../../simulation/members/state-member.ts";
+import { NodeWorld } from "./node-fixture.ts";
 import { message, ScriptedNetwork } from "./scripted-network.ts";
 
 const ID = simIdentity.memberId;

@@ -4,9 +4,9 @@ import { runInNewContext } from "node:vm";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { alarmCostBytes, leaseCostBytes } from "../../../../src/server/mvcc/index.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { digestOf, simIdentity } from "../../../sim/member.ts";
-import { NodeWorld } from "./node-world.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { digestOf, simIdentity } from "../../../simulation/members/state-member.ts";
+import { NodeWorld } from "./node-fixture.ts";
 
 const stopped = { name: "RequestError", message: "etcdserver: server stopped" };
 

@@ -21,7 +21,7 @@ import {
   type ReadState,
   type SnapshotMetadata,
 } from "../../../../src/server/raft/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
 
 const ID = 7n;
 

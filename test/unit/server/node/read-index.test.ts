@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ReadQueue } from "../../../../src/server/node/read-index.ts";
-import { SimClock } from "../../../sim/clock.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();

@@ -5,8 +5,8 @@ import type { NodeOptions } from "../../../../src/server/node/index.ts";
 import { assertReceivable, snapshotSizeCheck } from "../../../../src/server/node/store-capacity.ts";
 import { decodeStateChunk } from "../../../../src/server/state/index.ts";
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
-import { SimDiskDatabase } from "../../../sim/disk-database.ts";
-import { NodeWorld } from "./node-world.ts";
+import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
+import { NodeWorld } from "./node-fixture.ts";
 
 const memory = {
   storeBytes: 100_000,

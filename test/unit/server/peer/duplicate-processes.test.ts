@@ -12,7 +12,7 @@ import {
   streamRequest,
   type TestMember,
   until,
-} from "./peer-world.ts";
+} from "./peer-fixture.ts";
 
 const NOWHERE = "http://127.0.0.1:1";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { PeerNetwork } from "../../../../src/server/node/index.ts";
-import { describePeerNetwork } from "../../../suites/peer-network-suite.ts";
-import { PeerWorld, type TestMember, until } from "./peer-world.ts";
+import { describePeerNetwork } from "../../../contract/peer-network-suite.ts";
+import { PeerWorld, type TestMember, until } from "./peer-fixture.ts";
 
 describePeerNetwork("The network over sockets", async () => {
   const world = new PeerWorld();

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { unknownPast } from "../../../../src/server/node/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-world.ts";
+import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-fixture.ts";
 
 const past = (
   clusterMark: string,

@@ -13,7 +13,7 @@ import {
   streamRequest,
   type TestMember,
   until,
-} from "./peer-world.ts";
+} from "./peer-fixture.ts";
 
 describe("The listener for peers", () => {
   const world = new PeerWorld();

@@ -10,7 +10,7 @@ import {
   stateOf,
   type TestMember,
   until,
-} from "./peer-world.ts";
+} from "./peer-fixture.ts";
 
 describe("A member whose membership is out of date", () => {
   const world = new PeerWorld();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-world.ts";
+import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-fixture.ts";
 
 const textsOf = (member: TestMember, text: string): string[] =>
   member.log.lines.filter((line) => line.message === text).map(({ fields }) => String(fields["reason"]));

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Directive, formatDirectives, parseDirectives } from "../../../traces/directives.ts";
-import { quote } from "../../../traces/printing.ts";
-import { runTraces } from "../../../traces/run-traces.ts";
-import { describeDifference, runTraceFile, type TraceResult } from "../../../traces/trace-file.ts";
+import { type Directive, formatDirectives, parseDirectives } from "../../../raft-traces/directives.ts";
+import { quote } from "../../../raft-traces/printing.ts";
+import { runTraces } from "../../../raft-traces/run-traces.ts";
+import { describeDifference, runTraceFile, type TraceResult } from "../../../raft-traces/trace-file.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "metastore-traces-"));
 after(() => rmSync(folder, { recursive: true }));

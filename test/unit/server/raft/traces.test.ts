@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
-import { skip } from "../../../harness/skip.ts";
-import { describeDifference, runTraceFile, traceFilesBelow } from "../../../traces/trace-file.ts";
+import { describeDifference, runTraceFile, traceFilesBelow } from "../../../raft-traces/trace-file.ts";
+import { skip } from "../../../support/harness/skip.ts";
 
 const root = fileURLToPath(new URL("../../../../", import.meta.url));
-const ours = join(root, "test", "scripts", "raft");
+const ours = join(root, "test/raft-traces/testdata");
 const publicTraces = process.env["METASTORE_RAFT_TRACES"] ?? join(root, "..", "shared", "raft", "testdata");
 
 function pass(folder: string): void {

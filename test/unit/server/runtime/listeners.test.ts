@@ -19,12 +19,12 @@ import { authChange } from "../../../../src/server/auth/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
 import { type Listeners, openListeners } from "../../../../src/server/runtime/listeners.ts";
 import { openMemberTls } from "../../../../src/server/secrets/member-tls.ts";
-import { freePorts } from "../../../harness/ports.ts";
-import { skipIf } from "../../../harness/skip.ts";
-import { authority, certificate } from "../../tls/tls-world.ts";
+import { freePorts } from "../../../support/harness/ports.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
+import { authority, certificate } from "../../tls/tls-fixture.ts";
 import { FakeNode } from "../api/fake-node.ts";
-import { load } from "../config/config-world.ts";
-import { tlsFile } from "../server-world.ts";
+import { load } from "../config/config-fixture.ts";
+import { tlsFile } from "../server-fixture.ts";
 
 const everyPort = "http://127.0.0.1:0";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { silentLog } from "../../../../src/lib/logger.ts";
 import { QuotaMark } from "../../../../src/server/runtime/quota-marker.ts";
-import { SimFs } from "../../../sim/disk.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const path = "/quota-full";
 

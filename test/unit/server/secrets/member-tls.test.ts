@@ -9,15 +9,15 @@ import { join } from "node:path";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
-import { freePorts } from "../../../harness/index.ts";
+import { freePorts } from "../../../support/harness/index.ts";
 import {
   authority,
   canRenegotiate,
   certificate,
   requireOpenssl,
   revocationList,
-} from "../../tls/tls-world.ts";
-import { ServerWorld, tlsFile } from "../server-world.ts";
+} from "../../tls/tls-fixture.ts";
+import { ServerWorld, tlsFile } from "../server-fixture.ts";
 
 describe("A member with --auto-tls and --peer-auto-tls", () => {
   const world = new ServerWorld();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
-import { RecordingLog } from "../peer/peer-world.ts";
+import { RecordingLog } from "../peer/peer-fixture.ts";
 
 describe("A self-signed certificate", () => {
   const root = mkdtempSync(join(tmpdir(), "metastore-self-signed-"));

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import type { TlsFiles } from "../../../../src/server/config/index.ts";
 import { loadTlsFiles, tlsMaterialOf } from "../../../../src/server/secrets/tls-files.ts";
 import type { TlsMaterial } from "../../../../src/tls/index.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { saying } from "../config/config-world.ts";
-import { tlsFile } from "../server-world.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { saying } from "../config/config-fixture.ts";
+import { tlsFile } from "../server-fixture.ts";
 
 describe("The files of TLS", () => {
   const cert = readFileSync(tlsFile("cert"));

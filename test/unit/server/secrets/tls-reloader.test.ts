@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { setImmediate as turnEnd } from "node:timers/promises";
 import { WatchedTls } from "../../../../src/server/secrets/tls-reloader.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
-import { SimClock } from "../../../sim/clock.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { certificate } from "../../tls/tls-world.ts";
-import { RecordingLog } from "../peer/peer-world.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { certificate } from "../../tls/tls-fixture.ts";
+import { RecordingLog } from "../peer/peer-fixture.ts";
 
 describe("Certificates that are replaced while a member runs", () => {
   const rules = { isClientCertRequired: false };

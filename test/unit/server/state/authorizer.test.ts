@@ -6,7 +6,7 @@ import { type ErrorName, RequestError } from "../../../../src/lib/errors.ts";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../../../src/server/auth/index.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
-import { createState } from "../../../sim/member.ts";
+import { createState } from "../../../simulation/members/state-member.ts";
 
 /** So many pairs of a command and what its caller was granted; ACCESS_PAIRS=1000000 for a long run. */
 const PAIRS = Number(process.env["ACCESS_PAIRS"] ?? 20_000);

@@ -7,7 +7,7 @@ import {
   encodeStateChunk,
 } from "../../../../src/server/state/index.ts";
 import { dataDirFormats } from "../../../../src/server/storage/index.ts";
-import { createState } from "../../../sim/member.ts";
+import { createState } from "../../../simulation/members/state-member.ts";
 
 describe("cluster version", () => {
   it("is the first one until the log names another, and never goes back", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Compare, RequestOp, TxnRequest, TxnResponse } from "../../../../src/codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
-import { createState, digestOf } from "../../../sim/member.ts";
+import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 
 const KEYS = 1_200;
 const bytes = (text: string): ByteString => text as ByteString;

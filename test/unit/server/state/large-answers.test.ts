@@ -3,7 +3,7 @@ import type { DeleteRangeResponse } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
-import { createState, digestOf } from "../../../sim/member.ts";
+import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 
 const bytes = (text: string): ByteString => text as ByteString;
 const VALUE_BYTES = 1_048_576;

@@ -12,7 +12,7 @@ import {
   encodePeerUrls,
   pastInLog,
 } from "../../../../src/server/state/index.ts";
-import { createState } from "../../../sim/member.ts";
+import { createState } from "../../../simulation/members/state-member.ts";
 
 const id = { proposer: 1n, runId: 50, sequence: 1 };
 const normal = (index: number, data: Uint8Array): Entry => ({ term: 2, index, type: entryType.normal, data });

@@ -7,8 +7,8 @@ import { areKeysNow, Store } from "../../../../src/server/mvcc/index.ts";
 import { confChangeType } from "../../../../src/server/raft/index.ts";
 import { type Command, encodePeerUrls, StateMachine } from "../../../../src/server/state/index.ts";
 import type { Want } from "../../../../src/server/storage/index.ts";
-import { randomCommands } from "../../../sim/commands.ts";
-import { applyTo, createState, digestOf } from "../../../sim/member.ts";
+import { applyTo, createState, digestOf } from "../../../simulation/members/state-member.ts";
+import { randomCommands } from "../../../simulation/workload/commands.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
 
 function put(key: string, value = "v", lease = 0n): Command & { kind: "put" } {

@@ -12,9 +12,9 @@ import {
   type MemberPaths,
   openWal,
 } from "../../../../src/server/storage/index.ts";
-import { skipIf } from "../../../harness/skip.ts";
-import { SimFs } from "../../../sim/disk.ts";
-import { identity, logWorld, salt } from "./wal/wal-world.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
+import { identity, logWorld, salt } from "./wal/wal-fixture.ts";
 
 const path = "/var/store";
 

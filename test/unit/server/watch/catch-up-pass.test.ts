@@ -2,7 +2,7 @@ import { strict as assert } from "node:assert";
 import { type WatchCreateRequest, watchFilter } from "../../../../src/codec/index.ts";
 import { OPEN_END } from "../../../../src/lib/bytes.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { bytes, createRequest, WatchWorld } from "./watch-world.ts";
+import { bytes, createRequest, WatchWorld } from "./watch-fixture.ts";
 
 function revisionsOf(
   deliveries: readonly { events: readonly { event: { kv: { modRevision: number } } }[] }[],

@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
 import { OPEN_END } from "../../../../src/lib/bytes.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { bytes, createRequest, LateSource, WatchWorld } from "./watch-world.ts";
+import { bytes, createRequest, LateSource, WatchWorld } from "./watch-fixture.ts";
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 

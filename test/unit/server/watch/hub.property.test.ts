@@ -1,5 +1,5 @@
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
-import { watchHubSuite } from "../../../suites/watch-hub-suite.ts";
+import { watchHubSuite } from "../../../contract/watch-hub-suite.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
 
 const runs = Number(process.env["WATCH_PROPERTY_RUNS"] ?? 400);

@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
 import { OPEN_END } from "../../../../src/lib/bytes.ts";
 import { asSeen } from "../mvcc/as-seen.ts";
-import { bytes, createRequest, describeEvents, WatchWorld } from "./watch-world.ts";
+import { bytes, createRequest, describeEvents, WatchWorld } from "./watch-fixture.ts";
 
 describe("WatchHub: events (A4)", () => {
   it("gives a put as the whole key value and a deletion as key and revision only", () => {

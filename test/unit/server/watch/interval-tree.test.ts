@@ -4,7 +4,7 @@ import { inRange } from "../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { KeyInterval } from "../../../../src/server/storage/index.ts";
 import { WatchIntervalTree } from "../../../../src/server/watch/interval-tree.ts";
-import { bytes } from "./watch-world.ts";
+import { bytes } from "./watch-fixture.ts";
 
 const letter = fc.constantFrom("a", "b", "c", "d", "e", "ab", "bb");
 const range: fc.Arbitrary<KeyInterval> = fc

@@ -10,7 +10,7 @@ import {
   ManualClock,
   RecordingSink,
   WatchWorld,
-} from "./watch-world.ts";
+} from "./watch-fixture.ts";
 
 const catchUp = { ...watchCatchUpLimits, handedOutRecordsMax: 2, stepsPerTimeCheck: 1 };
 

@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
 import { limits } from "../../../../src/lib/limits.ts";
 import { PreviousValues } from "../../../../src/server/watch/previous-values.ts";
-import { bytes, ModelSource } from "./watch-world.ts";
+import { bytes, ModelSource } from "./watch-fixture.ts";
 
 describe("PreviousValues", () => {
   it("gives so many bytes of each revision, and then nothing more of it", () => {

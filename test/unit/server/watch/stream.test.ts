@@ -11,7 +11,7 @@ import {
   ManualClock,
   RecordingSink,
   WatchWorld,
-} from "./watch-world.ts";
+} from "./watch-fixture.ts";
 
 function answer(fields: Partial<WatchDelivery>): WatchDelivery {
   return {

@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
 import { RecordEvents } from "../../../../src/server/mvcc/index.ts";
 import { WatchBatch } from "../../../../src/server/watch/watch-batch.ts";
-import { ModelSource } from "./watch-world.ts";
+import { ModelSource } from "./watch-fixture.ts";
 
 describe("WatchBatch", () => {
   it("takes each event once, whoever brings it, and tells the last revision from those before", () => {

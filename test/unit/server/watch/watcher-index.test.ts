@@ -4,7 +4,7 @@ import type { Watcher } from "../../../../src/server/watch/watcher.ts";
 import { createWatchOptions } from "../../../../src/server/watch/watcher.ts";
 import type { WatchGroup } from "../../../../src/server/watch/watcher-index.ts";
 import { WatchIndex } from "../../../../src/server/watch/watcher-index.ts";
-import { bytes } from "./watch-world.ts";
+import { bytes } from "./watch-fixture.ts";
 
 function createWatcher(start: string, end: string): Watcher {
   return {

@@ -13,7 +13,7 @@ import type {
 } from "../database.ts";
 import { lowerCompactionPriority } from "./rocks-threads.ts";
 
-/** The binding: an optional dependency, of exactly this version (docs/adr/0001-rocksdb-binding.md). */
+/** The binding: an optional dependency, of exactly this version (docs/internals/adr/0001-rocksdb-binding.md). */
 export const rocksPackage = { name: "rocksdb-native", version: "3.18.1" } as const;
 
 /** What we use of rocksdb-native, which brings no types. */

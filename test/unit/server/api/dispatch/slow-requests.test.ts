@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { grpcCode } from "../../../../../src/lib/errors.ts";
 import { type LogFields, silentLog } from "../../../../../src/lib/logger.ts";
 import { tellingSlowRequests } from "../../../../../src/server/api/dispatch/slow-requests.ts";
-import { ManualClock } from "../../watch/watch-world.ts";
+import { ManualClock } from "../../watch/watch-fixture.ts";
 
 describe("Slow requests", () => {
   it("are told with what they were, ten a second at most, and streams are none", () => {

@@ -3,7 +3,7 @@ import { Duplex } from "node:stream";
 import { setImmediate as turnEnd } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
 import { WireTransport } from "../../../../../src/server/api/grpc/grpc-server.ts";
-import { transportOptions } from "../../../../suites/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-suite.ts";
 
 const AT_A_TIME = 4;
 const TURNS = 1_600;

@@ -17,8 +17,8 @@ import type {
   ServerStream,
   TransportOptions,
 } from "../../../../../src/server/api/transport/transport.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { frame, settings, uint32 } from "../../../../wire/http2-frames.ts";
+import { frame, settings, uint32 } from "../../../../protocol/http2-frames.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { string } from "./reference-encoder.ts";
 
 export interface Frame {
@@ -174,7 +174,7 @@ export class FramePeer {
   }
 }
 
-export { frame as frameOf, uint32, windowUpdate } from "../../../../wire/http2-frames.ts";
+export { frame as frameOf, uint32, windowUpdate } from "../../../../protocol/http2-frames.ts";
 
 export function settingsFrame(pairs: readonly (readonly [id: number, value: number])[] = []): Buffer {
   return settings(...pairs);

@@ -18,9 +18,9 @@ import { ConnectionRoom } from "../../../../../src/server/api/transport/connecti
 import { unreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { CallContext, MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import type { CertifiedKey } from "../../../../../src/tls/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { describeTransport, transportOptions } from "../../../../suites/transport-suite.ts";
-import { authority, certificate } from "../../../tls/tls-world.ts";
+import { describeTransport, transportOptions } from "../../../../contract/transport-suite.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { authority, certificate } from "../../../tls/tls-fixture.ts";
 
 const run = promisify(execFile);
 
@@ -198,7 +198,7 @@ class StillClock extends SystemClock {
 describe("Our own HTTP/2, beside a peer that breaks the protocol on connection after connection", () => {
   const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
   const tlsFile = (name: string): Buffer =>
-    readFileSync(new URL(`../../../../suites/tls/${name}`, import.meta.url));
+    readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));
   const cases = {
     "with frames that nobody may send": Buffer.concat([PREFACE, settings, Buffer.alloc(9, 0xff)]),
     "by going away in the middle of a frame": Buffer.concat([PREFACE, settings.subarray(0, 5)]),

@@ -10,7 +10,7 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
 import { unreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
-import { transportOptions } from "../../../../suites/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-suite.ts";
 import { until } from "../fake-call.ts";
 
 /** What is looked at every five seconds is looked at every 100 ms, so a peer that is busy for so long counts as gone. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { reservedPaths } from "../../../../../src/server/api/http/app.ts";
-import { HttpWorld } from "./http-world.ts";
+import { HttpWorld } from "./http-fixture.ts";
 
 describe("The HTTP app", () => {
   const worlds: HttpWorld[] = [];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { HttpWorld } from "./http-world.ts";
+import { HttpWorld } from "./http-fixture.ts";
 
 describe("Cross-origin headers", () => {
   let world: HttpWorld | undefined;

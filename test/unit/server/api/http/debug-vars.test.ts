@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { HttpWorld } from "./http-world.ts";
+import { HttpWorld } from "./http-fixture.ts";
 
 describe("GET /debug/vars", () => {
   it("tells of memory and of raft in the names of Go's expvar, on the client port alone", async () => {

@@ -6,7 +6,7 @@ import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLog } from "../../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
 import { FakeNode } from "../fake-node.ts";
-import { HealthRecorder, HttpWorld } from "./http-world.ts";
+import { HealthRecorder, HttpWorld } from "./http-fixture.ts";
 
 describe("GET /health", () => {
   let world: HttpWorld;

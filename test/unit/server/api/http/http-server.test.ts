@@ -10,7 +10,7 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLog } from "../../../../../src/lib/logger.ts";
 import { HttpEndpoint, type HttpEndpointOptions } from "../../../../../src/server/api/http/index.ts";
 import type { ConnectionRoom } from "../../../../../src/server/api/transport/connection-limiter.ts";
-import { HttpWorld } from "./http-world.ts";
+import { HttpWorld } from "./http-fixture.ts";
 
 const quick = { headersMs: 150, requestMs: 300, checkMs: 50, idleMs: 1_000 };
 
@@ -250,7 +250,7 @@ describe("An HTTP endpoint without room for more connections", () => {
 
 describe("An HTTPS endpoint", () => {
   const fixture = (name: string): Buffer =>
-    readFileSync(new URL(`../../../../suites/tls/${name}`, import.meta.url));
+    readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));
 
   it("serves over TLS and warns of failed handshakes", async () => {
     const warnings: string[] = [];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { HttpWorld } from "./http-world.ts";
+import { HttpWorld } from "./http-fixture.ts";
 
 /** What browsers send. */
 const browser = { accept: "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8" };

@@ -13,7 +13,7 @@ import {
   metricsConnectionsMax,
 } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import type { MethodTable } from "../../../../../src/server/api/transport/transport.ts";
-import { transportOptions } from "../../../../suites/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-suite.ts";
 
 describe("The room for connections of clients", () => {
   const warnings: string[] = [];

@@ -7,11 +7,11 @@ import type { Duplex } from "node:stream";
 import { setTimeout as sleep, setImmediate as turnEnd } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import { Listeners } from "../../../../../src/server/api/transport/listener.ts";
-import { transportOptions } from "../../../../suites/transport-suite.ts";
-import { abandonHandshake } from "../../../tls/tls-world.ts";
+import { transportOptions } from "../../../../contract/transport-suite.ts";
+import { abandonHandshake } from "../../../tls/tls-fixture.ts";
 
 const tlsFile = (name: string): Buffer =>
-  readFileSync(new URL(`../../../../suites/tls/${name}`, import.meta.url));
+  readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));
 
 describe("The listener of a TLS port", () => {
   const cert = tlsFile("localhost.cert.pem");

@@ -10,8 +10,8 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLog } from "../../../../../src/lib/logger.ts";
 import { ConnectionRoom, EarlyPort } from "../../../../../src/server/api/index.ts";
 import { startServer } from "../../../../../src/server/server.ts";
-import { freePorts } from "../../../../harness/ports.ts";
-import { ServerWorld, tlsFile } from "../../server-world.ts";
+import { freePorts } from "../../../../support/harness/ports.ts";
+import { ServerWorld, tlsFile } from "../../server-fixture.ts";
 
 /** A connection to a port that is about to be open. */
 async function reach(port: number): Promise<Socket> {

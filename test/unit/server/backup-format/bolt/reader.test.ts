@@ -10,8 +10,8 @@ import {
   writePageHeader,
 } from "../../../../../src/server/backup-format/bolt/layout.ts";
 import { PageRun } from "../../../../../src/server/backup-format/bolt/page-run.ts";
-import { joined } from "../../backup/backup-world.ts";
-import { pairsIn, sourceOf } from "./bolt-world.ts";
+import { joined } from "../../backup/backup-fixture.ts";
+import { pairsIn, sourceOf } from "./bolt-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 const RUN_BYTES_MAX = 1 << 18;

@@ -7,8 +7,8 @@ import {
   encodeBolt,
 } from "../../../../../src/server/backup-format/bolt/index.ts";
 import { PAGE_BYTES } from "../../../../../src/server/backup-format/bolt/layout.ts";
-import { joined } from "../../backup/backup-world.ts";
-import { pairsIn, sourceOf } from "./bolt-world.ts";
+import { joined } from "../../backup/backup-fixture.ts";
+import { pairsIn, sourceOf } from "./bolt-fixture.ts";
 
 type Pairs = readonly (readonly [key: string, value: string])[];
 

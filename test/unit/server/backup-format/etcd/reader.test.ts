@@ -10,8 +10,8 @@ import { EtcdReader } from "../../../../../src/server/backup-format/etcd/index.t
 import { encodeRevision, encodeUint64 } from "../../../../../src/server/backup-format/etcd/schema.ts";
 import { encodeLease, encodeOrigin } from "../../../../../src/server/backup-format/etcd/values.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../../../../src/server/state/index.ts";
-import { joined } from "../../backup/backup-world.ts";
-import { sourceOf } from "../bolt/bolt-world.ts";
+import { joined } from "../../backup/backup-fixture.ts";
+import { sourceOf } from "../bolt/bolt-fixture.ts";
 
 type Buckets = Record<string, readonly (readonly [key: string | Buffer, value: string | Buffer])[]>;
 

@@ -7,10 +7,10 @@ import { BoltReader } from "../../../../../src/server/backup-format/bolt/index.t
 import { authBuckets, authRecordsOf } from "../../../../../src/server/backup-format/etcd/auth.ts";
 import { encodeBackup } from "../../../../../src/server/backup-format/etcd/index.ts";
 import type { StateMachine } from "../../../../../src/server/state/index.ts";
-import { createState } from "../../../../sim/member.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 import { putRequest } from "../../api/requests.ts";
-import { backupOf, busyState, header, joined, note } from "../../backup/backup-world.ts";
-import { pairsIn, sourceOf } from "../bolt/bolt-world.ts";
+import { backupOf, busyState, header, joined, note } from "../../backup/backup-fixture.ts";
+import { pairsIn, sourceOf } from "../bolt/bolt-fixture.ts";
 
 async function bucketsOf(state: StateMachine): Promise<(name: string) => Promise<[string, string][]>> {
   const view = state.openView();

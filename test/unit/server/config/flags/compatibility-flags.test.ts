@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { acceptedFlags } from "../../../../../src/server/config/flags/compatibility-flags.ts";
 import type { FlagSpec } from "../../../../../src/server/config/flags/flag-spec.ts";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
 function otherThanDefault(flag: FlagSpec): string {
   switch (flag.type) {

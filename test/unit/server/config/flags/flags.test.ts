@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { serveFlags } from "../../../../../src/server/config/flags/flags.ts";
 import { isDefault, parseChoice } from "../../../../../src/server/config/parse/values.ts";
-import { load } from "../config-world.ts";
+import { load } from "../config-fixture.ts";
 
 describe("The table of flags", () => {
   it("names each flag once", () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
-const sample = new URL("../../../../etcd-suites/etcd.conf.yml.sample", import.meta.url);
+const sample = new URL("../../../../compatibility/etcd-suites/etcd.conf.yml.sample", import.meta.url);
 
 const loadFile = (text: string) => load({ flags: { "config-file": "c.yml" }, files: { "c.yml": text } });
 

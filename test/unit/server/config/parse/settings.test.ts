@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Settings } from "../../../../../src/server/config/parse/settings.ts";
-import { saying } from "../config-world.ts";
+import { saying } from "../config-fixture.ts";
 
 describe("Settings", () => {
   const settings = new Settings(new Map([["name", { text: "n", source: "ETCD_NAME" }]]));

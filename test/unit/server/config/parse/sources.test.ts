@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { environmentNames } from "../../../../../src/server/config/flags/flag-spec.ts";
 import { serveFlags } from "../../../../../src/server/config/flags/flags.ts";
 import { resolveValues } from "../../../../../src/server/config/parse/sources.ts";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
 const noFiles = (): string => {
   throw new Error("no files");

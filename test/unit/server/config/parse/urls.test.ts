@@ -8,7 +8,7 @@ import {
   parseInitialCluster,
   parseListenUrls,
 } from "../../../../../src/server/config/parse/urls.ts";
-import { saying } from "../config-world.ts";
+import { saying } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 

@@ -8,7 +8,7 @@ import {
   parseInteger,
   parseList,
 } from "../../../../../src/server/config/parse/values.ts";
-import { saying } from "../config-world.ts";
+import { saying } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Settings } from "../../../../../src/server/config/parse/settings.ts";
 import { authenticationOf } from "../../../../../src/server/config/sections/authentication.ts";
-import { saying } from "../config-world.ts";
+import { saying } from "../config-fixture.ts";
 
 const read = (flags: Readonly<Record<string, string>>) =>
   authenticationOf(

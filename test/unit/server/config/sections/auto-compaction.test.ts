@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseAutoCompaction } from "../../../../../src/server/config/sections/auto-compaction.ts";
-import { saying } from "../config-world.ts";
+import { saying } from "../config-fixture.ts";
 
 const parse = (mode: string, text: string) => parseAutoCompaction(mode, { text, source: "--x" });
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createSecureContext } from "node:tls";
 import { opensslCiphers } from "../../../../../src/server/config/sections/cipher-suites.ts";
-import { saying } from "../config-world.ts";
+import { saying } from "../config-fixture.ts";
 
 describe("The cipher suites of --cipher-suites", () => {
   it("are all known to Node, by the names of OpenSSL and in the order given, with those of TLS 1.3", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
 describe("When members are compared", () => {
   it("is never, unless somebody asks for it, as with etcd", () => {

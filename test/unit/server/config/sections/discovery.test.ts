@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
 const flags = { "discovery-endpoints": "http://a:1,b:2", "discovery-token": "t" };
 

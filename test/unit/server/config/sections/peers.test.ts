@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
 describe("How a member speaks with the others", () => {
   it("has etcd's defaults", () => {

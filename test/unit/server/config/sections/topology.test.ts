@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { clientUrlsOf } from "../../../../../src/server/config/sections/topology.ts";
-import { load, saying } from "../config-world.ts";
+import { load, saying } from "../config-fixture.ts";
 
 describe("Who the member is and where it listens", () => {
   it("takes the name from --id unless there is a --name", () => {

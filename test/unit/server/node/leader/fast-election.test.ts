@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { LeaderLoss } from "../../../../../src/server/node/leader/fast-election.ts";
 import { emptyConfState, type RawNode, role } from "../../../../../src/server/raft/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const TURN_MS = 100;
 

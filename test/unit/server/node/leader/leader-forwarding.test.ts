@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type ErrorName, RequestError } from "../../../../../src/lib/errors.ts";
 import { LeaderOnly } from "../../../../../src/server/node/leader/leader-forwarding.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();

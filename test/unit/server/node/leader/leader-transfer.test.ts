@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { LeaderTransfer } from "../../../../../src/server/node/leader/leader-transfer.ts";
 import { confChangeType, type RawNode } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { createState } from "../../../../sim/member.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 function setUp() {
   const clock = new SimClock();

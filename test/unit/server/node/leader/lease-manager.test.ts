@@ -6,8 +6,8 @@ import { silentLog } from "../../../../../src/lib/logger.ts";
 import type { Lessor } from "../../../../../src/server/lease/index.ts";
 import { LeaseKeeper } from "../../../../../src/server/node/leader/lease-manager.ts";
 import type { Command } from "../../../../../src/server/state/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { createState } from "../../../../sim/member.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 function setUp() {
   const clock = new SimClock();

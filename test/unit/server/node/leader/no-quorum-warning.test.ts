@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { silentLog } from "../../../../../src/lib/logger.ts";
 import { QuorumNotice } from "../../../../../src/server/node/leader/no-quorum-warning.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const members = [1n, 2n, 3n].map((id) => ({
   ...{ id, name: `m${id}`, clientUrls: [], isLearner: false },

@@ -5,7 +5,7 @@ import {
   type AutoCompactionPolicy,
   AutoCompactor,
 } from "../../../../../src/server/node/maintenance/auto-compactor.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const minuteMs = 60_000;
 

@@ -3,7 +3,7 @@ import { alarmType } from "../../../../../src/codec/index.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLog } from "../../../../../src/lib/logger.ts";
 import { CorruptionCheck } from "../../../../../src/server/node/maintenance/corruption-check.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 interface Answer {
   readonly hash: number;

@@ -3,7 +3,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { alarmAction, alarmType } from "../../../../../src/codec/index.ts";
 import { type Log, silentLog } from "../../../../../src/lib/logger.ts";
 import { QuotaKeeper } from "../../../../../src/server/node/maintenance/quota-monitor.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp(isClearing = true, wasSet = false) {
   const remembered: boolean[] = [];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { silentLog } from "../../../../../src/lib/logger.ts";
 import { VersionKeeper } from "../../../../../src/server/node/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 describe("The keeper of the cluster version", () => {
   it("looks at once and then again and again, and marks the data when the version went up", async () => {

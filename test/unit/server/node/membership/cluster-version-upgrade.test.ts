@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { VersionAgreement } from "../../../../../src/server/node/membership/cluster-version-upgrade.ts";
 import { confChangeType } from "../../../../../src/server/raft/index.ts";
 import { clusterVersionKnown, encodePeerUrls } from "../../../../../src/server/state/index.ts";
-import { createState } from "../../../../sim/member.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 const NEVER_STARTED = 4n;
 

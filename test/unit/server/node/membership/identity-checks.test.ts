@@ -9,7 +9,7 @@ import {
 } from "../../../../../src/server/raft/index.ts";
 import { clusterMarkOf } from "../../../../../src/server/state/cluster-fingerprint.ts";
 import { encodeCommand, encodePeerUrls } from "../../../../../src/server/state/index.ts";
-import { createState } from "../../../../sim/member.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 const id = { proposer: 1n, runId: 50, sequence: 1 };
 const members = [1n, 2n, 3n].map(

@@ -3,7 +3,7 @@ import { silentLog } from "../../../../../src/lib/logger.ts";
 import { VotersToBe } from "../../../../../src/server/node/membership/learner-auto-promotion.ts";
 import { confChangeType, type RaftStatus } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls, encodeProposedChange } from "../../../../../src/server/state/index.ts";
-import { createState } from "../../../../sim/member.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 /** Member 1 leads, and 2 was added as a voter: it has all that is committed, serves and is connected. */
 function setUp() {

@@ -6,7 +6,7 @@ import {
   type RaftStatus,
 } from "../../../../../src/server/raft/index.ts";
 import { encodeMemberChange, type MemberChange } from "../../../../../src/server/state/index.ts";
-import { createState } from "../../../../sim/member.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 const { addNode, addLearnerNode, removeNode, updateNode } = confChangeType;
 const nobody = { proposer: 0n, runId: 0, sequence: 0 };

@@ -20,9 +20,9 @@ import {
   encodePeerUrls,
   type MemberChange,
 } from "../../../../../src/server/state/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { RecordingLog } from "../../peer/peer-world.ts";
-import { putRequest } from "../node-world.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { RecordingLog } from "../../peer/peer-fixture.ts";
+import { putRequest } from "../node-fixture.ts";
 
 const entry = (type: Entry["type"], data: Uint8Array): Entry => ({ type, data, term: 0, index: 0 });
 const command = (each: Command): Entry =>

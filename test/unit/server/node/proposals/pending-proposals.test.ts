@@ -3,7 +3,7 @@ import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits as productLimits } from "../../../../../src/lib/limits.ts";
 import { Proposals } from "../../../../../src/server/node/proposals/pending-proposals.ts";
 import type { Command } from "../../../../../src/server/state/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const limits = { timeoutMs: 7000, patienceMs: 500, countMax: 3, sizeBytesMax: 100 };
 

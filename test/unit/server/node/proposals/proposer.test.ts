@@ -6,7 +6,7 @@ import { Proposals } from "../../../../../src/server/node/proposals/pending-prop
 import { Proposer } from "../../../../../src/server/node/proposals/proposer.ts";
 import { type ConfChange, confChangeType } from "../../../../../src/server/raft/index.ts";
 import { type Command, decodeCommand, decodeMemberChange } from "../../../../../src/server/state/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const revoke: Command = { kind: "leaseRevoke", request: { id: 5n } };
 const run = { proposer: 1n, runId: 7 };

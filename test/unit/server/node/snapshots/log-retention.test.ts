@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { LOG_HOLD_MS_MAX, LogHolds } from "../../../../../src/server/node/snapshots/log-retention.ts";
 import { confChangeType, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
-import { simIdentity } from "../../../../sim/member.ts";
-import { NodeWorld } from "../node-world.ts";
+import { simIdentity } from "../../../../simulation/members/state-member.ts";
+import { NodeWorld } from "../node-fixture.ts";
 import { answerTo, message, ScriptedNetwork } from "../scripted-network.ts";
 
 describe("LogHolds", () => {

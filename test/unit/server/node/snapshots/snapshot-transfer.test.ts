@@ -7,8 +7,8 @@ import type { Snapshotter } from "../../../../../src/server/node/snapshots/snaps
 import { emptyConfState, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../../../src/server/raft/messages.ts";
 import { encodeStateChunk, type StateChunk } from "../../../../../src/server/state/index.ts";
-import { applyTo, createState } from "../../../../sim/member.ts";
-import { putRequest } from "../node-world.ts";
+import { applyTo, createState } from "../../../../simulation/members/state-member.ts";
+import { putRequest } from "../node-fixture.ts";
 
 const metadata = { index: 9, term: 2, confState: emptyConfState };
 const message = makeMessage({

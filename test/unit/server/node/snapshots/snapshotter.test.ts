@@ -11,11 +11,11 @@ import {
   type SnapshotMetadata,
 } from "../../../../../src/server/raft/index.ts";
 import { FileSnapshotStore } from "../../../../../src/server/storage/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { SimFs } from "../../../../sim/disk.ts";
-import { createState, digestOf } from "../../../../sim/member.ts";
-import { identity, snapshotDirectory } from "../../storage/wal/wal-world.ts";
-import { putRequest } from "../node-world.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../../simulation/environment/disk.ts";
+import { createState, digestOf } from "../../../../simulation/members/state-member.ts";
+import { identity, snapshotDirectory } from "../../storage/wal/wal-fixture.ts";
+import { putRequest } from "../node-fixture.ts";
 
 function entries(count: number, bytes: number): Entry[] {
   return Array.from({ length: count }, (_, i) => ({

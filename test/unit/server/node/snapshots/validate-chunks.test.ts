@@ -4,7 +4,7 @@ import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { checkedChunks } from "../../../../../src/server/node/snapshots/validate-chunks.ts";
 import { encodeStateChunk, type StateChunk } from "../../../../../src/server/state/index.ts";
-import { createState } from "../../../../sim/member.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
 
 const revision = fc.nat({ max: 4 });
 const meta = fc.record({

@@ -10,7 +10,7 @@ import {
 } from "../../../../../src/server/peer/admission/admission.ts";
 import type { Handshake } from "../../../../../src/server/peer/http/headers.ts";
 import { peerLimits } from "../../../../../src/server/peer/index.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const UNKNOWN = 9n;
 

@@ -5,8 +5,8 @@ import { type AddressInfo, createServer } from "node:net";
 import { connect, type PeerCertificate } from "node:tls";
 import { credentialOf, isCertificateOf } from "../../../../../src/server/peer/admission/certificate-check.ts";
 import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
-import { authority, certificate } from "../../../tls/tls-world.ts";
-import { introduce, PeerWorld, streamRequest, type TestMember, until } from "../peer-world.ts";
+import { authority, certificate } from "../../../tls/tls-fixture.ts";
+import { introduce, PeerWorld, streamRequest, type TestMember, until } from "../peer-fixture.ts";
 
 describe("The certificate of a member", () => {
   const madeOutTo = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>

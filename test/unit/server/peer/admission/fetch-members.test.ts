@@ -5,7 +5,7 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { unknownPast } from "../../../../../src/server/node/index.ts";
 import { fetchMembers, findTwin, peerLimits } from "../../../../../src/server/peer/index.ts";
-import { CLUSTER_ID, PeerWorld } from "../peer-world.ts";
+import { CLUSTER_ID, PeerWorld } from "../peer-fixture.ts";
 
 const clock = new SystemClock();
 

@@ -15,10 +15,10 @@ import {
   snapshotMessage,
   stateOf,
   until,
-} from "../peer-world.ts";
+} from "../peer-fixture.ts";
 
 const pem = (name: string): Buffer =>
-  readFileSync(fileURLToPath(new URL(`../../../../suites/tls/${name}`, import.meta.url)));
+  readFileSync(fileURLToPath(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url)));
 const cert = pem("localhost.cert.pem");
 const key = pem("localhost.key.pem");
 /** Knows no authority of its own. */

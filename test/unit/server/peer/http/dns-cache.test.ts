@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { LookupAddress } from "node:dns";
 import { HostLookup, type LookupAll } from "../../../../../src/server/peer/http/dns-cache.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const both: LookupAddress[] = [
   { address: "::1", family: 6 },

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { Duplex } from "node:stream";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { jsonAnswer, send, sendRaw, textAnswer } from "../../../../../src/server/peer/http/responses.ts";
-import { rawConnection, rawRequest, until } from "../peer-world.ts";
+import { rawConnection, rawRequest, until } from "../peer-fixture.ts";
 
 describe("Answers to other members", () => {
   let server: Server | undefined;

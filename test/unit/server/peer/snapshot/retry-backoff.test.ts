@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { SnapshotPauses } from "../../../../../src/server/peer/snapshot/retry-backoff.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();

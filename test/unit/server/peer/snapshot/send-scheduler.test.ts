@@ -8,7 +8,7 @@ import {
   stateOf,
   type TestMember,
   until,
-} from "../peer-world.ts";
+} from "../peer-fixture.ts";
 
 const endless = function* (): Generator<Buffer> {
   for (;;) yield Buffer.alloc(10_000);

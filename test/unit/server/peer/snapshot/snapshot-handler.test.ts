@@ -15,7 +15,7 @@ import {
   snapshotMessage,
   type TestMember,
   until,
-} from "../peer-world.ts";
+} from "../peer-fixture.ts";
 
 const head = encodeSnapshotRecord({ kind: "message", message: snapshotMessage(2n, 1n) });
 const chunkOf = (text: string): Buffer => encodeSnapshotRecord({ kind: "chunk", chunk: Buffer.from(text) });

@@ -8,8 +8,8 @@ import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { SnapshotReceiver } from "../../../../../src/server/peer/snapshot/snapshot-receiver.ts";
 import { encodeSnapshotRecord } from "../../../../../src/server/peer/snapshot/snapshot-record.ts";
 import { FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
-import { SimClock } from "../../../../sim/clock.ts";
-import { snapshotMessage } from "../peer-world.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { snapshotMessage } from "../peer-fixture.ts";
 
 const head = encodeSnapshotRecord({ kind: "message", message: snapshotMessage(2n, 1n) });
 

@@ -8,7 +8,7 @@ import {
 import { FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { emptyConfState } from "../../../../../src/server/raft/index.ts";
 import { referenceCodec } from "../../../codec/reference.ts";
-import { snapshotMessage } from "../peer-world.ts";
+import { snapshotMessage } from "../peer-fixture.ts";
 
 const records: SnapshotRecord[] = [
   { kind: "message", message: snapshotMessage(1n, 2n) },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { StateSnapshot } from "../../../../../src/server/state/index.ts";
-import { PeerWorld, snapshotMessage, stateOf, type TestMember, until } from "../peer-world.ts";
+import { PeerWorld, snapshotMessage, stateOf, type TestMember, until } from "../peer-fixture.ts";
 
 describe("A snapshot on its way", () => {
   const world = new PeerWorld();

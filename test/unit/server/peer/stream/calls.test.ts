@@ -3,7 +3,7 @@ import { DecodeError, RequestError } from "../../../../../src/lib/errors.ts";
 import { type PeerLimits, peerLimits } from "../../../../../src/server/peer/index.ts";
 import { Calls, type CallsOptions } from "../../../../../src/server/peer/stream/calls.ts";
 import type { CallFrame } from "../../../../../src/server/peer/stream/frame.ts";
-import { SimClock } from "../../../../sim/clock.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const empty = new Uint8Array(0);
 const request = (id: number, body = empty): CallFrame => ({ id, method: "ask", body, error: "" });

@@ -4,7 +4,7 @@ import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
 import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
-import { message, PeerWorld, rawStream, type TestMember, until } from "../peer-world.ts";
+import { message, PeerWorld, rawStream, type TestMember, until } from "../peer-fixture.ts";
 
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
 const frameOf = (...messages: Message[]): Buffer => encodeFrame({ messages, ping: 0, pong: 0 });

@@ -4,7 +4,7 @@ import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { decodeFrame, encodeFrame, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
 import { referenceCodec } from "../../../codec/reference.ts";
-import { message } from "../peer-world.ts";
+import { message } from "../peer-fixture.ts";
 
 const bounds = { messagesPerFrameMax: 10, entriesPerFrameMax: 10 };
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);

@@ -19,7 +19,7 @@ import {
   messageType,
 } from "../../../../../src/server/raft/index.ts";
 import { referenceCodec, type WireObject } from "../../../codec/reference.ts";
-import { message } from "../peer-world.ts";
+import { message } from "../peer-fixture.ts";
 
 const uint64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const id = fc.bigInt({ min: 1n, max: 2n ** 64n - 1n });

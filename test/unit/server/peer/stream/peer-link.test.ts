@@ -10,7 +10,7 @@ import {
   streamAcceptance,
   type TestMember,
   until,
-} from "../peer-world.ts";
+} from "../peer-fixture.ts";
 
 const heartbeat = (to = 2n) => message(messageType.heartbeat, 1n, to);
 const megabyte = (index: number) =>

@@ -14,7 +14,7 @@ import {
   streamAcceptance,
   type TestMember,
   until,
-} from "../peer-world.ts";
+} from "../peer-fixture.ts";
 
 const NOWHERE = "http://127.0.0.1:1";
 

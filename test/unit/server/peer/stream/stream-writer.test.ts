@@ -5,7 +5,7 @@ import { decodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
 import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { StreamWriter } from "../../../../../src/server/peer/stream/stream-writer.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
-import { message } from "../peer-world.ts";
+import { message } from "../peer-fixture.ts";
 
 /** A socket that takes writes only while it is open for them. */
 class SlowSocket extends Duplex {

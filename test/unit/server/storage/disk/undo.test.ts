@@ -9,8 +9,8 @@ import {
 } from "../../../../../src/server/storage/disk/layout.ts";
 import { undoBehind } from "../../../../../src/server/storage/disk/undo.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
-import { SimDiskDatabase } from "../../../../sim/disk-database.ts";
-import { put, tombstone } from "../../../../suites/engine-suite.ts";
+import { put, tombstone } from "../../../../contract/engine-suite.ts";
+import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
 
 const KEYS = 900;
 /** Before the change: every key was put twice, a third of them has a lease, and a tenth of them is deleted. */

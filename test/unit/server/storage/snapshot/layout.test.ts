@@ -12,8 +12,8 @@ import {
   headerChecksum,
   snapshotHeaderBytes,
 } from "../../../../../src/server/storage/snapshot/layout.ts";
-import { SimFs } from "../../../../sim/disk.ts";
-import { identity, metadata } from "../wal/wal-world.ts";
+import { SimFs } from "../../../../simulation/environment/disk.ts";
+import { identity, metadata } from "../wal/wal-fixture.ts";
 
 const header = encodeSnapshotHeader({ ...identity, metadata: metadata(3) });
 

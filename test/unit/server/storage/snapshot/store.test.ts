@@ -9,8 +9,8 @@ import {
   encodeSnapshotHeader,
   snapshotHeaderBytes,
 } from "../../../../../src/server/storage/snapshot/layout.ts";
-import { SimFs } from "../../../../sim/disk.ts";
-import { identity, metadata, snapshotDirectory } from "../wal/wal-world.ts";
+import { SimFs } from "../../../../simulation/environment/disk.ts";
+import { identity, metadata, snapshotDirectory } from "../wal/wal-fixture.ts";
 
 async function newStore(fs = new SimFs({ seed: 1 })) {
   await fs.createDirectory(snapshotDirectory);

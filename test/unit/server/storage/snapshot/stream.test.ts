@@ -6,9 +6,9 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { encodeSnapshot, readSnapshot } from "../../../../../src/server/storage/index.ts";
 import { snapshotChunkBytesMax } from "../../../../../src/server/storage/snapshot/stream.ts";
-import { applyTo, createState } from "../../../../sim/member.ts";
-import { putRequest } from "../../node/node-world.ts";
-import { identity, metadata } from "../wal/wal-world.ts";
+import { applyTo, createState } from "../../../../simulation/members/state-member.ts";
+import { putRequest } from "../../node/node-fixture.ts";
+import { identity, metadata } from "../wal/wal-fixture.ts";
 
 const header = { ...identity, metadata: metadata(9) };
 

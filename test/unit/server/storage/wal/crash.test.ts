@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { openWal } from "../../../../../src/server/storage/index.ts";
-import { type CrashMode, SimFs } from "../../../../sim/disk.ts";
+import { type CrashMode, SimFs } from "../../../../simulation/environment/disk.ts";
 import {
   appended,
   createWorkload,
@@ -13,7 +13,7 @@ import {
   settled,
   snapshotChunks,
   walDirectory,
-} from "./wal-world.ts";
+} from "./wal-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 const modes: readonly CrashMode[] = ["clean", "dropped", "torn"];

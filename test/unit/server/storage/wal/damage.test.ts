@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import { FileSnapshotStore, openWal } from "../../../../../src/server/storage/index.ts";
-import { SimFs } from "../../../../sim/disk.ts";
+import { SimFs } from "../../../../simulation/environment/disk.ts";
 import {
   appended,
   entry,
@@ -13,7 +13,7 @@ import {
   plain,
   snapshotDirectory,
   walDirectory,
-} from "./wal-world.ts";
+} from "./wal-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 const sizeBytes = 65_536;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { walFailure } from "../../../../../src/server/storage/wal/failure.ts";
-import { SimFsError } from "../../../../sim/disk.ts";
+import { SimFsError } from "../../../../simulation/environment/disk.ts";
 
 describe("A failure of the log", () => {
   it("says what to do when there is no space left", () => {

@@ -3,7 +3,7 @@ import { emptyHardState } from "../../../../../src/server/raft/index.ts";
 import { createWal, openWal } from "../../../../../src/server/storage/index.ts";
 import { encodeSegmentHeader } from "../../../../../src/server/storage/wal/format/segment.ts";
 import { LogReplay } from "../../../../../src/server/storage/wal/replay.ts";
-import { SimFs, SimFsError } from "../../../../sim/disk.ts";
+import { SimFs, SimFsError } from "../../../../simulation/environment/disk.ts";
 import {
   appended,
   entries,
@@ -15,7 +15,7 @@ import {
   plain,
   settled,
   walDirectory,
-} from "./wal-world.ts";
+} from "./wal-fixture.ts";
 
 function replay(firstIndex = 1, isContinuation = false): LogReplay {
   return new LogReplay(firstIndex, emptyHardState, isContinuation);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type Log, silentLog } from "../../../../../src/lib/logger.ts";
 import { SegmentPreparer } from "../../../../../src/server/storage/wal/segment-preparer.ts";
-import { SimFs } from "../../../../sim/disk.ts";
+import { SimFs } from "../../../../simulation/environment/disk.ts";
 
 const SIZE_BYTES = 600_000;
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { createWal, openWal, type WalSync } from "../../../../../src/server/storage/index.ts";
-import { SimFs } from "../../../../sim/disk.ts";
+import { SimFs } from "../../../../simulation/environment/disk.ts";
 import {
   appended,
   entries,
@@ -14,7 +14,7 @@ import {
   plain,
   settled,
   walDirectory,
-} from "./wal-world.ts";
+} from "./wal-fixture.ts";
 
 const segmentFiles = async (fs: SimFs): Promise<string[]> => fs.readDirectory(walDirectory);
 const firstSegment = `${walDirectory}/0000000000000000-0000000000000001.wal`;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { Turn, TurnShare } from "../../../../../../src/server/api/grpc/http2/fair-scheduler.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
 const FRAMES_MAX = 10_000;
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Timer } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { PeerLiveness } from "../../../../../../src/server/api/grpc/http2/liveness.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
 function liveness(): { clock: SimClock; liveness: PeerLiveness; isGone: () => boolean } {
   const clock = new SimClock();

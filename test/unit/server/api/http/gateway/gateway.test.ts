@@ -9,7 +9,7 @@ import { SimpleTokens } from "../../../../../../src/server/api/credentials/simpl
 import { authChange } from "../../../../../../src/server/auth/index.ts";
 import { until } from "../../fake-call.ts";
 import { hasKey, putRequest } from "../../requests.ts";
-import { HttpWorld } from "../http-world.ts";
+import { HttpWorld } from "../http-fixture.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 

@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { UnfinishedBodies } from "../../../../../../src/server/api/http/io/body-budget.ts";
-import { HttpWorld } from "../http-world.ts";
+import { HttpWorld } from "../http-fixture.ts";
 
 describe("HTTP bodies that have not arrived whole", () => {
   it("give way beyond their bytes: the oldest of the large ones, never a small one or one that is alone", () => {

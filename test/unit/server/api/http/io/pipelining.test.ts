@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { HttpWorld } from "../http-world.ts";
+import { HttpWorld } from "../http-fixture.ts";
 
 describe("Pipelined requests", () => {
   let world: HttpWorld;

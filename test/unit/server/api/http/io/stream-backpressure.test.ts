@@ -9,7 +9,7 @@ import { limits } from "../../../../../../src/lib/limits.ts";
 import { UnreadStream } from "../../../../../../src/server/api/http/io/stream-backpressure.ts";
 import { showWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
 import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { StillAnswer } from "../still-answer.ts";
 
 describe("What a stream over HTTP has for a client that does not read", () => {
@@ -75,7 +75,7 @@ describe("What a stream over HTTP has for a client that does not read", () => {
 
   it("is left to one over TLS, too", async () => {
     const read = (name: string) =>
-      readFileSync(new URL(`../../../../../suites/tls/${name}`, import.meta.url));
+      readFileSync(new URL(`../../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });
     server.on("secureConnection", showWriteProgress);
     await once(server.listen(0, "127.0.0.1"), "listening");

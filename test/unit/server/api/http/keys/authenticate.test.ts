@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { Passwords } from "../../../../../../src/server/api/credentials/passwords.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
-import { HttpWorld } from "../http-world.ts";
+import { HttpWorld } from "../http-fixture.ts";
 
 describe("The plain key API, once authentication is on", () => {
   let world: HttpWorld;

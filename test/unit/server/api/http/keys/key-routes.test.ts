@@ -5,7 +5,7 @@ import { alarmType } from "../../../../../../src/codec/index.ts";
 import { fromBytes } from "../../../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { HttpWorld } from "../http-world.ts";
+import { HttpWorld } from "../http-fixture.ts";
 
 describe("The plain key API", () => {
   let world: HttpWorld;

@@ -9,7 +9,7 @@ import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { grpcCode, StatusError } from "../../../../../../src/lib/errors.ts";
 import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { type AuthChange, authChange, memberItself } from "../../../../../../src/server/auth/index.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeApi, FakeContext, tableOptions, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { hasKey, putRequest } from "../../requests.ts";

@@ -10,7 +10,7 @@ import {
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { DiskEngine } from "../../../../../../src/server/storage/index.ts";
-import { SimDiskDatabase } from "../../../../../sim/disk-database.ts";
+import { SimDiskDatabase } from "../../../../../simulation/environment/disk-database.ts";
 import { FakeApi } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../../requests.ts";

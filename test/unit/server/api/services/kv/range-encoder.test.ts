@@ -15,7 +15,7 @@ import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { RangeAnswers } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
 import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
 const header = { clusterId: 7n, memberId: 8n, revision: 9, raftTerm: 3 };
 const goingOn = { isCancelled: false };

@@ -11,7 +11,7 @@ import {
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeApi, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../requests.ts";

@@ -5,7 +5,7 @@ import {
   type WatchResponse,
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, toUtf8 } from "../../../../../../src/lib/bytes.ts";
-import { SimClock } from "../../../../../sim/clock.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, watchCreate } from "../../requests.ts";

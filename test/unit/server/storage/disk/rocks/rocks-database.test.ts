@@ -15,8 +15,8 @@ import {
   type RocksWriteBatch,
   rocksPackage,
 } from "../../../../../../src/server/storage/disk/rocks/rocks-database.ts";
-import { skipIf } from "../../../../../harness/skip.ts";
-import { rocksSkipReason } from "../../../../../suites/rocks-module.ts";
+import { rocksSkipReason } from "../../../../../contract/rocks-module.ts";
+import { skipIf } from "../../../../../support/harness/skip.ts";
 
 const isFull = process.env.METASTORE_FULL === "1";
 const SEED = Number(process.env.METASTORE_SEED ?? 1);

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
 import { lowerCompactionPriority } from "../../../../../../src/server/storage/disk/rocks/rocks-threads.ts";
 import { openRocksDatabase } from "../../../../../../src/server/storage/index.ts";
-import { skipIf } from "../../../../../harness/skip.ts";
-import { rocksSkipReason } from "../../../../../suites/rocks-module.ts";
+import { rocksSkipReason } from "../../../../../contract/rocks-module.ts";
+import { skipIf } from "../../../../../support/harness/skip.ts";
 
 const fs = new NodeFs();
 

@@ -26,7 +26,7 @@ import {
   segmentSeed,
 } from "../../../../../../src/server/storage/wal/format/segment.ts";
 import { scanSegment } from "../../../../../../src/server/storage/wal/scan.ts";
-import { metadata, plain } from "../wal-world.ts";
+import { metadata, plain } from "../wal-fixture.ts";
 
 const header: SegmentHeader = {
   clusterId: 1n,

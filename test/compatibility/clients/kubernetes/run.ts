@@ -1,0 +1,167 @@
+/**
+ * Kubernetes on three members: npm run test:kubernetes [-- --objects N]. kube-apiserver, which Go builds from its modules the first
+ * time (half an hour on two cores), keeps its objects in a cluster with TLS and users, whose members are killed and restarted under it.
+ */
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { checkBuild, findProgram, repositoryRoot } from "../../../support/harness/index.ts";
+import { ApiServer } from "./api-server.ts";
+import { Objects, ObjectWatch } from "./objects.ts";
+import { Store } from "./store.ts";
+
+const WATCHES = 3;
+const SEEN_MS_MAX = 60_000;
+const COMPACTED_MS_MAX = 90_000;
+/** So many stay, to be found in the backup. */
+const KEPT_SHARE = 0.1;
+const USER = "kubernetes";
+/** What kube-apiserver writes beside its objects: who compacts, and when. */
+const COMPACTION_KEY = "compact_rev_key";
+
+function buildApiServer(): string {
+  const module = join(repositoryRoot, "test/compatibility/clients/kubernetes");
+  const program = join(tmpdir(), "metastore-kubernetes", "kube-apiserver");
+  if (existsSync(program)) return program;
+  mkdirSync(dirname(program), { recursive: true });
+  const args = ["build", "-o", program, "k8s.io/kubernetes/cmd/kube-apiserver"];
+  const { status } = spawnSync(findProgram("go") as string, args, { cwd: module, stdio: "inherit" });
+  if (status !== 0) throw new Error("kube-apiserver was not built");
+  return program;
+}
+
+/** kube-apiserver compacts, for which etcd, too, wants the role root. */
+async function admit(store: Store): Promise<void> {
+  for (const user of ["root", USER]) {
+    await store.command("user", "add", user, "--no-password");
+    await store.command("user", "grant", user, "root");
+  }
+  await store.command("auth", "enable");
+}
+
+/** What the watches have seen is what was written. */
+async function checkWatches(watches: readonly ObjectWatch[], objects: Objects): Promise<void> {
+  const endMs = performance.now() + SEEN_MS_MAX;
+  for (const watch of watches) {
+    const missing = (): number =>
+      [...objects.revisions].filter((revision) => !watch.seen.has(revision)).length +
+      [...objects.deleted].filter((name) => !watch.deleted.has(name)).length;
+    while (missing() > 0 && performance.now() < endMs) await Promise.race([sleep(250), watch.ended]);
+    if (missing() > 0) throw new Error(`a watch has missed ${missing()} events`);
+    watch.stop();
+  }
+}
+
+async function checkCompaction(store: Store): Promise<void> {
+  const endMs = performance.now() + COMPACTED_MS_MAX;
+  for (;;) {
+    const answer = await store
+      .command("get", COMPACTION_KEY, "--rev", "2")
+      .catch((error: Error) => error.message);
+    if (/compacted/.test(answer)) return;
+    if (performance.now() > endMs) throw new Error(`nothing was compacted: ${answer}`);
+    await sleep(1_000);
+  }
+}
+
+function assertEqual(what: string, found: readonly object[], expected: Iterable<object>): void {
+  const text = (objects: Iterable<object>): string[] =>
+    [...objects].map((each) => JSON.stringify(each)).sort();
+  const [left, right] = [text(found), text(expected)];
+  const differing = left.findIndex((each, i) => each !== right[i]);
+  if (left.length === right.length && differing === -1) return;
+  throw new Error(
+    `${what}: ${left.length} objects of ${right.length}; first ${left[differing]}, not ${right[differing]}`,
+  );
+}
+
+async function run(program: string, count: number): Promise<void> {
+  const root = mkdtempSync(join(tmpdir(), "metastore-kubernetes-"));
+  const certificates = join(root, "certificates");
+  const stores: Store[] = [];
+  const servers: ApiServer[] = [];
+  const startMs = performance.now();
+  const say = (text: string): void =>
+    console.log(`ok   ${text} (${((performance.now() - startMs) / 1_000).toFixed(0)} s)`);
+  let isSound = false;
+  try {
+    const store = await Store.prepare(join(root, "store"), 3, certificates);
+    stores.push(store);
+    await store.makeCertificates("root", USER);
+    await store.start();
+    await admit(store);
+    const server = await ApiServer.start(program, join(root, "server"), store, USER);
+    servers.push(server);
+    say("kube-apiserver is ready, on three members with TLS, known to them by its certificate");
+
+    const objects = new Objects(server);
+    const { resourceVersion } = (
+      JSON.parse((await server.call("GET", "/api/v1/configmaps")).text) as {
+        readonly metadata: { readonly resourceVersion: string };
+      }
+    ).metadata;
+    const watches = Array.from({ length: WATCHES }, () => new ObjectWatch(server, Number(resourceVersion)));
+    let isDisturbed = true;
+    const disturbed = store.disturb().finally(() => {
+      isDisturbed = false;
+    });
+    disturbed.catch(() => undefined);
+    await objects.create(count);
+    assertEqual("pages", await objects.list(), objects.stored.values());
+    say(`${count} objects made, and listed in pages`);
+    let turns = 0;
+    do await objects.update(++turns);
+    while (isDisturbed);
+    await disturbed;
+    await objects.delete(Math.floor(count * (1 - KEPT_SHARE)));
+    assertEqual("after the deletes", await objects.list(), objects.stored.values());
+    say(
+      `each changed ${turns} times, ${objects.deleted.size} deleted; meanwhile the leader killed and each member restarted`,
+    );
+    await checkWatches(watches, objects);
+    const reopened = watches.reduce((sum, watch) => sum + watch.reopened, 0);
+    say(
+      `${WATCHES} watches have seen each of ${objects.revisions.size + objects.deleted.size} changes, in order and once; reopened ${reopened} times`,
+    );
+    for (const [reason, times] of objects.retries) console.log(`     tried again ${times} times: ${reason}`);
+    await checkCompaction(store);
+    say("its compaction runs");
+
+    const backup = join(root, "backup.db");
+    await store.command("snapshot", "save", backup);
+    const second = await Store.prepare(join(root, "restored"), 3, certificates);
+    stores.push(second);
+    await second.restore(backup);
+    await second.start();
+    const restored = await ApiServer.start(program, join(root, "second-server"), second, USER);
+    servers.push(restored);
+    assertEqual("restored", await new Objects(restored).list(), objects.stored.values());
+    say(`a backup restored into a new cluster serves the same ${objects.stored.size} objects`);
+    isSound = true;
+  } finally {
+    for (const server of servers) await server.stop();
+    for (const store of stores) await store.close();
+    if (isSound) rmSync(root, { recursive: true, force: true });
+    else console.log(`logs are kept in ${root}`);
+  }
+}
+
+const { values } = parseArgs({ options: { objects: { type: "string", default: "10000" } } });
+checkBuild();
+if (findProgram("go") === undefined) {
+  console.log("skipped: go is not installed\n0 passed, 0 failed, 1 skipped");
+} else {
+  try {
+    await run(buildApiServer(), Number(values.objects));
+    console.log("1 passed, 0 failed, 0 skipped");
+  } catch (error) {
+    console.log(
+      `FAIL ${error instanceof Error ? error.message : String(error)}\n0 passed, 1 failed, 0 skipped`,
+    );
+    process.exitCode = 1;
+  }
+}
+process.exit();

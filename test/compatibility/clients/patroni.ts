@@ -1,0 +1,224 @@
+/**
+ * PostgreSQL under Patroni, which keeps its leader in the store: npm run test:patroni. Needs Debian's patroni and postgresql, and a user
+ * postgres. Two database servers on three members: the store's leader killed changes nothing, PostgreSQL's leader killed brings the
+ * other one within the time that its lease has.
+ */
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import {
+  chmodSync,
+  chownSync,
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Cluster } from "../../e2e/cluster/harness/index.ts";
+import { checkBuild, findProgram, freePorts } from "../../support/harness/index.ts";
+
+/** What Patroni's leader key lives without renewal. */
+const TTL_SECONDS = 20;
+/** Patroni looks every so often. */
+const LOOK_SECONDS = 5;
+const PAUSE_MS = 500;
+
+interface Node {
+  readonly name: string;
+  readonly restPort: number;
+  readonly port: number;
+  readonly process: ChildProcess;
+}
+
+interface MemberState {
+  readonly name: string;
+  readonly role: string;
+  readonly state: string;
+  readonly timeline?: number;
+}
+
+const binaries = "/usr/lib/postgresql";
+
+function settingsOf(
+  name: string,
+  folder: string,
+  [restPort, port]: readonly number[],
+  hosts: readonly string[],
+  version: string,
+): string {
+  const connect = (at: number | undefined): string => `127.0.0.1:${at}`;
+  return `
+scope: trial
+name: ${name}
+restapi: { listen: "${connect(restPort)}", connect_address: "${connect(restPort)}" }
+etcd3: { hosts: [${hosts.map((host) => `"${host}"`).join(", ")}] }
+bootstrap:
+  dcs: { ttl: ${TTL_SECONDS}, loop_wait: ${LOOK_SECONDS}, retry_timeout: ${LOOK_SECONDS}, postgresql: { use_pg_rewind: true } }
+  initdb: [{ encoding: UTF8 }, data-checksums]
+postgresql:
+  listen: "${connect(port)}"
+  connect_address: "${connect(port)}"
+  data_dir: ${join(folder, "data")}
+  bin_dir: ${binaries}/${version}/bin
+  parameters: { unix_socket_directories: ${folder} }
+  pg_hba: ["local all all trust", "host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"]
+  authentication: { superuser: { username: postgres }, replication: { username: replicator }, rewind: { username: postgres } }
+`;
+}
+
+async function startNode(
+  name: string,
+  root: string,
+  hosts: readonly string[],
+  version: string,
+): Promise<Node> {
+  const folder = join(root, name);
+  mkdirSync(folder);
+  const ports = await freePorts(2);
+  const file = join(folder, "patroni.yml");
+  writeFileSync(file, settingsOf(name, folder, ports, hosts, version));
+  const [uid, gid] = ["-u", "-g"].map((flag) =>
+    Number(execFileSync("id", [flag, "postgres"], { encoding: "utf8" })),
+  );
+  for (const path of [root, folder, file]) chownSync(path, uid as number, gid as number);
+  chmodSync(folder, 0o700);
+  const log = openSync(join(root, `${name}.log`), "a");
+  const options = {
+    env: { ...process.env, HOME: folder },
+    uid: uid as number,
+    gid: gid as number,
+    cwd: folder,
+    detached: true,
+    stdio: ["ignore", log, log] as ("ignore" | number)[],
+  };
+  const child = spawn(findProgram("patroni") as string, [file], options);
+  closeSync(log);
+  return { name, restPort: ports[0] as number, port: ports[1] as number, process: child };
+}
+
+async function statesSeenBy(node: Node): Promise<readonly MemberState[]> {
+  const response = await fetch(`http://127.0.0.1:${node.restPort}/cluster`, {
+    signal: AbortSignal.timeout(3_000),
+  });
+  return ((await response.json()) as { readonly members: readonly MemberState[] }).members;
+}
+
+/** The member that leads while `isWhole` holds. Throws after `msMax`. */
+async function leaderWhen(
+  node: Node,
+  isWhole: (states: readonly MemberState[]) => boolean,
+  msMax: number,
+): Promise<MemberState> {
+  const endMs = performance.now() + msMax;
+  for (let last: unknown = "nothing"; ; ) {
+    const states = await statesSeenBy(node).catch((error: unknown) => {
+      last = error;
+      return [];
+    });
+    const leader = states.find(({ role, state }) => role === "leader" && state === "running");
+    if (leader !== undefined && isWhole(states)) return leader;
+    if (states.length > 0) last = JSON.stringify(states);
+    if (performance.now() > endMs)
+      throw new Error(`not within ${msMax} ms; ${node.name} sees ${String(last)}`);
+    await sleep(PAUSE_MS);
+  }
+}
+
+function insert({ port }: Node, value: number): void {
+  const sql = `create table if not exists trial (n int); insert into trial values (${value})`;
+  execFileSync("psql", ["-h", "127.0.0.1", "-p", String(port), "-U", "postgres", "-qc", sql], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
+}
+
+async function run(version: string): Promise<void> {
+  const root = mkdtempSync(join(tmpdir(), "metastore-patroni-"));
+  const cluster = await Cluster.start({
+    kind: "metastore",
+    size: 3,
+    folder: join(root, "store"),
+    isProxied: false,
+  });
+  const nodes: Node[] = [];
+  let isSound = false;
+  try {
+    const hosts = cluster.members.map(({ endpoint }) => endpoint);
+    for (const name of ["one", "two"]) nodes.push(await startNode(name, root, hosts, version));
+    const [one, two] = nodes as [Node, Node];
+    const isWhole = (states: readonly MemberState[]): boolean =>
+      states.length === 2 && states.every(({ state }) => state === "running" || state === "streaming");
+    const first = await leaderWhen(one, isWhole, 120_000);
+    const leading = first.name === one.name ? one : two;
+    const other = leading === one ? two : one;
+    console.log(`ok   two database servers follow each other, ${first.name} leads`);
+
+    const killed = await cluster.waitForLeader();
+    await killed.kill();
+    const endMs = performance.now() + 2 * TTL_SECONDS * 1_000;
+    for (let value = 0; performance.now() < endMs; value++) {
+      insert(leading, value);
+      await sleep(PAUSE_MS);
+    }
+    const still = await leaderWhen(other, isWhole, 5_000);
+    if (still.name !== first.name || still.timeline !== first.timeline)
+      throw new Error(`${still.name} leads in timeline ${still.timeline}: there was a fail-over`);
+    console.log(
+      `ok   the store's leader killed: ${first.name} took every write for ${2 * TTL_SECONDS} s, no fail-over`,
+    );
+
+    const startMs = performance.now();
+    process.kill(-(leading.process.pid as number), "SIGKILL");
+    execFileSync("pkill", ["-9", "-f", join(root, leading.name, "data")]);
+    const next = await leaderWhen(
+      other,
+      (states) => states.some(({ name, role }) => name === other.name && role === "leader"),
+      2 * TTL_SECONDS * 1_000,
+    );
+    insert(other, -1);
+    const tookMs = performance.now() - startMs;
+    if (tookMs > (TTL_SECONDS + 2 * LOOK_SECONDS) * 1_000)
+      throw new Error(`the fail-over took ${tookMs.toFixed(0)} ms`);
+    console.log(
+      `ok   PostgreSQL's leader killed: ${next.name} takes writes after ${(tookMs / 1_000).toFixed(1)} s (ttl ${TTL_SECONDS} s)`,
+    );
+    isSound = true;
+  } finally {
+    for (const { process: child } of nodes) {
+      try {
+        process.kill(-(child.pid as number), "SIGKILL");
+      } catch {
+        // It has ended already.
+      }
+    }
+    try {
+      execFileSync("pkill", ["-9", "-f", root]);
+    } catch {
+      // Nothing is left.
+    }
+    await cluster.close();
+    if (isSound) rmSync(root, { recursive: true, force: true });
+    else console.log(`logs are kept in ${root}`);
+  }
+}
+
+checkBuild();
+const version = existsSync(binaries) ? readdirSync(binaries).sort().at(-1) : undefined;
+if (findProgram("patroni") === undefined || version === undefined) {
+  console.log("skipped: patroni and postgresql are not installed\n0 passed, 0 failed, 1 skipped");
+} else {
+  try {
+    await run(version);
+    console.log("1 passed, 0 failed, 0 skipped");
+  } catch (error) {
+    console.log(
+      `FAIL ${error instanceof Error ? error.message : String(error)}\n0 passed, 1 failed, 0 skipped`,
+    );
+    process.exitCode = 1;
+  }
+}
+process.exit();

@@ -1,0 +1,100 @@
+/** Runs etcd's robustness suite against MetaStore: npm run test:robustness. test/compatibility/robustness/README.md describes the options and the output. */
+import { randomInt } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { checkBuild, findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { buildControl, type Control, controls } from "./controls.ts";
+import { buildDriver, runDriver } from "./driver.ts";
+import { engines, faults, planRuns, type Run, sample, traffics } from "./plan.ts";
+import { describeOutcome, hasPassed, isCaughtBy } from "./verdict.ts";
+
+const { values: flags } = parseArgs({
+  options: {
+    runs: { type: "string", default: "10" },
+    jobs: { type: "string", default: "1" },
+    seed: { type: "string", default: String(randomInt(1, 1_000_000)) },
+    engine: { type: "string" },
+    traffic: { type: "string" },
+    fault: { type: "string" },
+    sample: { type: "boolean", default: false },
+    controls: { type: "boolean", default: false },
+    keep: { type: "boolean", default: false },
+  },
+});
+
+interface Job {
+  readonly run: Run;
+  readonly control?: Control;
+}
+
+function positiveFlag(name: "runs" | "jobs" | "seed"): number {
+  if (/^[1-9]\d*$/.test(flags[name])) return Number(flags[name]);
+  throw new Error(`--${name} must be a positive integer, got "${flags[name]}"`);
+}
+
+function choiceFlag<T extends string>(
+  name: "engine" | "traffic" | "fault",
+  choices: readonly T[],
+): T | undefined {
+  const choice = choices.find((each) => each === flags[name]);
+  if (choice !== undefined || flags[name] === undefined) return choice;
+  throw new Error(`--${name} must be one of ${choices.join(", ")}, got "${flags[name]}"`);
+}
+
+function selectJobs(): Job[] {
+  if (flags.controls) return controls.map((control) => ({ run: control.run, control }));
+  if (flags.sample) return sample.map((run) => ({ run }));
+  return planRuns(positiveFlag("runs"), positiveFlag("seed"), {
+    engine: choiceFlag("engine", engines),
+    traffic: choiceFlag("traffic", traffics),
+    fault: choiceFlag("fault", faults),
+  }).map((run) => ({ run }));
+}
+
+function reasonToSkip(): string | undefined {
+  if (findProgram("go") === undefined) return "go is not on the PATH";
+  return process.platform === "linux" ? undefined : "isolating a member needs Linux's /proc";
+}
+
+/** Executes a job, prints its line, and returns whether it passed. */
+async function execute(driver: string, { run, control }: Job): Promise<boolean> {
+  const dir = mkdtempSync(join(tmpdir(), "metastore-robustness-"));
+  const program =
+    control === undefined ? join(repositoryRoot, "bin", "run.js") : buildControl(control, join(dir, "build"));
+  const startMs = performance.now();
+  const outcome = await runDriver(driver, program, run, dir);
+  const seconds = ((performance.now() - startMs) / 1_000).toFixed(1).padStart(5);
+  const isPass = control === undefined ? hasPassed(outcome) : isCaughtBy(control.validator, outcome);
+  const settings = `${run.engine.padEnd(7)} ${run.traffic.padEnd(15)} ${run.fault.padEnd(23)} members=${run.members} seed=${run.seed}`;
+  console.log(`${isPass ? "passed" : "failed"} ${seconds} s  ${settings} ${describeOutcome(outcome)}`);
+  if (control !== undefined) console.log(`    control ${isPass ? "caught" : "NOT CAUGHT"}: ${control.name}`);
+  if (isPass && !flags.keep) rmSync(dir, { recursive: true });
+  else console.log(`    report: ${dir} (start with driver.log)`);
+  return isPass;
+}
+
+async function main(): Promise<number> {
+  const jobs = selectJobs();
+  const concurrency = positiveFlag("jobs");
+  const reason = reasonToSkip();
+  if (reason !== undefined) {
+    console.log(`skipped: ${reason}\n0 passed, 0 failed, ${jobs.length} skipped`);
+    return 0;
+  }
+  checkBuild();
+  const driver = buildDriver();
+  const counts = { passed: 0, failed: 0 };
+  const work = async (): Promise<void> => {
+    for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
+      const isPass = await execute(driver, job);
+      counts[isPass ? "passed" : "failed"]++;
+    }
+  };
+  await Promise.all(Array.from({ length: concurrency }, work));
+  console.log(`${counts.passed} passed, ${counts.failed} failed, 0 skipped`);
+  return counts.failed === 0 ? 0 : 1;
+}
+
+process.exitCode = await main();

@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fillAndRecover } from "../e2e/memory/scenarios.ts";
+import { ServerProcess } from "../support/harness/index.ts";
+
+describe("A member with default settings and a heap of 96 MiB", function () {
+  this.timeout(180_000);
+
+  it("reports NOSPACE instead of aborting, restarts, and recovers through deletion and compaction", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-heap-"));
+    const nodeFlags = ["--max-old-space-size=96"];
+    const server = await ServerProcess.prepare({ kind: "metastore", folder, nodeFlags });
+    try {
+      const { keys, quotaBytes } = await fillAndRecover(server, 100_000);
+      assert.ok(keys * 100_000 > 0.9 * quotaBytes, `${keys} keys in a quota of ${quotaBytes} bytes`);
+    } finally {
+      await server.kill();
+      rmSync(folder, { recursive: true });
+    }
+  });
+});

@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { NodeFs } from "../../src/lib/fs/fs.ts";
+import { skipIf } from "../support/harness/skip.ts";
+import { ServerWorld } from "../unit/server/server-fixture.ts";
+import { rocksSkipReason } from "./rocks-module.ts";
+
+describe("A RocksDB member on a nearly full disk", () => {
+  it("starts without the requested defragmentation, rejects Defragment, and accepts writes", async function () {
+    skipIf(this, rocksSkipReason);
+    this.timeout(60_000);
+    const world = new ServerWorld();
+    const { freeBytes } = NodeFs.prototype;
+    try {
+      const first = await world.start({ storage: "rocksdb", "log-format": "json" });
+      // RocksDB stores the newest value twice, so the files are larger than the data by more than the threshold.
+      for (const key of ["a", "b"]) await world.connect(first).kv.put(key, "v".repeat(1_000_000));
+      await first.close();
+      NodeFs.prototype.freeBytes = async () => 15_000_000;
+      const flags = { storage: "rocksdb", "bootstrap-defrag-threshold-megabytes": 1, "log-format": "json" };
+      const client = world.connect(await world.start(flags));
+      assert.match(world.logged().join("\n"), /not enough disk space to rewrite/);
+      await assert.rejects(client.maintenance.defragment(), /not enough disk space to rewrite/);
+      await client.kv.put("c", "1");
+    } finally {
+      NodeFs.prototype.freeBytes = freeBytes;
+      await world.end();
+    }
+  });
+});

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+
+describe("The certificate commands, as processes", function () {
+  this.timeout(60_000);
+  after(cleanUp);
+
+  it("make certificates, and tell a monitor by the exit code that one ends soon", async () => {
+    const dir = join(temporaryFolder(), "certificates");
+    const run = async (...args: string[]): Promise<[number | null, string]> => {
+      const { exitCode, stdout, stderr } = await metastore(["cert", ...args]);
+      return [exitCode, String(stdout) + stderr];
+    };
+    const [made, text] = await run("init", "n1=10.0.0.1", "admin", "--days", "20", "--dir", dir);
+    assert.equal(made, 0, text);
+    assert.match(text, /n1\.pem +\S+n1\.key +10\.0\.0\.1 +\d{4}-\d\d-\d\d$/m);
+    const [twice, refusal] = await run("init", "n1=10.0.0.1", "--dir", dir);
+    assert.equal(twice, 2);
+    assert.match(refusal, /--overwrite/);
+    const [soon, table] = await run("status", dir);
+    assert.equal(soon, 10);
+    assert.match(table, /^\S+n1\.pem +n1 +10\.0\.0\.1 +\S+ +\d+ days$/m);
+    assert.equal((await run("status", dir, "--within", "10d"))[0], 0);
+    writeFileSync(join(dir, "old.pem"), "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
+    assert.match((await run("status", dir))[1], /^Error: \S+old\.pem holds a damaged certificate: /);
+  });
+
+  it("leave no key without its certificate, and no draft of a key, when a signal ends them", async () => {
+    const owners = Array.from({ length: 300 }, (_, index) => `n${index}`);
+    const program = join(await buildCli(), "bin", "run.js");
+    for (const last of ["n20.key", "n90.key", "n150.key", "n220.key"]) {
+      const dir = join(temporaryFolder(), "certificates");
+      const words = [program, "cert", "init", ...owners, "--dir", dir];
+      const child = spawn(process.execPath, words, { stdio: "ignore" });
+      const over = once(child, "exit");
+      while (!existsSync(join(dir, last)) && child.exitCode === null) await sleep(1);
+      child.kill("SIGTERM");
+      assert.deepEqual(await over, [null, "SIGTERM"]);
+      const files = readdirSync(dir);
+      assert.deepEqual(
+        files.filter((name) => !/\.(key|pem)$/.test(name)),
+        [],
+      );
+      for (const name of files) assert.ok(files.includes(name.replace(/key$/, "pem")), name);
+    }
+  });
+});

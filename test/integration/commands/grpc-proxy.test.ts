@@ -1,0 +1,286 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, rmSync } from "node:fs";
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect as connectHttp2,
+  constants,
+  createServer,
+  type OutgoingHttpHeaders,
+} from "node:http2";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { buildCli } from "../support/cli-build.ts";
+import {
+  cleanUp,
+  freePort,
+  metastore,
+  shell,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
+
+describe("metastore grpc-proxy", function () {
+  this.timeout(60_000);
+  const children: ChildProcess[] = [];
+  const clients: MetaStoreClient[] = [];
+  let server: TestServer;
+  let address: string;
+
+  async function startProxy(...flags: readonly string[]): Promise<string> {
+    const at = `127.0.0.1:${await freePort()}`;
+    const program = join(await buildCli(), "bin", "run.js");
+    const child = spawn(process.execPath, [program, "grpc-proxy", "start", "--listen-addr", at, ...flags]);
+    children.push(child);
+    await new Promise<void>((resolve, reject) => {
+      let said = "";
+      child.stderr.on("data", (chunk) => {
+        said += chunk;
+        if (said.includes("started gRPC proxy")) resolve();
+      });
+      child.once("exit", () => reject(new Error(said)));
+    });
+    return at;
+  }
+
+  const through = (endpoints: string): MetaStoreClient => {
+    const client = connect({ endpoints });
+    clients.push(client);
+    return client;
+  };
+
+  before(async () => {
+    server = await startTestServer();
+    address = await startProxy("--endpoints", server.endpoint);
+  });
+
+  after(() => {
+    for (const client of clients) client.close();
+    for (const child of children) child.kill("SIGKILL");
+    cleanUp();
+  });
+
+  it("hands on reads, large writes, watches, leases and refusals", async () => {
+    const client = through(address);
+    const { id } = await client.lease.grant(60);
+    const watcher = client.watch("a");
+    await watcher.created;
+    const large = "x".repeat(1_000_000);
+    for (const value of ["small", large]) await client.kv.put("a", value, { lease: id });
+    const seen: string[] = [];
+    for await (const { type, kv } of watcher) {
+      seen.push(type === "put" ? String(kv.value) : type);
+      if (seen.length === 2) await client.lease.revoke(id);
+      if (seen.length === 3) break;
+    }
+    assert.deepEqual(seen, ["small", large, "delete"]);
+    await assert.rejects(client.kv.get("a", { revision: 999 }), { code: "OUT_OF_RANGE" });
+    const put = await metastore(["put", "b", "-", "--endpoints", address], {
+      stdin: Buffer.from([0xff, 0x00]),
+    });
+    assert.deepEqual([put.exitCode, put.stderr], [0, ""]);
+    const get = await metastore(["get", "b", "--raw", "--endpoints", server.endpoint]);
+    assert.deepEqual(get.stdout, Buffer.from([0xff, 0x00]));
+  });
+
+  it("tells of itself where somebody looks for the members, unless it is told not to", async () => {
+    const urlsBehind = async (at: string): Promise<string[]> => {
+      const { members } = await through(at).cluster.memberList();
+      return members.flatMap(({ clientUrls }) => clientUrls);
+    };
+    assert.deepEqual(await urlsBehind(address), [address]);
+    const named = await startProxy("--endpoints", server.endpoint, "--advertise-client-url", "");
+    assert.deepEqual(await urlsBehind(named), [`http://${server.endpoint}`]);
+  });
+
+  it("says over HTTP whether members can be read, and calls fail as unavailable while none can", async () => {
+    const health = async (at: string): Promise<unknown[]> => {
+      const response = await fetch(`http://${at}/proxy/health`);
+      return [response.status, ((await response.json()) as { readonly health: string }).health];
+    };
+    assert.deepEqual(await health(address), [200, "true"]);
+    const lonely = await startProxy("--endpoints", `127.0.0.1:${await freePort()}`, "--timeout", "1s");
+    assert.deepEqual(await health(lonely), [503, "false"]);
+    const { exitCode } = await metastore(["get", "a", "--endpoints", lonely, "--timeout", "2s"]);
+    assert.equal(exitCode, 4);
+    await assert.rejects(through(lonely).kv.get("a"), / 127\.0\.0\.1:\d+$/);
+  });
+
+  it("goes on to another member when one is lost, and comes back", async () => {
+    const second = await startTestServer();
+    const both = through(await startProxy("--endpoints", `${second.endpoint},${server.endpoint}`));
+    await both.kv.put("where", "second");
+    await second.stop();
+    await both.kv.put("where", "first");
+    assert.equal((await through(server.endpoint).kv.get("where"))?.value.toString(), "first");
+  });
+
+  it("lives through calls that are left at any moment, and lets nobody wait for who reads nothing", async () => {
+    const asked = through(address);
+    await asked.kv.put("large", "x".repeat(1_000_000));
+    const headers = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
+    const call = (session: ClientHttp2Session, path: string): ClientHttp2Stream => {
+      const stream = session.request({ ...headers, ":path": `/etcdserverpb.${path}` });
+      return stream.on("error", () => {});
+    };
+    for (let i = 0; i < 100; i++) {
+      const session = connectHttp2(`http://${address}`).on("error", () => {});
+      const left = call(session, i % 2 === 0 ? "Cluster/MemberList" : "KV/Range");
+      left.write(Buffer.alloc(5));
+      session.once("connect", () => process.nextTick(() => left.close(constants.NGHTTP2_CANCEL)));
+      await delay(5);
+      session.destroy();
+    }
+    const idle = connectHttp2(`http://${address}`, { maxSessionMemory: 1_000 });
+    const range = Buffer.concat([Buffer.from([0, 0, 0, 0, 7, 0x0a, 5]), Buffer.from("large")]);
+    for (let i = 0; i < 100; i++) call(idle, "KV/Range").pause().end(range);
+    await delay(500);
+    assert.equal((await asked.kv.get("large"))?.value.length, 1_000_000);
+    assert.equal((await through(address).kv.get("large"))?.value.length, 1_000_000);
+    idle.destroy();
+  });
+
+  it("speaks TLS, to clients that have a certificate of its authority", async () => {
+    const folder = temporaryFolder();
+    await metastore(["cert", "init", "proxy=127.0.0.1", "client", "--dir", folder]);
+    const file = (name: string): string => join(folder, name);
+    const secured = await startProxy(
+      ...["--endpoints", server.endpoint, "--trusted-ca-file", file("ca.pem")],
+      ...["--cert-file", file("proxy.pem"), "--key-file", file("proxy.key")],
+    );
+    const trust = ["--endpoints", `https://${secured}`, "--cacert", file("ca.pem")];
+    const known = ["--cert", file("client.pem"), "--key", file("client.key")];
+    assert.equal((await metastore(["put", "c", "1", ...trust, ...known])).stderr, "");
+    assert.equal((await metastore(["put", "c", "1", ...trust])).exitCode, 4);
+  });
+
+  it("refuses a certificate of its own that names a user", async () => {
+    const folder = temporaryFolder();
+    await metastore(["cert", "init", "root", "--dir", folder]);
+    const { exitCode, stderr } = await metastore([
+      ...["grpc-proxy", "--cacert", join(folder, "ca.pem")],
+      ...["--cert", join(folder, "root.pem"), "--key", join(folder, "root.key")],
+    ]);
+    assert.equal(exitCode, 2);
+    assert.match(stderr, /every caller would be that user/);
+  });
+
+  it("refuses one whose name stands beside another field", async () => {
+    const tls = fileURLToPath(new URL("../../support/fixtures/tls/", import.meta.url));
+    const cert = ["--cert", `${tls}hidden-name.cert.pem`, "--key", `${tls}localhost.key.pem`];
+    const { exitCode, stderr } = await metastore(["grpc-proxy", ...cert]);
+    assert.equal(exitCode, 2);
+    assert.match(stderr, /every caller would be that user/);
+  });
+
+  /** Answers each call so; undefined: not at all. Watches are always silent. */
+  async function startUseless(refusal: OutgoingHttpHeaders | undefined): Promise<string> {
+    const useless = createServer().on("stream", (call, { ":path": path }) => {
+      call.on("error", () => {}).resume();
+      const head = { ":status": 200, "content-type": "application/grpc" };
+      if (path?.endsWith("/Watch")) call.respond(head);
+      else if (refusal !== undefined) call.respond({ ...head, ...refusal }, { endStream: true });
+    });
+    useless.listen(0, "127.0.0.1");
+    await once(useless, "listening");
+    useless.unref();
+    return `127.0.0.1:${(useless.address() as AddressInfo).port}`;
+  }
+
+  it("has other members serve the clients, and watches, of one that is cut off, or a learner", async () => {
+    const cutOff = { "grpc-status": "14", "grpc-message": "etcdserver: no leader" };
+    const learner = { "grpc-status": "9", "grpc-message": "etcdserver: rpc not supported for learner" };
+    for (const refusal of [cutOff, learner]) {
+      const useless = await startUseless(refusal);
+      const at = await startProxy("--endpoints", useless, "--endpoints", server.endpoint);
+      const watching = through(at);
+      const watcher = watching.watch("w");
+      await delay(200);
+      // One call of one client may be refused: the others do not come there.
+      const calls = Array.from({ length: 6 }, () => through(at).kv.get("a"));
+      const ended = await Promise.allSettled([watching.kv.get("a"), ...calls]);
+      assert.ok(ended.filter(({ status }) => status === "rejected").length <= 3);
+      await watcher.created;
+      const seen = once(watcher, "event");
+      await watching.kv.put("w", "1");
+      await seen;
+    }
+  });
+
+  it("leaves a member that says nothing, however short the patience of its clients", async () => {
+    const at = await startProxy("--endpoints", await startUseless(undefined), "--endpoints", server.endpoint);
+    const client = through(at);
+    const answers: boolean[] = [];
+    for (let call = 0; call < 5; call++)
+      answers.push(
+        await client.kv.get("a", { timeoutMs: 900 }).then(
+          () => true,
+          () => false,
+        ),
+      );
+    assert.deepEqual(answers.slice(3), [true, true]);
+  });
+
+  it("takes certificates that have been renewed, for new connections", async () => {
+    const folder = temporaryFolder();
+    const file = (name: string): string => join(folder, name);
+    const make = () => metastore(["cert", "init", "proxy=127.0.0.1", "--dir", folder]);
+    await make();
+    const pair = ["--cert-file", file("proxy.pem"), "--key-file", file("proxy.key")];
+    const secured = await startProxy("--endpoints", server.endpoint, ...pair);
+    const ask = () =>
+      metastore(["put", "d", "1", "--endpoints", `https://${secured}`, "--cacert", file("ca.pem")]);
+    assert.equal((await ask()).stderr, "");
+    for (const name of readdirSync(folder)) rmSync(file(name));
+    await make();
+    assert.equal((await ask()).exitCode, 4);
+    await delay(7_000);
+    assert.equal((await ask()).stderr, "");
+  });
+
+  it("asks for the members once a month where it is told so, not a thousand times a second", async () => {
+    const at = `127.0.0.1:${await freePort()}`;
+    const program = join(await buildCli(), "bin", "run.js");
+    const flags = `--listen-addr ${at} --endpoints ${server.endpoint} --endpoints-auto-sync-interval 30d`;
+    const { stdout } = await shell(`timeout 5 "${process.execPath}" "${program}" grpc-proxy ${flags} 2>&1`);
+    assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
+  });
+
+  it("does not start with itself as an endpoint, and neither does the gateway (CVE-2020-15114)", async () => {
+    const port = await freePort();
+    for (const command of ["gateway", "grpc-proxy"]) {
+      const flags = [`--endpoints=${server.endpoint},localhost:${port}`, `--listen-addr=127.0.0.1:${port}`];
+      const { exitCode, stderr } = await metastore([command, "start", ...flags]);
+      assert.equal(exitCode, 2);
+      assert.match(stderr, /^Error: the endpoint localhost:\d+ is where this process would listen itself/);
+    }
+  });
+
+  it("does not take itself for a member that advertises its address (CVE-2020-15114)", async () => {
+    const at = `127.0.0.1:${await freePort()}`;
+    const behind = await startTestServer({
+      flags: ["--listen-peer-urls=http://127.0.0.1:0", `--advertise-client-urls=http://${at}`],
+    });
+    const { members } = await through(behind.endpoint).cluster.memberList();
+    assert.deepEqual(members[0]?.clientUrls, [`http://${at}`]);
+    const program = join(await buildCli(), "bin", "run.js");
+    const flags = `--listen-addr ${at} --endpoints ${behind.endpoint} --endpoints-auto-sync-interval 100ms`;
+    const { stdout } = await shell(`timeout 5 "${process.execPath}" "${program}" grpc-proxy ${flags} 2>&1`);
+    assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
+  });
+
+  it("takes the flags of etcd's proxy that do nothing here, and refuses those that would do something", async () => {
+    const at = await startProxy("--endpoints", server.endpoint, "--debug", "--max-send-bytes", "100");
+    await through(at).kv.get("a");
+    await startProxy("--endpoints", server.endpoint, "--auto-tls=false", "--namespace=");
+    const { exitCode, stderr } = await metastore(["grpc-proxy", "start", "--namespace=x/"]);
+    assert.equal(exitCode, 2);
+    assert.match(stderr, /^Error: this proxy has no --namespace/);
+  });
+});

@@ -1,0 +1,155 @@
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readFileSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import { allKeys, between, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { skip } from "../../support/harness/skip.ts";
+import { cleanUp, shell, startTestServer, temporaryFolder } from "../support/cli-process.ts";
+
+const MANY_KEYS = 100_000;
+const KEYS_PER_TXN = 100;
+const root = { name: "root", password: "pw" };
+const alice = { name: "alice", password: "hers" };
+
+/** The README's lines for the way there, the start and the way back. */
+function linesOfReadme(): [there: string, serve: string, back: string] {
+  const readme = readFileSync(join(repositoryRoot, "README.md"), "utf8");
+  const lines = /```text\n(etcdctl snapshot save .*?)\n```/s.exec(readme)?.[1]?.split("\n");
+  assert.equal(lines?.length, 3);
+  return lines as [string, string, string];
+}
+
+async function putMany({ kv }: MetaStoreClient): Promise<void> {
+  for (let first = 0; first < MANY_KEYS; first += KEYS_PER_TXN) {
+    const puts = Array.from({ length: KEYS_PER_TXN }, (_, i) =>
+      op.put(`many/${first + i}`, `value ${first + i}`),
+    );
+    await kv
+      .txn()
+      .do(...puts)
+      .commit();
+  }
+}
+
+async function admit({ auth }: MetaStoreClient): Promise<void> {
+  for (const { name, password } of [root, alice]) await auth.userAdd(name, password);
+  await auth.userAdd("by-certificate", undefined);
+  for (const role of ["root", "editor", "unused"]) await auth.roleAdd(role);
+  await auth.roleGrant("editor", "readWrite", prefix("key/"));
+  await auth.roleGrant("editor", "read", between("many/1", "many/2"));
+  await auth.userGrant(root.name, "root");
+  await auth.userGrant(alice.name, "editor");
+  await auth.enable();
+}
+
+/** Puts, leases, deletions, several keys in one revision, and a compaction in the middle. */
+async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
+  const leases = [await lease.grant(3_000), await lease.grant(4_000)];
+  for (let i = 0; i < 60; i++) {
+    const value = `${i}`.padEnd(i * 37, "v");
+    const { id } = leases[i % 2]!;
+    await kv
+      .txn()
+      .do(
+        ...[0, 1, 2].map((part) =>
+          op.put(`key/${(i * 7 + part) % 80}`, value, part === 0 ? { lease: id } : {}),
+        ),
+      )
+      .commit();
+    if (i % 5 === 0) await kv.delete(`key/${i}`);
+  }
+  await kv.compact(40);
+  await kv.put("last", "one");
+  await kv.delete("last");
+}
+
+/** All that a client can see of keys, their history, leases, users and roles. */
+async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Promise<unknown> {
+  const { revision: newest } = (await kv.range("none")).header;
+  const past: unknown[] = [];
+  // At the compacted revision itself etcd answers what it remembers of the compaction, until it is started anew.
+  for (let revision = 41; revision <= newest - MANY_KEYS / KEYS_PER_TXN; revision += 3) {
+    const { kvs } = await kv.range(allKeys, { revision });
+    const { hash, compactRevision } = await maintenance.hashKv(revision);
+    past.push({ revision, hash, compactRevision, kvs: kvs.map((each) => JSON.stringify(each)) });
+  }
+  const ids = (await lease.list()).toSorted((left, right) => (left < right ? -1 : 1));
+  const leases = await Promise.all(ids.map((id) => lease.timeToLive(id, { keys: true })));
+  const { kvs } = await kv.range(allKeys);
+  assert.ok(kvs.length > MANY_KEYS);
+  return {
+    newest,
+    // A failure would print them all otherwise.
+    keys: createHash("sha256").update(JSON.stringify(kvs)).digest("hex"),
+    hash: (await maintenance.hashKv(newest)).hash,
+    past,
+    users: await Promise.all((await auth.users()).map(async (name) => [name, await auth.user(name)])),
+    roles: await Promise.all((await auth.roles()).map(async (name) => [name, await auth.role(name)])),
+    leases: leases.map((each) => [each?.id, each?.grantedTtl, each?.keys.map(String).toSorted()]),
+  };
+}
+
+describe("Backups in etcd's place, and etcd in ours", function () {
+  this.timeout(120_000);
+  const running: { stop(): Promise<unknown> }[] = [];
+  const clients: MetaStoreClient[] = [];
+  const clientOf = (endpoint: string, user?: typeof root): MetaStoreClient => {
+    const client = connect({ endpoints: endpoint, timeoutMs: 30_000, ...(user && { user }) });
+    clients.push(client);
+    return client;
+  };
+  before(function () {
+    if (["etcd", "etcdctl", "etcdutl"].every((name) => findProgram(name) !== undefined)) return;
+    skip(this, "etcd, etcdctl and etcdutl are not on the PATH");
+  });
+  after(async () => {
+    for (const client of clients) client.close();
+    await Promise.all(running.map((each) => each.stop()));
+    cleanUp();
+  });
+
+  async function type(line: string, folder: string, endpoint: string): Promise<void> {
+    const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_USER: `${root.name}:${root.password}` };
+    const { exitCode, stderr } = await shell(`cd ${folder} && ${line}`, env);
+    assert.equal(exitCode, 0, `${line}: ${stderr}`);
+  }
+
+  async function assertHolds(endpoint: string, content: unknown): Promise<void> {
+    assert.deepEqual(await contentOf(clientOf(endpoint, root)), content);
+    const { kv } = clientOf(endpoint, alice);
+    assert.equal((await kv.get("many/1"))?.string(), "value 1");
+    await assert.rejects(kv.get("many/2"), { code: "PERMISSION_DENIED" });
+  }
+
+  it("go from etcd to MetaStore and back by the README's lines, with 100,000 keys, history, leases, users, roles and equal hashes", async () => {
+    const [there, serve, back] = linesOfReadme();
+    const first = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
+    running.push(first);
+    for (const step of [fill, putMany, admit]) await step(clientOf(first.endpoint));
+    const content = await contentOf(clientOf(first.endpoint, root));
+
+    // The servers of tests have ports of their own, and their data in a folder of this name.
+    const folder = temporaryFolder();
+    const dataDirOf = (line: string): string => join(folder, /--data-dir (\S+)/.exec(line)![1]!);
+    await type(there, folder, first.endpoint);
+    const live = `metastore get key/ --prefix -o jsonl | sed 's/"value":"[0-9v]*",//'`;
+    await type(
+      `metastore snapshot ls move.db key/ -o jsonl > listed && ${live} | cmp - listed`,
+      folder,
+      first.endpoint,
+    );
+    renameSync(dataDirOf(serve), join(folder, "data"));
+    const ours = await startTestServer({ dataDir: folder });
+    running.push(ours);
+    await assertHolds(ours.endpoint, content);
+
+    await type("etcdctl snapshot save job.db && etcdutl snapshot status job.db", folder, ours.endpoint);
+    await type(back, folder, ours.endpoint);
+    const second = temporaryFolder();
+    renameSync(dataDirOf(back), join(second, "data"));
+    const last = await ServerProcess.start({ kind: "etcd", folder: second });
+    running.push(last);
+    await assertHolds(last.endpoint, content);
+  });
+});

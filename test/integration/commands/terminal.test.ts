@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, startTestServer, type TestServer } from "../support/cli-process.ts";
+
+/** Sets the title, clears the screen, and does so again in the one-byte sequences of eight-bit terminals. */
+const hostile = "a\u001b]0;title\u0007\u001b[2J\u009b2Jb\nsecond line";
+
+describe("On a terminal", function () {
+  this.timeout(40_000);
+  let server: TestServer;
+  let client: MetaStoreClient;
+
+  before(async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    server = await startTestServer();
+    client = connect({ endpoints: server.endpoint });
+    await client.kv.put(hostile, hostile);
+  });
+  after(() => {
+    client?.close();
+    cleanUp();
+  });
+
+  async function shown(...args: string[]): Promise<string> {
+    const command = [process.execPath, join(await buildCli(), "bin/run.js"), ...args];
+    const env = { METASTORE_ENDPOINTS: server.endpoint, NO_COLOR: "1" };
+    return (await PseudoTerminal.run(command, { env, columns: 200 }).end()).output;
+  }
+
+  it("keys and values are shown and not obeyed, whichever command prints them", async () => {
+    for (const args of [
+      ["get", hostile],
+      ["get", "a", "--prefix"],
+      ["get", "a", "--prefix", "-o", "json"],
+      ["watch", "a", "--prefix", "--initial", "--until-rev", "2"],
+      ["watch", "a", "--prefix", "--initial", "--until-rev", "2", "-o", "jsonl"],
+      ["del", "a", "--prefix", "--dry-run"],
+      ["del", `${hostile}x`, "--must-exist"],
+    ]) {
+      const output = await shown(...args);
+      assert.match(output, /\]0;title/, args.join(" "));
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: that there are none is the promise
+      assert.doesNotMatch(output, /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f]/, args.join(" "));
+    }
+  });
+
+  it("a value keeps its lines, and --raw its bytes", async () => {
+    assert.match(await shown("get", hostile), /^a\\x1b\]0;title\\x07.*b\r\nsecond line\r\nrev 2/);
+    assert.equal(await shown("get", hostile, "--raw"), hostile.replace("\n", "\r\n"));
+  });
+});

@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { connect } from "../../../src/client/index.ts";
+import {
+  cleanUp,
+  type Finished,
+  metastore,
+  startTestServer,
+  type TestServer,
+} from "../support/cli-process.ts";
+
+describe("The commands about users and roles, as processes", function () {
+  this.timeout(60_000);
+  let server: TestServer;
+  const run = (args: string, stdin = "", user = "root:of-all"): Promise<Finished> =>
+    metastore(args.split(" "), {
+      stdin,
+      env: { METASTORE_ENDPOINTS: server.endpoint, METASTORE_USER: user },
+    });
+  const out = async (...args: Parameters<typeof run>): Promise<string> => {
+    const { stdout, stderr, exitCode } = await run(...args);
+    assert.equal(exitCode, 0, `${args[0]}: ${stderr}`);
+    return stdout.toString("utf8");
+  };
+
+  before(async () => {
+    server = await startTestServer();
+  });
+  after(cleanUp);
+
+  it("say what authentication waits for, one thing after the other", async () => {
+    const anyone = (args: string) => run(args, "", "");
+    const said = async (args: string) => (await anyone(args)).stderr;
+    assert.match(
+      await said("auth enable"),
+      /^Error: there is no user root yet\nTry: .*metastore user add root:PASSWORD/,
+    );
+    assert.match(
+      await said("user grant root root"),
+      /^Error: there is no such user\nTry: +metastore user list\n/,
+    );
+    await anyone("user add root:of-all");
+    assert.match(
+      await said("auth enable"),
+      /^Error: the user root lacks .*\nTry: +metastore user grant root root\n/,
+    );
+    assert.match(await said("role show none"), /^Error: there is no such role\nTry: +metastore role list\n/);
+    await anyone("user remove root");
+  });
+
+  it("make users who may do what their roles say, and nothing else", async () => {
+    await out("user add root:of-all");
+    await out("user grant root root");
+    await out("role add editor");
+    assert.equal(
+      await out("role grant editor readwrite config/ --prefix"),
+      "role editor may read and write every key that begins with config/\n",
+    );
+    await out("user add alice --new-password-file -", "her own\n");
+    await out("user grant alice editor");
+    assert.equal(await out("auth enable"), "authentication is on\n");
+    assert.equal(await out("role show editor"), "readWrite config/ to config0\n");
+    assert.equal(await out("user show alice", "", "alice:her own"), "editor\n");
+    assert.equal(await out("put config/a 1", "", "alice:her own"), "OK\n");
+    const refused = await run("get other", "", "alice:her own");
+    assert.deepEqual([refused.exitCode, refused.stdout.length], [5, 0]);
+    assert.match(refused.stderr, /permission denied/);
+    assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
+  });
+
+  it("take one password from stdin, not two", async () => {
+    const twice = "user add zed --new-password-file - --user root --password-file -";
+    const { exitCode, stderr } = await run(twice, "new\nof-all\n");
+    assert.equal(exitCode, 2);
+    assert.match(stderr, /^Error: stdin is asked for twice\n/);
+  });
+
+  it("give nobody an empty password, as where what should write it has failed", async () => {
+    for (const line of ["user add eve --new-password-file -", "user add eve:", "user password alice:"]) {
+      const { exitCode, stderr } = await run(line, "\n");
+      assert.deepEqual([exitCode, /password of "\w+" is empty/.test(stderr)], [2, true], line);
+    }
+    assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
+  });
+
+  it("let del say what it has deleted before it was refused", async () => {
+    const keys = Array.from({ length: 127 }, (_, i) => `config/${i}`).join(" ");
+    const { exitCode, stderr } = await run(`del config/a ${keys} other -o json`, "", "alice:her own");
+    const { error } = JSON.parse(stderr);
+    assert.deepEqual([exitCode, error.outcome, error.retryable], [5, "unknown", false]);
+    assert.match(error.why, /^deleted before this failed: 1 key$/);
+    assert.equal((await run("get config/a", "", "alice:her own")).exitCode, 3);
+  });
+
+  it("are what the client library has, and etcdctl's names for them are known", async () => {
+    const client = connect({ endpoints: server.endpoint, user: { name: "root", password: "of-all" } });
+    try {
+      await client.auth.roleAdd("viewer");
+      await client.auth.roleGrant("viewer", "read", "a");
+      await out("user grant-role alice viewer");
+      assert.deepEqual(await client.auth.user("alice"), ["editor", "viewer"]);
+      assert.deepEqual(await client.auth.role("viewer"), [
+        { type: "read", key: Buffer.from("a"), rangeEnd: Buffer.alloc(0) },
+      ]);
+      await assert.rejects(client.auth.roleRevoke("viewer", "b"), /permission is not granted/);
+      await assert.rejects(client.auth.userAdd(7 as unknown as string, "x"), TypeError);
+      await client.auth.userAdd("one\ntwo", "x");
+      assert.equal(await out("user list"), "alice\none\\ntwo\nroot\n");
+      await client.auth.userPassword("alice", "new");
+      assert.equal((await run("get config/a", "", "alice:her own")).exitCode, 5);
+      await out("auth disable");
+      assert.equal((await client.auth.status()).isEnabled, false);
+    } finally {
+      client.close();
+    }
+  });
+});

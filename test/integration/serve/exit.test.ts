@@ -1,0 +1,136 @@
+import assert from "node:assert/strict";
+import { type ChildProcessByStdio, spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import type { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { inPidNamespace, pidNamespaceSkipReason } from "../../contract/pid-namespace.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { Refusal, startFakeServer, stopFakeServers } from "../../unit/client/fake-server.ts";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, shell, startTestServer, type TestServer } from "../support/cli-process.ts";
+
+describe("A command ends", function () {
+  this.timeout(60_000);
+  let server: TestServer;
+  let client: MetaStoreClient;
+  let run: string;
+  let env: Record<string, string>;
+
+  before(async () => {
+    run = join(await buildCli(), "bin/run.js");
+    server = await startTestServer();
+    env = { METASTORE_ENDPOINTS: server.endpoint };
+    client = connect({ endpoints: server.endpoint });
+  });
+  after(() => {
+    client.close();
+    stopFakeServers();
+    cleanUp();
+  });
+
+  it("not because its reader is outside of the container, where it cannot see it", async function () {
+    skipIf(this, pidNamespaceSkipReason);
+    const command = [...inPidNamespace, process.execPath, run, "watch", "late"].join(" ");
+    const watching = shell(`${command} | head -1`, env);
+    let isOver = false;
+    void watching.then(() => {
+      isOver = true;
+    });
+    await sleep(2_500);
+    while (!isOver) {
+      await client.kv.put("late", "1");
+      await sleep(200);
+    }
+    const { exitCode, stdout } = await watching;
+    assert.deepEqual([exitCode, String(stdout)], [0, "PUT\tlate\t1\n"]);
+  });
+
+  it("with its reader when it watches, and when it writes with its work", async () => {
+    server.process.kill("SIGSTOP");
+    const writing = shell("metastore put unread 1 --timeout 30s | true", env);
+    await sleep(2_000);
+    server.process.kill("SIGCONT");
+    assert.equal((await writing).exitCode, 0);
+    assert.equal((await client.kv.get("unread"))?.string(), "1");
+    const refused = await shell("metastore put unread 2 --if-absent | true", env);
+    assert.equal(refused.exitCode, 6);
+  });
+
+  it("with the last of its lines where it is a batch, whoever reads", async () => {
+    const lines = Array.from({ length: 40 }, (_, i) => `put n/${i} ${i}`).join("\\n");
+    const { exitCode } = await shell(`printf '${lines}' | metastore batch | head -1`, env);
+    assert.equal(exitCode, 0);
+    assert.equal((await client.kv.range(prefix("n/"))).count, 40);
+  });
+
+  it("by a signal without a trace in the pipes that others use after it", async () => {
+    const watching = `timeout 4 "${process.execPath}" "${run}" watch x`;
+    const writing = await shell(`(${watching}; head -c 300000 /dev/zero) | (sleep 6; wc -c)`, env);
+    assert.deepEqual([writing.stderr, String(writing.stdout).trim()], ["", "300000"]);
+    const asking = `timeout 4 "${process.execPath}" "${run}" put x -`;
+    const reading = await shell(`(sleep 6; echo rest) | (${asking}; cat)`, env);
+    assert.deepEqual([reading.stderr, String(reading.stdout)], ["", "rest\n"]);
+    const looking = `timeout 4 "${process.execPath}" "${run}" cluster status --watch > /dev/null`;
+    const after = await shell(`(sleep 6; echo rest) | (${looking}; cat)`, env);
+    assert.deepEqual([after.stderr, String(after.stdout)], ["", "rest\n"]);
+  });
+
+  it("without a word to the lease of a key that may have been stored: the key would go with it", async () => {
+    const asked: string[] = [];
+    const answer = (name: string, bytes: string, refusal?: Refusal) => () => {
+      asked.push(name);
+      if (refusal !== undefined) throw refusal;
+      return Buffer.from(bytes, "hex");
+    };
+    const unary = (refusal: Refusal) => ({
+      "Lease/LeaseGrant": answer("grant", "0a001005181e"),
+      "KV/Put": answer("put", "", refusal),
+      "Lease/LeaseRevoke": answer("revoke", "0a00"),
+    });
+    const unsure = await startFakeServer({ unary: unary(new Refusal(14, "etcdserver: request timed out")) });
+    const refusing = await startFakeServer({ unary: unary(new Refusal(7, "etcdserver: permission denied")) });
+    const put = "metastore put config/x new --ttl 30s --endpoints";
+    assert.match((await shell(`${put} ${unsure.endpoint}`)).stderr, /may have been applied/);
+    assert.deepEqual(asked.splice(0), ["grant", "put"]);
+    assert.equal((await shell(`${put} ${refusing.endpoint}`)).exitCode, 5);
+    assert.deepEqual(asked, ["grant", "put", "revoke"]);
+  });
+
+  it("by Ctrl-C without a word against servers that had not answered yet", async () => {
+    let child: ChildProcessByStdio<null, Readable, Readable>;
+    const interrupt = (): Promise<never> => {
+      child.kill("SIGINT");
+      return new Promise(() => {});
+    };
+    const silent = await startFakeServer({
+      unary: { "KV/Range": interrupt, "Maintenance/Status": interrupt },
+    });
+    for (const command of ["cluster health", "version"]) {
+      const words = [run, ...command.split(" "), "--timeout", "30s", "--endpoints", silent.endpoint];
+      child = spawn(process.execPath, words, { stdio: ["ignore", "pipe", "pipe"] });
+      const said = Promise.all([text(child.stdout), text(child.stderr)]);
+      assert.deepEqual(await once(child, "exit"), [130, null]);
+      assert.deepEqual(await said, ["", ""], command);
+    }
+  });
+
+  it("by Ctrl-C with the news that its write may have been applied", async () => {
+    const silent = await startFakeServer({
+      unary: {
+        "KV/Put": () => {
+          child.kill("SIGINT");
+          return new Promise(() => {});
+        },
+      },
+    });
+    const child = spawn(process.execPath, [run, "put", "cut", "1", "--endpoints", silent.endpoint], {
+      stdio: ["ignore", "ignore", "pipe"],
+    });
+    const said = text(child.stderr);
+    assert.deepEqual(await once(child, "exit"), [130, null]);
+    assert.match(await said, /^Error: interrupted\nWhy: .* may have been applied/);
+  });
+});

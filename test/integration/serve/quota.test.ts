@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import {
+  cleanUp,
+  type Finished,
+  metastore,
+  startTestServer,
+  type TestServer,
+} from "../support/cli-process.ts";
+
+describe("A server whose storage quota is full", function () {
+  this.timeout(30_000);
+  let server: TestServer;
+  let client: MetaStoreClient;
+  const run = (...args: string[]): Promise<Finished> =>
+    metastore(args, { env: { METASTORE_ENDPOINTS: server.endpoint } });
+  const out = async (...args: string[]): Promise<string> => (await run(...args)).stdout.toString("utf8");
+
+  before(async () => {
+    const peers = "--listen-peer-urls=http://127.0.0.1:0";
+    const flags = [peers, "--quota-backend-bytes=300000", "--quota-auto-clear=false"];
+    server = await startTestServer({ flags });
+    client = connect({ endpoints: server.endpoint });
+  });
+  after(() => {
+    client.close();
+    cleanUp();
+  });
+
+  it("takes writes again once the advice that comes with the refusal is followed", async () => {
+    for (const key of ["a", "b"]) await client.kv.put(key, Buffer.alloc(100_000));
+    const refused = await run("put", "c", "x".repeat(110_000));
+    assert.equal(refused.exitCode, 7);
+    assert.match(
+      refused.stderr,
+      /^Error: the storage quota was reached: writes are refused while its NOSPACE alarm stands\n/,
+    );
+    // It was refused, and that is sure.
+    assert.doesNotMatch(refused.stderr, /may have been applied|etcdserver/);
+    const put = client.kv.put("c", Buffer.alloc(110_000));
+    await assert.rejects(put, { etcdCode: "noSpace", outcome: "not-applied", retryable: false });
+    for (const advice of [/metastore compact now/, /metastore alarm disarm/, /--quota-backend-bytes/]) {
+      assert.match(refused.stderr, advice);
+    }
+    assert.match(await out("alarm", "list"), /^NOSPACE\t[0-9a-f]+\n$/);
+    assert.equal((await run("put", "small", "x")).exitCode, 7);
+
+    assert.equal(await out("del", "a"), "1\n");
+    assert.match(await out("compact", "now", "--physical"), /^compacted/);
+    assert.match(await out("defrag"), /has given back/);
+    const { alarms } = JSON.parse(await out("alarm", "disarm", "-o", "json"));
+    assert.deepEqual(
+      alarms.map(({ type }: { type: string }) => type),
+      ["NOSPACE"],
+    );
+    assert.equal(await out("alarm", "list"), "");
+    assert.equal((await run("put", "c", "x".repeat(110_000))).exitCode, 0);
+  });
+});

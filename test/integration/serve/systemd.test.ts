@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { until } from "../../e2e/cluster/harness/index.ts";
+import { freePorts } from "../../support/harness/index.ts";
+import { skip } from "../../support/harness/skip.ts";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+
+/** systemd's end of NOTIFY_SOCKET, which Node cannot make. What comes with a message is closed by recv: the sender waits for that. */
+const listener = `import socket, sys
+s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+s.bind(sys.argv[1])
+print("bound", flush=True)
+while True: print(s.recv(4096).decode(), flush=True)`;
+
+const missing = ["python3", "systemd-notify"].find((tool) => spawnSync(tool, ["--version"]).status !== 0);
+
+describe("Under a unit of systemd with Type=notify", function () {
+  this.timeout(60_000);
+  const children: ChildProcess[] = [];
+  afterEach(async () => {
+    for (const child of children.splice(0)) if (child.kill("SIGKILL")) await once(child, "exit");
+    cleanUp();
+  });
+
+  /** The lines of its output, as they come. */
+  function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): string[] {
+    const child = spawn(program, args, { env: { ...process.env, ...env } });
+    children.push(child);
+    const lines: string[] = [];
+    for (const input of [child.stdout, child.stderr])
+      createInterface({ input }).on("line", (line) => lines.push(line));
+    return lines;
+  }
+  const start = async (args: readonly string[], env: NodeJS.ProcessEnv = {}) =>
+    run(process.execPath, [join(await buildCli(), "bin/run.js"), ...args], env);
+  const lineWith = (text: string, lines: readonly string[]): Promise<string> =>
+    until(text, 20_000, () => lines.find((line) => line.includes(text)));
+
+  async function listen(test: Mocha.Context) {
+    if (missing !== undefined) skip(test, `${missing} is not installed`);
+    const path = join(temporaryFolder(), "notify");
+    const heard = run("python3", ["-c", listener, path]);
+    await lineWith("bound", heard);
+    return { env: { NOTIFY_SOCKET: path }, heard };
+  }
+
+  const serve = (port: number, ...flags: string[]) => [
+    ...["serve", "--log-format=json", `--data-dir=${temporaryFolder()}`],
+    ...[`--listen-client-urls=http://127.0.0.1:${port}`, ...flags],
+  ];
+
+  it("a member says READY=1 when a quorum has let it in, and not before", async function () {
+    const { env, heard } = await listen(this);
+    const ports = await freePorts(2);
+    const cluster = `--cluster=${ports.map((port) => `http://127.0.0.1:${port}`).join()}`;
+    const log = await start(serve(0, cluster, "--id=1"), env);
+    await lineWith("speaking with other members", log);
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    assert.deepEqual(heard, ["bound"]);
+    await start(serve(0, cluster, "--id=2"));
+    assert.equal(await lineWith("READY", heard), "READY=1");
+    assert.equal(JSON.parse(await lineWith("NotifyAccess=all", log)).level, "info");
+  });
+
+  for (const command of ["gateway", "grpc-proxy"]) {
+    it(`${command} says READY=1 too`, async function () {
+      const { env, heard } = await listen(this);
+      await start([command, "start", "--listen-addr=127.0.0.1:0"], env);
+      await lineWith("READY=1", heard);
+    });
+  }
+
+  for (const [trouble, env] of [
+    ["there is no systemd-notify", { PATH: "/nowhere" }],
+    ["nobody listens", {}],
+  ] as const) {
+    it(`a member warns, and serves, where ${trouble}`, async () => {
+      const [port] = (await freePorts(1)) as [number];
+      const log = await start(serve(port, "--listen-peer-urls=http://127.0.0.1:0"), {
+        ...env,
+        NOTIFY_SOCKET: "/nowhere/notify",
+      });
+      const { level, msg } = JSON.parse(await lineWith("systemd", log));
+      assert.equal(level, "warn");
+      assert.match(msg, /^could not tell systemd .*Type=simple/);
+      assert.equal((await metastore(["put", "a", "b", `--endpoints=127.0.0.1:${port}`])).exitCode, 0);
+    });
+  }
+});

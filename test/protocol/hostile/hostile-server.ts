@@ -1,0 +1,85 @@
+/**
+ * The server that test/protocol/hostile/hostile-frames.ts attacks: one transport over the synthetic methods, plain and over TLS.
+ * Started by fork; tells its ports, then answers each message with its numbers.
+ */
+import { readFileSync } from "node:fs";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { leaveMarkingToHelpers, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
+import { limits } from "../../../src/lib/limits.ts";
+import { silentLog } from "../../../src/lib/logger.ts";
+import { syntheticMethods } from "../synthetic-methods.ts";
+import { transportNamed } from "../transports.ts";
+import { HastyClock } from "./fast-clock.ts";
+
+export interface ServerPorts {
+  readonly plain: number;
+  readonly tls: number;
+}
+
+/** Both are answered with the numbers; "collect" after a collection of garbage. */
+export type ServerQuestion = "numbers" | "collect";
+
+export interface ServerNumbers {
+  readonly openCalls: number;
+  readonly openedCalls: number;
+}
+
+const HASTE = 10;
+
+// As `metastore serve` does.
+leaveMarkingToHelpers(process.execArgv);
+limitHeapGrowth(process.execArgv);
+
+const tlsFile = (name: string): Buffer =>
+  readFileSync(new URL(`../../support/fixtures/tls/${name}`, import.meta.url));
+
+let openCalls = 0;
+let openedCalls = 0;
+const transport = transportNamed(process.argv[2] ?? "grpc-js")(syntheticMethods, {
+  host: "127.0.0.1",
+  port: 0,
+  messageBytesMax: limits.requestSizeBytesMax + limits.grpcOverheadBytes,
+  headerBytesMax: limits.headerBytesMax,
+  concurrentStreamsMax: 20_000,
+  keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 },
+  tls: undefined,
+  alsoListen: [
+    {
+      host: "127.0.0.1",
+      port: 0,
+      tls: {
+        rules: { isClientCertRequired: false },
+        material: { cert: tlsFile("localhost.cert.pem"), key: tlsFile("localhost.key.pem") },
+      },
+    },
+  ],
+  onHttp1: (socket) => {
+    socket.on("error", () => {});
+    socket.end("HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+  },
+  observer: {
+    started: () => {
+      openCalls++;
+      openedCalls++;
+    },
+    handled: () => {
+      openCalls--;
+    },
+    received: () => {},
+    sent: () => {},
+  },
+  clock: new HastyClock(HASTE),
+  log: silentLog,
+});
+await transport.listen();
+
+setFlagsFromString("--expose-gc");
+const collect = runInNewContext("gc") as () => void;
+process.on("message", (question: ServerQuestion) => {
+  if (question === "collect") collect();
+  process.send?.({ openCalls, openedCalls } satisfies ServerNumbers);
+});
+process.on("disconnect", () => void transport.close(0));
+const [plain = 0, tls = 0] = transport.ports;
+process.send?.({ plain, tls } satisfies ServerPorts);

@@ -1,0 +1,319 @@
+import { LATE_MS_MAX } from "../environment/latency.ts";
+import { drawPartition } from "../environment/partitions.ts";
+import { flagsOf, peerUrlOf } from "../flags.ts";
+import type { WorldMember } from "../members/full-member.ts";
+import type { Random } from "../random.ts";
+import type { FaultKind } from "../settings.ts";
+import type { World } from "../simulation.ts";
+import { mistakes } from "../workload/operator.ts";
+import { strangeEntry } from "./malformed-entry.ts";
+import { discardedProposals } from "./memory-revert.ts";
+
+const CHANGE_TIMEOUT_MS = 9_000;
+const CHANGE_MS = 3_000;
+const REPLACEMENT_STEP_MS = 1_000;
+const MISTAKE_MS = 1_500;
+const MEMBERS_MAX = 7;
+/** More than the log keeps for those that are a little behind. */
+const BURST_WRITES = 1_500;
+const BURSTS_MAX = 2;
+const HELD_SHARE = 0.4;
+const HELD_MS = 1_000;
+/** More than a process has descriptors. */
+const CROWD = 300;
+/** What a disk that fills up has left: for a few segments, or for none. */
+const FREE_BYTES_MAX = 100_000;
+
+/** Draws one misfortune after the other and does it to the world, until there is peace. */
+export class Nemesis {
+  readonly #world: World;
+  readonly #random: Random;
+  #bursts = 0;
+
+  constructor(world: World, random: Random) {
+    this.#world = world;
+    this.#random = random;
+  }
+
+  start(): void {
+    const { faults, faultMs, lateness } = this.#world.settings;
+    const next = (): void => {
+      this.#world.time.after(this.#random.around(faultMs), "fault", () => {
+        if (this.#world.isAtPeace) return;
+        this.#strike(this.#random.pick(faults));
+        next();
+      });
+    };
+    next();
+    if (faults.includes("membership")) this.#nowAndThen("membership", CHANGE_MS);
+    if (faults.includes("rolling replacement")) this.#nowAndThen("rolling replacement", REPLACEMENT_STEP_MS);
+    if (faults.includes("operator mistake")) this.#nowAndThen("operator mistake", MISTAKE_MS);
+    if (lateness !== undefined) this.#holdNowAndThen(lateness.holdMs);
+    // The first moments of a cluster are a time of their own: nothing is known yet but what was just written.
+    if (faults.includes("power loss") && this.#random.chance(0.5)) {
+      this.#later(this.#random.fraction() * 500, "early fault", () => this.#strike("power loss"));
+    }
+  }
+
+  #nowAndThen(kind: FaultKind, meanMs: number): void {
+    this.#later(this.#random.around(meanMs), kind, () => {
+      this.#strike(kind);
+      this.#nowAndThen(kind, meanMs);
+    });
+  }
+
+  #strike(kind: FaultKind): void {
+    const running = this.#world.cluster.members().filter((member) => !member.process.isPaused);
+    // The leader is where it hurts most.
+    const leaders = running.filter((member) => member.node?.leaderId === member.id);
+    const member =
+      leaders.length > 0 && this.#random.chance(0.4)
+        ? this.#random.pick(leaders)
+        : running.length > 0
+          ? this.#random.pick(running)
+          : undefined;
+    if (member === undefined) return;
+    const random = this.#random;
+    switch (kind) {
+      case "crash":
+        this.#count("crashes");
+        this.#world.cluster.crash(member, random.pick(["clean", "dropped", "torn"]), random.around(1_500));
+        return;
+      case "power loss":
+        this.#count("power losses");
+        for (const one of running) {
+          if (random.chance(0.8))
+            this.#world.cluster.crash(one, random.pick(["dropped", "torn"]), random.around(1_000));
+        }
+        return;
+      case "restart":
+        this.#count("restarts");
+        this.#world.cluster.restart(member, random.around(500));
+        return;
+      case "partition":
+        this.#partition();
+        return;
+      case "pause":
+        this.#count("pauses");
+        member.process.pause();
+        this.#later(random.around(2_500), "resume", () => member.process.resume());
+        return;
+      case "clock drift":
+        this.#count("clock drifts");
+        member.process.setRate(1 + this.#world.settings.driftMax * (2 * random.fraction() - 1));
+        return;
+      case "slow disk":
+        this.#count("slow disks");
+        this.#world.cluster.slowDisk(member, random.pick([20, 100]));
+        this.#later(random.around(3_000), "fast disk", () => this.#world.cluster.slowDisk(member, 1));
+        return;
+      case "failing disk":
+        this.#failDisk(member, random.pick(["EIO", "ENOSPC", "full", "no descriptors"]));
+        return;
+      case "membership":
+        this.#changeMembership(member);
+        return;
+      case "rolling replacement":
+        this.#continueReplacement(member);
+        return;
+      case "left behind": {
+        if (this.#bursts >= BURSTS_MAX || running.length < 3) return;
+        this.#bursts++;
+        this.#count("members left behind");
+        const follower = running.find((one) => one.node?.leaderId !== one.id) ?? member;
+        this.#world.cluster.crash(follower, "clean", 2_000 + random.around(1_000));
+        this.#world.burst(BURST_WRITES);
+        return;
+      }
+      case "operator mistake":
+        this.#world.operator.blunder(random.pick(mistakes));
+        return;
+      case "stranger":
+        this.#count("entries of strangers");
+        this.#world.network.intrude(member.id, strangeEntry(random));
+        return;
+      case "greedy client":
+        this.#count("greedy requests");
+        this.#world.askTooMuch();
+        return;
+      case "crowd":
+        this.#crowd(member);
+        return;
+      case "memory revert":
+        this.#revertWithMemory(running, leaders[0]);
+        return;
+      case "leader move": {
+        const others = running.filter((other) => other !== member);
+        if (others.length === 0) return;
+        const target = random.pick(others).id;
+        void this.#ask(member, "leader moves", (node) => node.moveLeader(target));
+        return;
+      }
+    }
+  }
+
+  /** Reverts a follower to a snapshot of its memory and disk. See test/simulation/faults/memory-revert.ts for the model. */
+  #revertWithMemory(running: readonly WorldMember[], leader: WorldMember | undefined): void {
+    const followers = running.filter((member) => member !== leader && member.client !== undefined);
+    if (leader === undefined || followers.length === 0) return;
+    const member = this.#random.pick(followers);
+    this.#count("memory reverts");
+    member.process.pause();
+    for (const entry of discardedProposals(member.id, member.state!, this.#random.between(1, 5)))
+      this.#world.network.intrude(leader.id, entry);
+    this.#later(this.#random.around(500), "memory restored", () => member.process.resume());
+  }
+
+  /** So many clients connect, and say nothing, that there is no room for all. */
+  #crowd(member: WorldMember): void {
+    this.#count("crowds");
+    const { connections } = member;
+    const sockets = Array.from({ length: CROWD }, () => connections.connect());
+    const last = connections.connect();
+    if (!last.isOpen) {
+      const detail = `member ${member.id} has refused one behind ${CROWD} that say nothing`;
+      this.#world.tripwire.guard(() =>
+        this.#world.tripwire.fail("silent clients make room for others", detail),
+      );
+    }
+    this.#later(this.#random.around(3_000), "crowd leaves", () => {
+      for (const socket of [...sockets, last]) socket.destroy();
+    });
+  }
+
+  /** One operation fails, or for a while all that need room or a file descriptor. */
+  #failDisk(member: WorldMember, how: "EIO" | "ENOSPC" | "full" | "no descriptors"): void {
+    const { cluster } = this.#world;
+    if (how === "EIO" || how === "ENOSPC") {
+      this.#count("failing disks");
+      cluster.failDisk(member, how);
+      return;
+    }
+    if (how === "full") {
+      this.#count("full disks");
+      cluster.fillDisk(member, this.#random.below(FREE_BYTES_MAX));
+    } else {
+      this.#count("times without descriptors");
+      cluster.takeDescriptors(member);
+      void member.connections.askHttp();
+    }
+    this.#later(this.#random.around(3_000), "end of shortage", () => cluster.endShortage(member.id));
+  }
+
+  #partition(): void {
+    const { network } = this.#world;
+    this.#count("partitions");
+    network.setBlocked(drawPartition(this.#random, this.#world.cluster.ids()));
+    const isFlapping = this.#random.chance(0.2);
+    this.#later(this.#random.around(isFlapping ? 300 : 4_000), "end of partition", () => {
+      if (isFlapping && this.#random.chance(0.8)) this.#partition();
+      else network.setBlocked(() => false);
+    });
+  }
+
+  /** What some members say to some others arrives all at once, a while later. */
+  #holdNowAndThen(meanMs: number): void {
+    this.#later(this.#random.around(meanMs), "messages held", () => {
+      const { network, cluster, time } = this.#world;
+      this.#count("messages held");
+      const ids = cluster.ids();
+      for (const from of ids) {
+        for (const to of ids) {
+          if (from === to || !this.#random.chance(HELD_SHARE)) continue;
+          network.link(from, to).heldUntilMs =
+            time.nowMs + Math.min(this.#random.around(HELD_MS), LATE_MS_MAX);
+        }
+      }
+      this.#holdNowAndThen(meanMs);
+    });
+  }
+
+  #changeMembership(member: WorldMember): void {
+    // Who is without one member, and removes another, may be left without a majority.
+    if (this.#world.operator.isBusy) return;
+    const members = member.node?.members() ?? [];
+    const learners = members.filter(({ isLearner }) => isLearner);
+    const voters = members.filter(({ isLearner }) => !isLearner);
+    const random = this.#random;
+    const draw = learners.length > 0 ? random.pick([0, 1, 1, 1, 2, 3]) : random.pick([0, 0, 2]);
+    if (draw === 0 && members.length < MEMBERS_MAX) {
+      const id = this.#world.cluster.takeId();
+      const isLearner = random.chance(0.6);
+      void this.#ask(member, "members added", async (node) => {
+        const added = await node.memberAdd([peerUrlOf(id)], isLearner);
+        if (this.#world.isAtPeace) return;
+        // Its URL was mistyped: a cluster of one must do without it.
+        const isLone = added.members.filter((other) => !other.isLearner).length === 1;
+        if (isLone && random.chance(0.3)) {
+          this.#count("members that never came");
+          return;
+        }
+        const ids = added.members.map((other) => other.id);
+        this.#world.cluster.add(flagsOf(id, ids, "existing"));
+        if (!random.chance(0.3)) return;
+        this.#later(random.around(300), "early crash", () => {
+          const newcomer = this.#world.cluster.members().find((one) => one.id === id);
+          if (newcomer !== undefined) this.#world.cluster.crash(newcomer, "torn", random.around(500));
+        });
+      });
+    } else if (draw === 1 && learners.length > 0) {
+      const { id } = random.pick(learners);
+      void this.#ask(member, "learners promoted", (node) => node.memberPromote(id));
+    } else if (draw === 2 && voters.length > 0) {
+      // The last one, too: that must be refused.
+      const { id } = random.pick(voters);
+      void this.#ask(member, "members removed", (node) => node.memberRemove(id));
+    } else if (draw === 3 && learners.length > 0) {
+      const { id } = random.pick(learners);
+      void this.#ask(member, "members removed", (node) => node.memberRemove(id));
+    }
+  }
+
+  /** Takes the next step of a rolling replacement: the newest member takes over leadership, the oldest leaves, one joins. */
+  #continueReplacement(member: WorldMember): void {
+    const { operator, cluster, settings } = this.#world;
+    const members = member.node?.members() ?? [];
+    const isServing = (id: bigint): boolean => cluster.place(id)?.member?.client !== undefined;
+    const [oldest, newest] = [members[0], members.at(-1)];
+    if (operator.isBusy || operator.changesUnderWay > 0 || oldest === undefined || newest === undefined)
+      return;
+    if (!members.every(({ id }) => isServing(id))) return;
+    if (newest.isLearner) {
+      void this.#ask(member, "learners promoted", (node) => node.memberPromote(newest.id));
+    } else if (member.node?.leaderId !== newest.id) {
+      const leader = cluster.place(member.node?.leaderId ?? 0n)?.member ?? member;
+      void this.#ask(leader, "leader moves", (node) => node.moveLeader(newest.id));
+    } else if (members.length > settings.members) {
+      void this.#ask(member, "members removed", (node) => node.memberRemove(oldest.id));
+    } else {
+      void this.#ask(member, "members added", async (node) => {
+        const id = cluster.takeId();
+        const added = await node.memberAdd([peerUrlOf(id)], true);
+        const ids = added.members.map((each) => each.id);
+        if (!this.#world.isAtPeace) cluster.add(flagsOf(id, ids, "existing"));
+      });
+    }
+  }
+
+  async #ask(
+    member: WorldMember,
+    what: string,
+    work: (node: NonNullable<WorldMember["client"]>) => Promise<unknown>,
+  ): Promise<void> {
+    const { operator, door } = this.#world;
+    operator.changesUnderWay++;
+    const outcome = await door.call(member, work, CHANGE_TIMEOUT_MS);
+    operator.changesUnderWay--;
+    if (outcome.kind === "answered") this.#count(what);
+  }
+
+  #later(delayMs: number, label: string, fn: () => void): void {
+    this.#world.time.after(delayMs, label, () => {
+      if (!this.#world.isAtPeace) fn();
+    });
+  }
+
+  #count(kind: string): void {
+    this.#world.counts.add(kind);
+  }
+}

@@ -1,0 +1,142 @@
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
+import type { ModelRequest, ModelResponse, WriteOrRead } from "../../support/checkers/index.ts";
+import type { SimDiskDatabase } from "../environment/disk-database.ts";
+import type { VirtualTime } from "../environment/virtual-time.ts";
+import type { WorldMember } from "../members/full-member.ts";
+import { createState } from "../members/state-member.ts";
+import type { Random } from "../random.ts";
+import type { ClientDoor } from "../workload/client-transport.ts";
+import { CALL_TIMEOUT_MS, perform, type Recorder, recordedAt } from "../workload/kv-client.ts";
+import { keyValueSeen, rangeRequest } from "../workload/requests.ts";
+import type { Tripwire } from "./violation.ts";
+
+const CLIENT = 3_000;
+const LEASE_FIRST = 0x6000_0000n;
+const LEASE_SECONDS = 10;
+const KEY = "z";
+const LARGE_KEYS = ["w", "x", "y"] as const;
+const VALUE_BYTES = 1_500_000;
+/** How long the disk takes. */
+const WRITE_MS = 50;
+
+interface TrialContext {
+  readonly door: ClientDoor;
+  readonly time: VirtualTime;
+  readonly recorder: Recorder;
+  readonly tripwire: Tripwire;
+  readonly random: Random;
+}
+
+/** What a cluster at peace has to do, whatever else it does at that moment: nothing excuses a refusal. */
+export class Trials {
+  readonly #context: TrialContext;
+
+  constructor(context: TrialContext) {
+    this.#context = context;
+  }
+
+  async run(members: readonly WorldMember[]): Promise<void> {
+    const learners = new Set(
+      members[0]?.node?.members().flatMap(({ id, isLearner }) => (isLearner ? [id] : [])),
+    );
+    const voters = members.filter(({ id, client }) => client !== undefined && !learners.has(id));
+    await this.#renewWhileLeaderMoves(voters);
+    for (const member of voters) {
+      if (member.database !== undefined) await this.#backUpBesideCompaction(member, member.database);
+    }
+  }
+
+  /** The first renewal of each lease, asked of each member as the leader begins to hand over. */
+  async #renewWhileLeaderMoves(voters: readonly WorldMember[]): Promise<void> {
+    const { door, tripwire } = this.#context;
+    const leader = voters.find(({ id, client }) => client?.leaderId === id);
+    if (leader === undefined) return;
+    const grant = (_: unknown, i: number) =>
+      door.call(leader, (node) => node.leaseGrant(LEASE_FIRST + BigInt(i), LEASE_SECONDS), CALL_TIMEOUT_MS);
+    const grants = await Promise.all(voters.map(grant));
+    // The leader may have changed by itself a moment ago.
+    if (grants.some(({ kind }) => kind !== "answered")) return;
+    const next = voters.find((member) => member !== leader);
+    const renew = (member: WorldMember, i: number) =>
+      door.call(
+        member,
+        (node) => {
+          if (member === leader && next !== undefined) node.moveLeader(next.id).catch(() => {});
+          return node.leaseRenew(LEASE_FIRST + BigInt(i));
+        },
+        CALL_TIMEOUT_MS,
+      );
+    const renewals = await Promise.all(voters.map(renew));
+    renewals.forEach((outcome, i) => {
+      if (outcome.kind === "answered" && outcome.value > 0) return;
+      const told = outcome.kind === "answered" ? `TTL ${outcome.value}` : outcome.kind;
+      const detail = `member ${voters[i]!.id}, led by ${leader.id}: ${told}`;
+      tripwire.guard(() => tripwire.fail("leases are renewed while leadership moves", detail));
+    });
+  }
+
+  /**
+   * What is deleted stays so in a snapshot, though its records are just being removed: the disk still writes the deletion when the
+   * removal begins, and that is when the snapshot is opened.
+   */
+  async #backUpBesideCompaction(member: WorldMember, database: SimDiskDatabase): Promise<void> {
+    const { door } = this.#context;
+    const write = (op: WriteOrRead) =>
+      this.#do(member, { kind: "txn", compares: [], success: [op], failure: [] });
+    const put = (key: string, value: string) => write({ kind: "put", key, value, lease: "" });
+    await put(KEY, `${CLIENT}`);
+    // Between the two, so that they are in different pages of the snapshot, and the second is not read ahead.
+    for (const key of LARGE_KEYS) await put(key, "".padEnd(VALUE_BYTES, "."));
+    await door.sleep(WRITE_MS);
+    const written = createDeferred<void>();
+    const compared = createDeferred<void>();
+    database.heldWrites = written.promise;
+    member.onBite = () => {
+      member.onBite = () => {};
+      void this.#compareBackup(member).then(compared.resolve, compared.reject);
+    };
+    await write({ kind: "delete", key: KEY, rangeEnd: "" });
+    // The last deletion before a compaction is not removed by it.
+    await put(LARGE_KEYS[0], "");
+    const revision = member.state?.store.currentRevision ?? 0;
+    const compacted = await this.#do(member, { kind: "compaction", revision });
+    await door.sleep(WRITE_MS);
+    written.resolve();
+    // Somebody else may have asked for a higher revision.
+    if (compacted?.kind === "done") await compared.promise;
+    member.onBite = () => {};
+  }
+
+  #do(member: WorldMember, request: ModelRequest, performed = perform): Promise<ModelResponse | undefined> {
+    return recordedAt(this.#context, member, CLIENT, request, performed);
+  }
+
+  async #compareBackup(member: WorldMember): Promise<void> {
+    const { door, tripwire } = this.#context;
+    const { state } = member;
+    if (state === undefined) return;
+    const all = rangeRequest("a", "zz", 0);
+    const here = state.store.range(all);
+    const backup = state.openSnapshot();
+    const copy = createState();
+    const restore = copy.beginRestore();
+    for await (const chunk of backup.chunks) {
+      await restore.load(chunk);
+      // As who takes it over a slow line.
+      if (chunk.length > VALUE_BYTES) await door.sleep(2 * WRITE_MS);
+    }
+    backup.close();
+    await restore.prepare();
+    restore.finish();
+    const [told, saved] = (await Promise.all([here, copy.store.range(all)])).map(({ kvs }) =>
+      kvs.map(keyValueSeen).map(({ key, modRevision }) => `${key}@${modRevision}`),
+    ) as [string[], string[]];
+    if (told.join() === saved.join()) return;
+    const differing = [
+      ...saved.filter((each) => !told.includes(each)).map((each) => `${each} more`),
+      ...told.filter((each) => !saved.includes(each)).map((each) => `${each} less`),
+    ];
+    const detail = `member ${member.id}: ${differing.join()}`;
+    tripwire.guard(() => tripwire.fail("a snapshot holds what its member has", detail));
+  }
+}

@@ -1,0 +1,430 @@
+import { type Log, silentLog } from "../../../src/lib/logger.ts";
+import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
+import { clusterVersionBaseline, clusterVersionKnown } from "../../../src/server/state/index.ts";
+import type { MemberIdentity } from "../../../src/server/storage/index.ts";
+import type { Storage } from "../../support/harness/storages.ts";
+import { type CrashMode, SimFs } from "../environment/disk.ts";
+import { SimDiskDatabase } from "../environment/disk-database.ts";
+import { lateByMs } from "../environment/latency.ts";
+import type { SimNetwork } from "../environment/network.ts";
+import { SimProcess } from "../environment/process.ts";
+import type { VirtualTime } from "../environment/virtual-time.ts";
+import type { FaultCounts } from "../fault-counts.ts";
+import { CLUSTER_ID, FirstMembers, flagsOf, idAt } from "../flags.ts";
+import type { GoldenHistory } from "../invariants/golden-history.ts";
+import type { RaftInvariants } from "../invariants/raft-invariants.ts";
+import { InvariantBroken, type Tripwire } from "../invariants/violation.ts";
+import { Random } from "../random.ts";
+import type { WorldSettings } from "../settings.ts";
+import { WorldMember } from "./full-member.ts";
+import type { Seams } from "./seams.ts";
+
+/** What a member's directory is on. */
+export interface Disk {
+  readonly fs: SimFs;
+  readonly database: SimDiskDatabase | undefined;
+}
+
+/** A member as the world keeps it over its runs. */
+export interface Place {
+  readonly id: bigint;
+  fs: SimFs;
+  database: SimDiskDatabase | undefined;
+  runs: number;
+  /** What its build knows of cluster versions. */
+  versionKnown: number;
+  member: WorldMember | undefined;
+  /** What it is started with. */
+  flags: InitialMembers;
+  isRemoved: boolean;
+  /** Its disk was told to fail: it may end for that. */
+  isDiskFailing: boolean;
+  /** The operator has stopped it, and starts it again. */
+  isHeld: boolean;
+  /** Its flags have made another cluster, of which it is the only member that runs. */
+  isStray: boolean;
+  /** A copy of its directory that the operator has made. */
+  backup: Disk | undefined;
+}
+
+/** Who is asked what to do about a member that must not go on. */
+export interface Caretaker {
+  /** What the member is really started with, when it is started first. */
+  firstFlags(flags: InitialMembers): InitialMembers;
+  /** True: it will be seen to. */
+  ended(place: Place, error: Error): boolean;
+  /** Its directory is its own as far as the member can tell, and it is about to speak. */
+  opened(place: Place, identity: MemberIdentity): void;
+  serves(place: Place): void;
+}
+
+export interface ClusterOptions {
+  readonly seed: number;
+  readonly storage: Storage;
+  readonly time: VirtualTime;
+  readonly network: SimNetwork;
+  readonly counts: FaultCounts;
+  readonly settings: WorldSettings;
+  readonly invariants: RaftInvariants;
+  readonly golden: GoldenHistory;
+  readonly tripwire: Tripwire;
+  readonly seams: Seams;
+  readonly onTrace: ((line: string) => void) | undefined;
+  /** The first members. */
+  readonly founders: readonly bigint[];
+  readonly caretaker: Caretaker;
+}
+
+/** The members with their disks and processes: who is up, who is down and comes back, who is gone for good. */
+export class Cluster {
+  readonly #options: ClusterOptions;
+  readonly #places = new Map<bigint, Place>();
+  readonly #firstMembers: FirstMembers;
+  #nextId: bigint;
+  readonly #slowness = new WeakMap<SimFs | SimDiskDatabase, number>();
+  #failures = 0;
+  #isAtPeace = false;
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    this.#firstMembers = new FirstMembers(options.founders);
+    this.#nextId = BigInt(options.founders.length + 1);
+  }
+
+  /** Of a member that is yet to be added: its host too is a new one. */
+  takeId(): bigint {
+    return this.#nextId++;
+  }
+
+  /** Those whose process exists, and takes part. */
+  members(): WorldMember[] {
+    return [...this.#places.values()].flatMap(({ member, isStray }) =>
+      member === undefined || member.process.isKilled || isStray ? [] : [member],
+    );
+  }
+
+  place(id: bigint): Place | undefined {
+    return this.#places.get(id);
+  }
+
+  /** All that were ever started, removed ones aside. */
+  ids(): bigint[] {
+    return [...this.#places.values()].filter(({ isRemoved }) => !isRemoved).map(({ id }) => id);
+  }
+
+  observe(): void {
+    for (const { member } of this.#places.values()) member?.observe();
+  }
+
+  /** The members that the newest membership names. */
+  namedMembers(): WorldMember[] {
+    return this.namedIds().flatMap((id) => this.#places.get(id)?.member ?? []);
+  }
+
+  /** As an operator does: starts whom the membership names and nobody has started, as who asked for it never heard. */
+  startNamed(): void {
+    const ids = this.namedIds();
+    for (const id of ids) if (!this.#places.has(id)) this.add(flagsOf(id, ids, "existing"));
+  }
+
+  namedIds(): bigint[] {
+    const running = this.members().filter((member) => member.node !== undefined);
+    const newest = running.sort((left, right) => right.node!.appliedIndex - left.node!.appliedIndex)[0];
+    return newest?.node?.members().map((member) => member.id) ?? [];
+  }
+
+  /** A new member, with an empty disk. */
+  add(flags: InitialMembers): void {
+    const id = idAt(flags.self.peerUrls);
+    const place: Place = {
+      ...{ id, flags, runs: 0, versionKnown: clusterVersionBaseline, member: undefined, backup: undefined },
+      ...{ isRemoved: false, isDiskFailing: false, isHeld: false, isStray: false },
+      ...this.#emptyDisk(id, 0),
+    };
+    this.#places.set(id, place);
+    this.#start(place, this.#options.caretaker.firstFlags(flags));
+  }
+
+  #emptyDisk(id: bigint, run: number): Disk {
+    const { storage } = this.#options;
+    const isOnDisk = storage === "rocksdb" || (storage === "mixed" && id % 2n === 0n);
+    const options = this.#databaseOptions(id, run, () => this.#places.get(id)?.database);
+    return {
+      fs: this.#createDisk(id, run, (fsOptions) => new SimFs(fsOptions)),
+      database: isOnDisk ? new SimDiskDatabase(options) : undefined,
+    };
+  }
+
+  /** As an operator stops it: it comes back when `start` says so. */
+  hold(place: Place): Disk {
+    place.isHeld = true;
+    place.member?.kill();
+    return { fs: place.member?.fs ?? place.fs, database: place.member?.database ?? place.database };
+  }
+
+  /** Starts a member that was held, on what is on `disk`, or on an empty one. */
+  startOn(place: Place, disk: Disk | undefined, flags = place.flags): void {
+    const { id, runs } = place;
+    const found = disk === undefined ? this.#emptyDisk(id, runs) : this.#rebooted(place, disk, "clean");
+    Object.assign(place, { ...found, isDiskFailing: found.fs.isShort, isHeld: false, isStray: false });
+    this.#start(place, flags);
+  }
+
+  /** Runs a copy of the member's directory as it is now, on the same host, with the flags of a new member. */
+  startCopy({ id, member, versionKnown }: Place, onOpened: () => void): Promise<void> {
+    const disk = copyOf(member!, this.#copies);
+    const run = this.#copies++;
+    const host = this.takeId();
+    const flags = flagsOf(host, [id, host], "existing");
+    return this.#process(id, `copy${run} of m${id}`, disk, flags, versionKnown, onOpened, () => {}).start();
+  }
+
+  #copies = 0;
+
+  /** cp, while the member runs. */
+  backUp(place: Place): void {
+    if (place.member !== undefined) place.backup = copyOf(place.member, place.runs);
+  }
+
+  /** The process ends at once; the disk is as `mode` says when it starts again. */
+  crash(member: WorldMember, mode: CrashMode, downMs: number): void {
+    const place = this.#places.get(member.id)!;
+    if (place.member !== member || member.process.isKilled) return;
+    member.kill();
+    this.#rebootLater(place, member, mode, downMs);
+  }
+
+  /** As an operator restarts it. */
+  restart(member: WorldMember, downMs: number): void {
+    const place = this.#places.get(member.id)!;
+    member.process.run(() => {
+      member.stop().then(
+        () => this.crash(member, "clean", downMs),
+        (error: Error) => this.#died(place, member, error),
+      );
+    });
+  }
+
+  failDisk(member: WorldMember, code: string): void {
+    this.#places.get(member.id)!.isDiskFailing = true;
+    this.#failures++;
+    if (member.database !== undefined && this.#failures % 2 === 0) member.database.failNext();
+    else member.fs.failNext(code);
+  }
+
+  /** Others leave `freeBytes` of its disk. */
+  fillDisk({ id, fs }: WorldMember, freeBytes: number): void {
+    this.#places.get(id)!.isDiskFailing = true;
+    fs.capacityBytes = fs.usedBytes + freeBytes;
+  }
+
+  /** Others take all file descriptors of its computer. */
+  takeDescriptors({ id, fs }: WorldMember): void {
+    this.#places.get(id)!.isDiskFailing = true;
+    fs.isWithoutDescriptors = true;
+  }
+
+  endShortage(id: bigint): void {
+    this.#places.get(id)?.fs.endShortage();
+  }
+
+  slowDisk(member: WorldMember, factor: number): void {
+    this.#slowness.set(member.fs, factor);
+    if (member.database !== undefined) this.#slowness.set(member.database, factor);
+  }
+
+  #rebootLater(place: Place, member: WorldMember, mode: CrashMode, downMs: number): void {
+    this.#options.time.after(downMs, `start m${place.id}`, () => {
+      if (place.member !== member || place.isRemoved || place.isHeld) return;
+      Object.assign(place, this.#rebooted(place, member, mode));
+      place.isDiskFailing = place.fs.isShort;
+      this.#start(place);
+    });
+  }
+
+  #rebooted({ id, runs }: Place, { fs, database }: Disk, mode: CrashMode): Disk {
+    const options = this.#databaseOptions(id, runs, () => this.#places.get(id)?.database);
+    return {
+      fs: this.#createDisk(id, runs, (fsOptions) => fs.reboot(mode, fsOptions)),
+      database: database?.reboot(mode, options),
+    };
+  }
+
+  #createDisk(
+    id: bigint,
+    run: number,
+    create: (options: ConstructorParameters<typeof SimFs>[0]) => SimFs,
+  ): SimFs {
+    const random = new Random(this.#options.seed, `disk ${id} ${run}`);
+    const fs: SimFs = create({
+      seed: random.below(0x4000_0000),
+      delay: () => this.#diskTime(id, random, fs),
+    });
+    if (this.#isAtPeace) fs.endShortage();
+    return fs;
+  }
+
+  #databaseOptions(
+    id: bigint,
+    run: number,
+    database: () => SimDiskDatabase | undefined,
+  ): ConstructorParameters<typeof SimDiskDatabase>[0] {
+    const random = new Random(this.#options.seed, `database ${id} ${run}`);
+    return {
+      seed: random.below(0x4000_0000),
+      // Most reads are answered by the cache of the system.
+      delay: (operation) =>
+        this.#diskTime(id, random, database(), operation === "getMany" || operation === "next" ? 0.1 : 1),
+    };
+  }
+
+  /** How long one operation of a disk takes. */
+  #diskTime(id: bigint, random: Random, disk: SimFs | SimDiskDatabase | undefined, share = 1): Promise<void> {
+    const { time, settings } = this.#options;
+    const factor = this.#isAtPeace ? 0.1 : ((disk && this.#slowness.get(disk)) ?? 1);
+    const process = this.#places.get(id)?.member?.process;
+    const lateMs = this.#isAtPeace ? 0 : lateByMs(random, settings.lateness?.diskRate);
+    const delayMs = random.around(settings.diskMs * factor * share) + lateMs;
+    return new Promise((resolve) => {
+      if (process === undefined) time.after(delayMs, "disk", resolve);
+      else process.post(delayMs, "disk", resolve);
+    });
+  }
+
+  #start(place: Place, flags = place.flags): void {
+    const { counts, caretaker } = this.#options;
+    place.versionKnown = this.#nextBuild(place);
+    const name = `m${place.id}.${place.runs++}`;
+    const onOpened = (identity: MemberIdentity): void => {
+      place.isStray = identity.clusterId !== CLUSTER_ID;
+      caretaker.opened(place, identity);
+    };
+    const onFatal = (error: Error): void => this.#died(place, member, error);
+    const member: WorldMember = this.#process(
+      ...[place.id, name, place, flags, place.versionKnown, onOpened, onFatal],
+    );
+    place.member = member;
+    member.start().then(
+      () => {
+        counts.add("members up");
+        caretaker.serves(place);
+      },
+      (error: Error) => this.#died(place, member, error),
+    );
+  }
+
+  #process(
+    id: bigint,
+    name: string,
+    { fs, database }: Disk,
+    flags: InitialMembers,
+    versionKnown: number,
+    onOpened: (identity: MemberIdentity) => void,
+    onFatal: (error: Error) => void,
+  ): WorldMember {
+    const { time, network, settings, invariants, golden, tripwire, seams, onTrace, seed } = this.#options;
+    const random = new Random(seed, `member ${name}`);
+    const { driftMax, lateness } = settings;
+    const rate = this.#isAtPeace ? 1 : 1 + driftMax * (2 * random.fraction() - 1);
+    const clock = { offsetMs: random.below(1_000_000), rate };
+    const unrest =
+      lateness === undefined || this.#isAtPeace
+        ? undefined
+        : { random: new Random(seed, `unrest of ${name}`), ...lateness };
+    const process = new SimProcess(time, name, clock, unrest);
+    return new WorldMember({
+      ...{ id, process, fs, database, random, settings, network, flags, firstMembers: this.#firstMembers },
+      ...{ invariants, golden, tripwire, seams, versionKnown, onOpened, onFatal },
+      log: onTrace === undefined ? silentLog : traceLog(onTrace, () => `${time.nowMs} ${name}`),
+      nowMs: () => time.nowMs,
+    });
+  }
+
+  /** Nobody goes back to an older build, and nobody joins with one once he would be kept out. */
+  #nextBuild({ id, runs, versionKnown }: Place): number {
+    const { seed, settings } = this.#options;
+    const isAgreed = this.members().some(
+      (member) => (member.state?.clusterVersion ?? 0) > clusterVersionBaseline,
+    );
+    if (!settings.isUpgraded || this.#isAtPeace || versionKnown > clusterVersionBaseline || isAgreed)
+      return clusterVersionKnown;
+    return new Random(seed, `build ${id} ${runs}`).chance(runs === 0 ? 0.2 : 0.6)
+      ? clusterVersionKnown
+      : clusterVersionBaseline;
+  }
+
+  /** A process that says that it must end. */
+  #died(place: Place, member: WorldMember, error: Error): void {
+    if (place.member !== member || member.process.isKilled) return;
+    if (error instanceof InvariantBroken) return;
+    if (error.name === "UsageError" && /permanently removed/.test(error.message)) {
+      this.#options.counts.add("members gone after removal");
+      place.isRemoved = true;
+      member.kill();
+      return;
+    }
+    if (error.name === "RequestError" && (error as { code?: string }).code === "stopped") return;
+    if (this.#options.caretaker.ended(place, error)) return;
+    // The log holds all that a snapshot would: it can wait until there is room again.
+    const isForSnapshot = /snapshot.*(?:ENOSPC|EMFILE)/s.test(error.message);
+    if (error.name === "StorageFailure" && place.isDiskFailing && !isForSnapshot) {
+      this.#options.counts.add("members ended by their disk");
+      member.kill();
+      // The next process may find in the cache what the disk never got.
+      const random = new Random(this.#options.seed, `failed disk ${place.id} ${place.runs}`);
+      this.#rebootLater(place, member, random.pick(["clean", "dropped", "torn"]), 1_000);
+      return;
+    }
+    this.#options.tripwire.broken ??= new InvariantBroken(
+      "members do not fail",
+      `member ${place.id}: ${error.stack ?? error.message}`,
+    );
+  }
+
+  /** Clocks run alike, disks are fast, all that stand still go on, all that are down start again. */
+  makePeace(): void {
+    this.#isAtPeace = true;
+    for (const place of this.#places.values()) {
+      const { member } = place;
+      place.fs.endShortage();
+      if (member === undefined || place.isRemoved || place.isHeld) continue;
+      member.process.setRate(1);
+      member.process.calm();
+      if (member.process.isPaused) member.process.resume();
+      if (member.process.isKilled) this.#rebootLater(place, member, "dropped", PEACE_START_MS);
+      else if (place.versionKnown < clusterVersionKnown) this.crash(member, "clean", PEACE_START_MS);
+    }
+  }
+
+  describe(): string {
+    return [...this.#places.values()]
+      .map(({ id, member, isRemoved }) => {
+        if (isRemoved || member === undefined) return `  member ${id}: removed`;
+        const { node, process } = member;
+        const state = process.isKilled ? "down" : process.isPaused ? "paused" : "up";
+        if (node === undefined) return `  member ${id}: ${state}, reading its disk`;
+        const members = node.members().map((other) => `${other.id}${other.isLearner ? "l" : ""}`);
+        return (
+          `  member ${id}: ${state}, leader ${node.leaderId} in term ${node.term}, committed ${node.raftIndex}, ` +
+          `applied ${node.appliedIndex}, members ${members}, ${member.client === undefined ? "not serving" : "serving"}`
+        );
+      })
+      .join("\n");
+  }
+}
+
+const PEACE_START_MS = 100;
+
+function copyOf({ fs, database }: Disk, seed: number): Disk {
+  return { fs: fs.copy({ seed }), database: database?.copy({ seed }) };
+}
+
+function traceLog(onTrace: (line: string) => void, where: () => string): Log {
+  const line =
+    (level: string) =>
+    (message: string, fields: unknown = {}): void => {
+      const text = JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? String(value) : value));
+      onTrace(`${where()} ${level}: ${message} ${text}`);
+    };
+  return { debug: line("debug"), info: line("info"), warn: line("warn"), error: line("error") };
+}

@@ -1,0 +1,160 @@
+import assert from "node:assert/strict";
+import type { RangeRequest, RangeResponse } from "../../../src/codec/index.ts";
+import { RequestError } from "../../../src/lib/errors.ts";
+import type { CommandId } from "../../../src/server/state/index.ts";
+import { SimDiskDatabase } from "../environment/disk-database.ts";
+import type { Random } from "../random.ts";
+import type { RandomLog } from "../workload/random-log.ts";
+import { type LogAnswer, LogMember, type LogMemberSizes, type LogSnapshot, yieldTurn } from "./log-member.ts";
+
+/** Disks on which a member crashes do so within so many operations. */
+const CRASH_OPERATIONS_MAX = 60;
+const PROPOSER = 1n;
+
+/** What was read while the log was applied, and the newest revision then. */
+export interface LogRead {
+  readonly request: RangeRequest;
+  readonly revision: number;
+  readonly response: RangeResponse;
+}
+
+/** A member on disk that applies the log in batches of any size, crashes, and comes back with what its disk has kept. */
+export class CrashingMember {
+  readonly #random: Random;
+  readonly #sizes: LogMemberSizes;
+  readonly #log: RandomLog;
+  #database: SimDiskDatabase;
+  #member: LogMember | undefined;
+  #snapshot: LogSnapshot | undefined;
+  #failure: Error | undefined;
+  #runId = 1;
+  #reads: LogRead[] = [];
+  /** Taken while the log was applied. */
+  #snapshots: LogSnapshot[] = [];
+
+  constructor(random: Random, log: RandomLog, sizes: LogMemberSizes) {
+    this.#random = random;
+    this.#log = log;
+    this.#sizes = sizes;
+    this.#database = new SimDiskDatabase({ seed: random.below(1_000_000) });
+  }
+
+  get run(): Omit<CommandId, "sequence"> {
+    return { proposer: PROPOSER, runId: this.#runId };
+  }
+
+  get #running(): LogMember {
+    assert.ok(this.#member !== undefined);
+    return this.#member;
+  }
+
+  /** As a member's start does: with the snapshot where the disk is behind it. */
+  async start(): Promise<void> {
+    for (;;) {
+      const isDone = await this.#unlessCrashed(async () => {
+        this.#member = await LogMember.onDisk(this.#database, this.run, this.#sizes, (error) => {
+          this.#failure ??= error;
+        });
+        const snapshot = this.#snapshot;
+        if (snapshot !== undefined && snapshot.place.index > this.#running.state.appliedIndex)
+          await this.#running.install(snapshot);
+      });
+      if (isDone) return;
+      this.#reboot();
+    }
+  }
+
+  #reboot(): void {
+    const random = this.#random;
+    this.#member?.stop();
+    this.#runId++;
+    const crashAt = random.between(1, CRASH_OPERATIONS_MAX);
+    const seed = random.below(1_000_000);
+    const options = random.chance(0.5) ? { seed, crashAt } : { seed };
+    this.#database = this.#database.reboot(random.pick(["clean", "dropped", "torn"]), options);
+  }
+
+  async restart(): Promise<void> {
+    this.#database.crash();
+    this.#reboot();
+    await this.start();
+  }
+
+  async install(snapshot: LogSnapshot): Promise<void> {
+    this.#snapshot = snapshot;
+    if (await this.#unlessCrashed(() => this.#running.install(snapshot))) return;
+    this.#reboot();
+    await this.start();
+  }
+
+  /** Applies the log to its end. The answers are those up to the first crash. */
+  async catchUp(): Promise<{ readonly answers: readonly LogAnswer[]; readonly hasCrashed: boolean }> {
+    let answers: readonly LogAnswer[] | undefined;
+    for (;;) {
+      const isDone = await this.#unlessCrashed(() => this.#applyRest(this.#running, this.#database));
+      const given = this.#running.takeAnswers();
+      if (isDone) return { answers: answers ?? given, hasCrashed: answers !== undefined };
+      answers ??= given;
+      this.#reboot();
+      await this.start();
+    }
+  }
+
+  async #applyRest(member: LogMember, database: SimDiskDatabase): Promise<void> {
+    const random = this.#random;
+    const { entries } = this.#log;
+    const { state } = member;
+    while (state.appliedIndex < entries.length && !database.isCrashed) {
+      const from = state.appliedIndex;
+      const applied = member.apply(entries.slice(from, from + random.between(1, random.pick([3, 30, 300]))));
+      const beside = random.chance(0.2) ? this.#lookOn(member) : undefined;
+      await Promise.all([applied, beside]);
+    }
+  }
+
+  /** Reads, and now and then takes a snapshot, at some moment while commands are applied. */
+  async #lookOn(member: LogMember): Promise<void> {
+    const random = this.#random;
+    const request = this.#log.range();
+    const isSnapshot = random.chance(0.1);
+    for (let turns = random.below(10); turns > 0; turns--) await yieldTurn();
+    if (isSnapshot) this.#snapshots.push(await member.snapshot());
+    const { store } = member.state;
+    const revision = store.currentRevision;
+    try {
+      this.#reads.push({ request, revision, response: await store.range(request) });
+    } catch (error) {
+      if (!(error instanceof RequestError)) throw error;
+    }
+  }
+
+  /** What was seen since the last call while commands were applied. */
+  takeSeen(): { readonly reads: readonly LogRead[]; readonly snapshots: readonly LogSnapshot[] } {
+    const seen = { reads: this.#reads, snapshots: this.#snapshots };
+    this.#reads = [];
+    this.#snapshots = [];
+    return seen;
+  }
+
+  /** What the member tells once it has applied the whole log. */
+  async ask<T>(question: (member: LogMember) => Promise<T>): Promise<T> {
+    for (;;) {
+      const answers: T[] = [];
+      const hasAnswered = await this.#unlessCrashed(async () => {
+        answers.push(await question(this.#running));
+      });
+      if (hasAnswered) return answers[0] as T;
+      this.#reboot();
+      await this.start();
+      await this.catchUp();
+    }
+  }
+
+  /** False: the disk has crashed before the end of the work. */
+  async #unlessCrashed(work: () => Promise<void>): Promise<boolean> {
+    const { crashed } = this.#database;
+    const isDone = await Promise.race([work().then(() => true), crashed.then(() => false)]);
+    if (this.#failure !== undefined) throw this.#failure;
+    return isDone;
+  }
+}

@@ -1,0 +1,474 @@
+import { fromUtf8 } from "../../../src/lib/bytes.ts";
+import type { Clock } from "../../../src/lib/clock.ts";
+import { RequestError } from "../../../src/lib/errors.ts";
+import { silentLog } from "../../../src/lib/logger.ts";
+import { createPrng } from "../../../src/lib/prng.ts";
+import { type MemberStorage, openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
+import {
+  MemberNode,
+  type NodeOptions,
+  type PeerHandler,
+  type PeerNetwork,
+} from "../../../src/server/node/index.ts";
+import type { Admission } from "../../../src/server/peer/admission/admission.ts";
+import { confChangeType, type Message } from "../../../src/server/raft/index.ts";
+import {
+  clusterVersionKnown,
+  encodePeerUrls,
+  type StateMachine,
+  type StateSnapshot,
+} from "../../../src/server/state/index.ts";
+import { SimClock } from "../environment/clock.ts";
+import { type CrashMode, SimFs } from "../environment/disk.ts";
+import { SimDiskDatabase } from "../environment/disk-database.ts";
+import { createAdmission, shakeHands } from "../environment/handshake.ts";
+import { memberStateOver } from "./state-member.ts";
+
+const CLUSTER_ID = 0xc1n;
+const MESSAGE_MS = 1;
+
+export type MemberLog = NodeOptions["wal"];
+
+/** What one start of a member has otherwise than the rest. */
+export interface StartChanges {
+  readonly node?: Partial<NodeOptions>;
+  readonly log?: (log: MemberLog) => MemberLog;
+}
+
+/** One member: its disk outlives its processes. */
+export class ScriptedMember {
+  readonly id: bigint;
+  fs: SimFs;
+  database: SimDiskDatabase | undefined;
+  handler: PeerHandler | undefined;
+  /** Of its current process. */
+  admission!: Admission;
+  failures: Error[] = [];
+  /** What each thing that its disk is asked for waits for. */
+  diskDelay: () => Promise<void> = () => Promise.resolve();
+  /** It has caught up and answers. */
+  isServing = false;
+  /** Counts its processes; 0 while none runs. */
+  run = 0;
+  runs = 0;
+  #running: { readonly node: MemberNode; readonly storage: MemberStorage } | undefined;
+  /** While the process is stopped (SIGSTOP): what its timers and its sockets hold for it. */
+  #stopped: { readonly timers: Map<object, () => void>; readonly messages: (() => void)[] } | undefined;
+  #diskHeld: { readonly until: Promise<void>; readonly release: () => void } | undefined;
+
+  constructor(id: bigint, hasDatabase: boolean) {
+    this.id = id;
+    this.fs = new SimFs(this.diskOptions());
+    if (hasDatabase) this.database = new SimDiskDatabase({ seed: Number(id) });
+  }
+
+  get node(): MemberNode {
+    if (this.#running === undefined) throw new Error(`member ${this.id} does not run`);
+    return this.#running.node;
+  }
+
+  get state(): StateMachine {
+    if (this.#running === undefined) throw new Error(`member ${this.id} does not run`);
+    return this.#running.storage.state;
+  }
+
+  get isRunning(): boolean {
+    return this.run > 0 && this.#running !== undefined;
+  }
+
+  get isLeader(): boolean {
+    return this.isRunning && this.node.leaderId === this.id;
+  }
+
+  diskOptions() {
+    return { seed: Number(this.id) + this.runs, delay: () => this.#diskHeld?.until ?? this.diskDelay() };
+  }
+
+  began(running: { readonly node: MemberNode; readonly storage: MemberStorage } | undefined): void {
+    this.#running = running;
+  }
+
+  /** What its disk is asked for from now on waits until the disk is released, or the member is killed. */
+  holdDisk(): void {
+    let release = (): void => {};
+    const until = new Promise<void>((resolve) => {
+      release = resolve;
+    });
+    this.#diskHeld = { until, release };
+  }
+
+  releaseDisk(): void {
+    this.#diskHeld?.release();
+    this.#diskHeld = undefined;
+  }
+
+  forgetDisk(): void {
+    this.#diskHeld = undefined;
+  }
+
+  pause(): void {
+    this.#stopped = { timers: new Map(), messages: [] };
+  }
+
+  /** Timers that are due first, then `first`, which has come before what the other members have sent. */
+  resume(first: () => void = () => {}): void {
+    const stopped = this.#stopped;
+    this.#stopped = undefined;
+    for (const run of stopped?.timers.values() ?? []) run();
+    first();
+    for (const run of stopped?.messages ?? []) run();
+  }
+
+  /** One timer is due once, however long the process stood still. */
+  runTimer(timer: object, work: () => void): void {
+    if (this.#stopped === undefined) work();
+    else if (!this.#stopped.timers.has(timer)) this.#stopped.timers.set(timer, work);
+  }
+
+  take(work: () => void): void {
+    if (this.#stopped === undefined) work();
+    else this.#stopped.messages.push(work);
+  }
+}
+
+const pairOf = (from: ScriptedMember, to: ScriptedMember): string =>
+  `${from.id}.${from.run} ${to.id}.${to.run}`;
+
+const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+export function urlOf(id: bigint): string {
+  return `http://127.0.0.1:${2380 + Number(id)}`;
+}
+
+/**
+ * Production members over simulated disks, each on its own, where nothing happens by chance: the test says which messages
+ * pass, whose disk hangs, which process stands still, and how time goes on. For an order of events that must not break a
+ * promise; the simulator (test/simulation/simulation.ts) draws such orders.
+ */
+export class ScriptedCluster {
+  readonly clock = new SimClock();
+  readonly members: ScriptedMember[] = [];
+  /** Whether a message arrives. */
+  passes: (from: bigint, to: bigint, message: Message) => boolean = () => true;
+  onSend: (from: bigint, message: Message) => void = () => {};
+  readonly #founders: readonly bigint[];
+  /** Pairs of processes that have connected. */
+  readonly #introduced = new Set<string>();
+  /** Those that do not speak with each other. */
+  readonly #estranged = new Set<string>();
+  readonly #changes: (id: bigint) => StartChanges & { readonly hasDatabase?: boolean };
+
+  constructor(
+    founders: readonly bigint[],
+    changes: (id: bigint) => StartChanges & { readonly hasDatabase?: boolean } = () => ({}),
+  ) {
+    this.#founders = founders;
+    this.#changes = changes;
+  }
+
+  /** Starts the founders and waits until all serve. */
+  async begin(): Promise<void> {
+    for (const id of this.#founders) await this.start(id);
+    await this.until(() => this.members.every(({ isServing }) => isServing));
+    await this.pass(500);
+  }
+
+  member(id: bigint): ScriptedMember {
+    const member = this.members.find((each) => each.id === id);
+    if (member === undefined) throw new Error(`there is no member ${id}`);
+    return member;
+  }
+
+  get leader(): ScriptedMember {
+    const leader = this.members.find(({ isLeader }) => isLeader);
+    if (leader === undefined) throw new Error("nobody leads");
+    return leader;
+  }
+
+  get followers(): ScriptedMember[] {
+    return this.members.filter(({ isLeader }) => !isLeader);
+  }
+
+  /** Resolves when the member's disk is read; it serves once a quorum lets it. */
+  async start(id: bigint, changed: StartChanges = {}): Promise<ScriptedMember> {
+    const changes = { ...this.#changes(id), ...changed };
+    let member = this.members.find((each) => each.id === id);
+    if (member === undefined) {
+      member = new ScriptedMember(id, changes.hasDatabase ?? false);
+      this.members.push(member);
+    }
+    const run = ++member.runs;
+    member.run = run;
+    member.isServing = false;
+    member.failures = [];
+    const clock = this.#clockOf(member, run);
+    const storage = await this.#openStorage(member, clock);
+    const node = new MemberNode({ ...this.#nodeOptions(member, clock, storage, changes), ...changes.node });
+    member.began({ node, storage });
+    const started = member;
+    node.start().then(
+      () => {
+        started.isServing = started.run === run;
+      },
+      (error: Error) => started.failures.push(error),
+    );
+    return member;
+  }
+
+  #openStorage(member: ScriptedMember, clock: Clock): Promise<MemberStorage> {
+    const { id, database } = member;
+    const onFailure = (failure: Error): void => member.node.fail(failure);
+    return openMemberStorage({
+      fs: member.fs,
+      path: "/data",
+      identify: async () => ({ clusterId: CLUSTER_ID, memberId: id }),
+      engine: database === undefined ? "memory" : "rocksdb",
+      openState: () => memberStateOver(database, clock, onFailure),
+      clock,
+      log: silentLog,
+      segmentBytes: 16_384,
+      onSync: () => {},
+      onFailure,
+    });
+  }
+
+  #nodeOptions(
+    member: ScriptedMember,
+    clock: Clock,
+    { opened, snapshots, state, durable }: MemberStorage,
+    { log = (same) => same }: StartChanges,
+  ): NodeOptions {
+    const { id } = member;
+    const isNew = opened.snapshotMark === undefined && opened.entries.length === 0;
+    const isFounder = this.#founders.includes(id);
+    const known = isFounder ? this.#founders : this.members.map((each) => each.id);
+    return {
+      memberId: id,
+      clusterId: CLUSTER_ID,
+      name: `m${id}`,
+      bootstrap:
+        isNew && isFounder
+          ? this.#founders.map((nodeId) => ({
+              type: confChangeType.addNode,
+              nodeId,
+              context: encodePeerUrls([urlOf(nodeId)]),
+            }))
+          : undefined,
+      network: this.#networkOf(member, member.run),
+      initialPeers: known
+        .filter((peer) => peer !== id)
+        .map((peer) => ({ id: peer, peerUrls: [urlOf(peer)] })),
+      newMemberId: ([url = ""]) => BigInt(Number(new URL(url).port) - 2380),
+      reconfiguration: { isStrict: false, learnersMax: 5 },
+      isPreVote: true,
+      isElectionTickAdvanced: false,
+      catchUpEntries: 5_000,
+      clock,
+      log: silentLog,
+      prng: createPrng(Number(id) * 100 + member.run),
+      state,
+      ...(durable === undefined ? {} : { durable }),
+      watchHub: {
+        openStream: () => {
+          throw new Error("nobody watches here");
+        },
+      },
+      onRestored: () => {},
+      wal: log(opened.wal),
+      snapshots,
+      recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotMark },
+      heartbeatMs: 100,
+      electionMs: 1_000,
+      requestSizeBytesMax: 1_572_864,
+      quotaBytes: Number.MAX_SAFE_INTEGER,
+      snapshotEntriesMin: 1e9,
+      snapshotLogBytesMin: 1e12,
+      slowApplyMs: 1e9,
+      onFatal: (error) => member.failures.push(error),
+    };
+  }
+
+  /** What a process has set going ends with it. */
+  #clockOf(member: ScriptedMember, run: number): Clock {
+    const { clock } = this;
+    const live = (work: () => void): void => {
+      if (member.run === run) work();
+    };
+    return {
+      nowMs: () => clock.nowMs(),
+      wallMs: () => clock.wallMs(),
+      after: (delayMs, fn) => clock.after(delayMs, () => live(() => member.runTimer(fn, fn))),
+      every: (periodMs, fn) => clock.every(periodMs, () => live(() => member.runTimer(fn, fn))),
+      defer: (fn) => clock.defer(() => live(() => member.runTimer(fn, fn))),
+    };
+  }
+
+  #networkOf(from: ScriptedMember, run: number): PeerNetwork {
+    const isLive = (): boolean => from.run === run;
+    from.admission = this.#admissionOf(from);
+    return {
+      start: (handler) => {
+        from.handler = handler;
+      },
+      setPeers: (peers) => void from.admission.setPeers(peers.map(({ id }) => id)),
+      send: (messages) => {
+        if (!isLive()) return;
+        for (const message of messages) {
+          this.onSend(from.id, message);
+          this.clock.after(MESSAGE_MS, () => this.#deliver(from.id, message));
+        }
+      },
+      sendSnapshot: (message, state) => void this.#carry(from, message, state),
+      call: (to, method, body, timeoutMs) =>
+        new Promise((resolve, reject) => {
+          const handler = this.members.find((each) => each.id === to && each.run > 0)?.handler;
+          if (handler === undefined) {
+            reject(new RequestError("timeoutConnectionLost"));
+            return;
+          }
+          this.clock.after(timeoutMs, () => reject(new RequestError("timeout")));
+          this.member(to).take(() => handler.answer(from.id, method, body).then(resolve, reject));
+        }),
+      connectedSinceMs: (to) => {
+        const peer = this.members.find((each) => each.id === to && each.run > 0);
+        return peer === undefined ||
+          (this.#estranged.has(pairOf(from, peer)) && !this.#introduced.has(pairOf(from, peer)))
+          ? undefined
+          : 0;
+      },
+      versionKnown: () => clusterVersionKnown,
+      close: async () => {},
+    };
+  }
+
+  #deliver(from: bigint, message: Message): void {
+    const target = this.members.find(({ id, run }) => id === message.to && run > 0);
+    if (target === undefined || !this.passes(from, message.to, message)) return;
+    if (!this.#areIntroduced(this.member(from), target)) return;
+    target.take(() => target.handler?.receive([message]));
+  }
+
+  /** Two processes tell each other of the past before the first message passes, as in peer/. */
+  #areIntroduced(from: ScriptedMember, to: ScriptedMember): boolean {
+    const pair = pairOf(from, to);
+    if (!from.isRunning || this.#introduced.has(pair)) return true;
+    if (to.handler === undefined) return false;
+    const isAdmitted = shakeHands(from, to, ({ handler }, reason) => handler?.mustStop(reason));
+    for (const each of [pair, pairOf(to, from)]) (isAdmitted ? this.#introduced : this.#estranged).add(each);
+    return isAdmitted;
+  }
+
+  #admissionOf(member: ScriptedMember): Admission {
+    const { id, run } = member;
+    return createAdmission({
+      ...{
+        id,
+        clusterId: CLUSTER_ID,
+        process: `${id}-${run}`,
+        clock: this.clock,
+        versionKnown: clusterVersionKnown,
+      },
+      isConnected: (peer) =>
+        this.members.some((each) => each.id === peer && this.#introduced.has(pairOf(member, each))),
+      status: () => {
+        const { node } = member;
+        return {
+          ...{ members: () => node.members(), isRemoved: (peer) => node.isRemoved(peer), past: node.past },
+          ...{
+            clusterVersion: node.clusterVersion,
+            isHealthy: true,
+            hasLeaderContact: node.hasLeaderContact,
+          },
+        };
+      },
+    });
+  }
+
+  async #carry(from: ScriptedMember, message: Message, state: StateSnapshot): Promise<void> {
+    const chunks = await chunksOf(state);
+    const target = this.members.find(({ id, run }) => id === message.to && run > 0);
+    const isSent =
+      target?.handler !== undefined && this.passes(from.id, message.to, message)
+        ? target.handler.receiveSnapshot(message, later(chunks)).then(
+            () => true,
+            () => false,
+          )
+        : false;
+    from.handler?.snapshotSent(message.to, await isSent);
+  }
+
+  /** A new disk, where the old one was. */
+  loseDisk(id: bigint): void {
+    const member = this.member(id);
+    member.fs = new SimFs(member.diskOptions());
+    if (member.database !== undefined) member.database = new SimDiskDatabase({ seed: member.runs });
+  }
+
+  /** The process ends at once; its disk keeps what `mode` says (test/simulation/environment/disk.ts). */
+  kill(id: bigint, mode: CrashMode): void {
+    const member = this.member(id);
+    member.run = 0;
+    member.handler = undefined;
+    member.began(undefined);
+    member.forgetDisk();
+    member.fs = member.fs.reboot(mode, member.diskOptions());
+    member.database = member.database?.reboot(mode, { seed: member.runs });
+  }
+
+  async pass(durationMs: number): Promise<void> {
+    for (let passedMs = 0; passedMs < durationMs; passedMs++) await this.#step();
+  }
+
+  /** Throws when it does not come about in time. */
+  async until(isSo: () => boolean, timeoutMs = 20_000): Promise<void> {
+    for (let passedMs = 0; !isSo(); passedMs++) {
+      if (passedMs >= timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${isSo}`);
+      await this.#step();
+    }
+  }
+
+  /** Moves time on until `work` is done. */
+  async settle<T>(work: Promise<T>, timeoutMs = 20_000): Promise<T> {
+    let isSettled = false;
+    const settled = (): void => {
+      isSettled = true;
+    };
+    work.then(settled, settled);
+    await this.until(() => isSettled, timeoutMs);
+    return work;
+  }
+
+  async #step(): Promise<void> {
+    this.clock.advance(1);
+    await nextTurn();
+    await nextTurn();
+  }
+}
+
+export function put({ node }: ScriptedMember, key: string, value = "v") {
+  const request = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+  return node.propose({ kind: "put", request: { ...request, key: fromUtf8(key), value: fromUtf8(value) } });
+}
+
+/** The keys from a to z as the member has them. */
+export async function keyValues({ state }: ScriptedMember) {
+  const request = { limit: 0, revision: 0, sortOrder: 0, sortTarget: 0, serializable: true, keysOnly: false };
+  const bounds = { minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
+  const interval = { key: fromUtf8("a"), rangeEnd: fromUtf8("z"), countOnly: false };
+  return (await state.store.range({ ...interval, ...request, ...bounds })).kvs;
+}
+
+/** All of a state as it is now; the snapshot is closed. */
+export async function chunksOf({ chunks, close }: StateSnapshot): Promise<Uint8Array[]> {
+  const copies: Uint8Array[] = [];
+  try {
+    for await (const chunk of chunks) copies.push(new Uint8Array(chunk));
+  } finally {
+    close();
+  }
+  return copies;
+}
+
+export async function* later(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+  yield* chunks;
+}

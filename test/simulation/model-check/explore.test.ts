@@ -1,0 +1,19 @@
+import assert from "node:assert/strict";
+import { explore } from "./explorer.ts";
+import { findPlanted } from "./injected-bugs.ts";
+import { sceneOf } from "./settings.ts";
+
+describe("All orders of events in a small world", function () {
+  this.timeout(60_000);
+
+  it("break no invariant", async () => {
+    const { settings } = sceneOf("two elections", { timeOuts: 2 });
+    const { states, isWhole, broken } = await explore(settings, 100_000);
+    assert.equal(broken, undefined);
+    assert.ok(isWhole && states > 1_000, `${states} states`);
+  });
+
+  it("show a rule that is broken", async () => {
+    assert.match((await findPlanted(21, 5_000)) ?? "", /^one vote per term: /);
+  });
+});

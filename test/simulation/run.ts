@@ -1,0 +1,319 @@
+import { fork } from "node:child_process";
+import { rmSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
+import { bundleProgram } from "../mutants/program.ts";
+import { type Storage, storageOf } from "../support/harness/storages.ts";
+import { FaultCounts } from "./fault-counts.ts";
+import { plantedBugs } from "./faults/injected-bugs.ts";
+import { mendedFaults } from "./faults/regressions.ts";
+import { type FaultKind, faultKinds } from "./settings.ts";
+import { runWorld } from "./simulation.ts";
+
+/**
+ * npm run sim: whole clusters in one process, from a seed.
+ *   --seed N      the first seed (1)
+ *   --seeds N     how many, one after the other (1)
+ *   --time T      virtual time with faults: 90s, 5m, 1h, or seconds (60s)
+ *   --members N   members at the start; drawn from the seed without it
+ *   --faults F    what may go wrong, with commas between; drawn from the seed without it
+ *   --storage S   the engines of the members: memory, rocksdb (over a simulated database), or mixed (memory)
+ *   --leaseholders N   clients that hold leases; drawn from the seed without it
+ *   --jobs N      processes that share the seeds (one per core, at most one per 10 seeds)
+ *   --harsh       disks, messages and turns are late on their own with every seed, not with some
+ *   --trace       prints every event and every log line of the members
+ *   --mutant N,N  with rules of test/mutants broken: ends at the first seed that finds it
+ *   --planted     runs each planted bug until it is found, at most 200 seeds each
+ *   --mended      does the same with faults of the past, their mends taken back: at most 1,000 harsh seeds each
+ *   --sample      leaves out those of them that take long
+ * Ends with 1 when a seed failed or a planted bug was not found.
+ */
+const USAGE =
+  "npm run sim -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--planted] [--mended [--sample]]";
+const PLANTED_SEEDS_MAX = 200;
+const MENDED_SEEDS_MAX = 1_000;
+const SEEDS_PER_JOB_MIN = 10;
+
+interface Options {
+  readonly seed: number;
+  readonly seeds: number;
+  readonly safetyMs: number;
+  readonly members: number | undefined;
+  readonly faults: readonly FaultKind[] | undefined;
+  readonly storage: Storage;
+  readonly leaseholders: number | undefined;
+  readonly jobs: number;
+  readonly isHarsh: true | undefined;
+  readonly isTraced: boolean;
+  readonly mutants: readonly number[];
+  readonly isPlanted: boolean;
+  readonly isMended: boolean;
+  readonly isSample: boolean;
+}
+
+/** What a process tells of one seed. */
+type Report =
+  | { readonly seed: number; readonly failure: string }
+  | {
+      readonly seed: number;
+      readonly failure: undefined;
+      readonly traceHash: string;
+      readonly virtualMs: number;
+      readonly events: number;
+      readonly counts: readonly [string, number][];
+    };
+
+function parseOptions(args: readonly string[]): Options {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      seed: { type: "string", default: "1" },
+      seeds: { type: "string", default: "1" },
+      time: { type: "string", default: "60s" },
+      members: { type: "string" },
+      faults: { type: "string" },
+      storage: { type: "string", default: "memory" },
+      leaseholders: { type: "string" },
+      jobs: { type: "string" },
+      harsh: { type: "boolean", default: false },
+      trace: { type: "boolean", default: false },
+      mutant: { type: "string" },
+      planted: { type: "boolean", default: false },
+      mended: { type: "boolean", default: false },
+      sample: { type: "boolean", default: false },
+    },
+  });
+  const seeds = integer(values.seeds);
+  const jobsMax = Math.max(1, Math.floor(seeds / SEEDS_PER_JOB_MIN));
+  return {
+    seed: integer(values.seed),
+    seeds,
+    safetyMs: duration(values.time),
+    members: values.members === undefined ? undefined : integer(values.members),
+    faults: values.faults?.split(",").map(faultKind),
+    storage: storageOf(values.storage),
+    leaseholders: values.leaseholders === undefined ? undefined : integer(values.leaseholders),
+    jobs: values.jobs === undefined ? Math.min(jobsMax, availableParallelism()) : integer(values.jobs),
+    isHarsh: values.harsh || undefined,
+    isTraced: values.trace,
+    mutants: values.mutant?.split(",").map(integer) ?? [],
+    isPlanted: values.planted,
+    isMended: values.mended,
+    isSample: values.sample,
+  };
+}
+
+function integer(text: string): number {
+  const value = Number(text);
+  if (!Number.isInteger(value) || value < 0) throw new Error(`${text} is no number\n${USAGE}`);
+  return value;
+}
+
+function faultKind(text: string): FaultKind {
+  const kind = faultKinds.find((each) => each === text);
+  if (kind === undefined) throw new Error(`${text} is none of ${faultKinds.join(",")}\n${USAGE}`);
+  return kind;
+}
+
+function duration(text: string): number {
+  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text);
+  const unitsMs: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+  if (match === null) throw new Error(`${text} is no duration\n${USAGE}`);
+  return Number(match[1]) * unitsMs[match[2] ?? "s"]!;
+}
+
+/** What makes the world of a seed. */
+function worldArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }: Options): string[] {
+  return [
+    ...["--time", `${safetyMs / 1000}s`],
+    ...(members === undefined ? [] : ["--members", String(members)]),
+    ...(faults === undefined ? [] : ["--faults", faults.join(",")]),
+    ...(storage === "memory" ? [] : ["--storage", storage]),
+    ...(leaseholders === undefined ? [] : ["--leaseholders", String(leaseholders)]),
+    ...(isHarsh === undefined ? [] : ["--harsh"]),
+  ];
+}
+
+/** The command that runs one seed again, as it was run. */
+function replayCommand(seed: number, options: Options): string {
+  const rest = worldArgs(options).map((arg) => (arg.includes(" ") ? JSON.stringify(arg) : arg));
+  return `npm run sim -- --seed ${seed} ${rest.join(" ")}`;
+}
+
+let seedUnderWay = 0;
+
+async function runSeed(seed: number, options: Options): Promise<Report> {
+  seedUnderWay = seed;
+  const { safetyMs, members, faults, storage, leaseholders, isHarsh, isTraced } = options;
+  try {
+    const onTrace = isTraced ? (line: string): void => console.log(line) : undefined;
+    const { traceHash, virtualMs, events, counts } = await runWorld({
+      ...{ seed, safetyMs, members, faults, storage, leaseholders, isHarsh, onTrace },
+    });
+    return { seed, failure: undefined, traceHash, virtualMs, events, counts: counts.entries() };
+  } catch (error) {
+    return { seed, failure: error instanceof Error ? (error.stack ?? error.message) : String(error) };
+  }
+}
+
+/** Runs the seeds from `first` on in strides of `jobs`. */
+async function runShare(options: Options, first: number, onReport: (report: Report) => void): Promise<void> {
+  for (let i = first; i < options.seeds; i += options.jobs) {
+    onReport(await runSeed(options.seed + i, options));
+    // The world leaves the event loop no time, which the report needs to get out.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+}
+
+/** Runs the seeds on all processes, until they are done or `onReport` has enough. */
+async function runShares(
+  options: Options,
+  onReport: (report: Report, stop: () => void) => void,
+): Promise<void> {
+  const { jobs, mutants, seed, seeds } = options;
+  const program = await bundleProgram(fileURLToPath(import.meta.url), mutants);
+  const share = ["--seed", `${seed}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
+  const enough = new AbortController();
+  const runOne = (first: number): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const child = fork(program, [...share, ...worldArgs(options)], {
+        env: { ...process.env, METASTORE_SIM_SHARE: String(first) },
+        execArgv: ["--enable-source-maps"],
+      });
+      enough.signal.addEventListener("abort", () => child.kill("SIGKILL"));
+      child.on("message", (report) => onReport(report as Report, () => enough.abort()));
+      child.on("error", reject);
+      child.on("exit", (code) => {
+        if (code === 0 || enough.signal.aborted) resolve();
+        else reject(new Error(`a process of the simulation ended with ${code}`));
+      });
+    });
+  try {
+    await Promise.all(Array.from({ length: jobs }, (_, first) => runOne(first)));
+  } finally {
+    rmSync(program);
+  }
+}
+
+async function runSeeds(options: Options): Promise<boolean> {
+  const total = new FaultCounts();
+  const startMs = performance.now();
+  let seeds = 0;
+  let failed = 0;
+  let virtualMs = 0;
+  let events = 0;
+  let lastHash = "";
+  const onReport = (report: Report): void => {
+    seeds++;
+    if (report.failure !== undefined) {
+      failed++;
+      console.log(
+        `seed ${report.seed} FAILED\n${report.failure}\nreplay: ${replayCommand(report.seed, options)}\n`,
+      );
+      return;
+    }
+    virtualMs += report.virtualMs;
+    events += report.events;
+    lastHash = report.traceHash;
+    for (const [kind, count] of report.counts) total.add(kind, count);
+    if (seeds % 50 === 0) console.log(`${seeds} of ${options.seeds} seeds, ${failed} failed`);
+  };
+  const isShort = options.seeds < SEEDS_PER_JOB_MIN;
+  if (isShort) await runShare(options, 0, onReport);
+  else await runShares(options, onReport);
+  const tookMs = performance.now() - startMs;
+  const cpu = process.cpuUsage();
+  const rows: [string, string][] = [
+    ["seeds", `${seeds}, ${failed} failed`],
+    ["virtual time", `${(virtualMs / 60_000).toFixed(1)} min`],
+    ["events", String(events)],
+    ...total.entries().map(([kind, count]): [string, string] => [kind, String(count)]),
+    ["took", `${(tookMs / 1000).toFixed(1)} s on ${options.jobs} processes`],
+  ];
+  if (seeds === 1) rows.push(["trace hash", lastHash]);
+  if (isShort) rows.push(["CPU time", `${((cpu.user + cpu.system) / 1e6).toFixed(1)} s`]);
+  const width = Math.max(...rows.map(([name]) => name.length));
+  for (const [name, value] of rows) console.log(`${name.padEnd(width)}  ${value}`);
+  return failed === 0;
+}
+
+/**
+ * The first seed that finds the broken rules ends it; the same world must be sound without them. `broken` is the invariant that they
+ * break; undefined: any.
+ */
+async function runMutant(
+  options: Options,
+  what = `mutant ${options.mutants.join()}`,
+  broken = /./,
+): Promise<boolean> {
+  const startMs = performance.now();
+  let seeds = 0;
+  let found: { readonly seed: number; readonly failure: string } | undefined;
+  await runShares(options, ({ seed, failure }, stop) => {
+    seeds++;
+    if (failure === undefined || found !== undefined || !broken.test(failure)) return;
+    found = { seed, failure: failure.split("\n")[0]! };
+    stop();
+  });
+  const seconds = Math.round((performance.now() - startMs) / 1_000);
+  const sound = found && (await runSeed(found.seed, options));
+  const verdict = found === undefined ? "MISSED" : sound?.failure === undefined ? "found " : "UNSURE";
+  const told = found === undefined ? "nothing" : `seed ${found.seed}: ${found.failure}`;
+  console.log(`${verdict}  ${what}: ${seeds} seeds in ${seconds} s; ${told}`);
+  if (verdict === "UNSURE") console.log(`        that seed fails without it too: ${sound?.failure}`);
+  return verdict === "found ";
+}
+
+async function runMended(options: Options): Promise<boolean> {
+  let missed = 0;
+  const faults = mendedFaults.filter(({ isRare }) => !(options.isSample && isRare));
+  for (const { name, broken, ...fault } of faults) {
+    const world = { leaseholders: undefined, ...fault, isHarsh: true as const, seeds: MENDED_SEEDS_MAX };
+    const isFound = await runMutant({ ...options, ...world, jobs: availableParallelism() }, name, broken);
+    if (!isFound) missed++;
+  }
+  console.log(`${faults.length - missed} passed, ${missed} failed`);
+  return missed === 0;
+}
+
+/** Each planted bug must be found; the production code without it passes them (`npm run sim -- --seeds 200`). */
+async function runPlanted(options: Options): Promise<boolean> {
+  let missed = 0;
+  for (const { name, seams, faults: needed } of plantedBugs) {
+    let found: string | undefined;
+    let tried = 0;
+    while (found === undefined && tried < PLANTED_SEEDS_MAX) {
+      const seed = options.seed + tried++;
+      const { safetyMs, members, faults, storage, isHarsh } = options;
+      const world = { seed, safetyMs, members, faults: faults ?? needed, storage, isHarsh, seams };
+      await runWorld(world).catch((error: Error) => {
+        found = error.message.trim().split("\n")[0];
+      });
+    }
+    if (found === undefined) missed++;
+    console.log(
+      `${found === undefined ? "MISSED" : "found "}  ${name}: ${tried} seeds; ${found ?? "nothing"}`,
+    );
+  }
+  console.log(`${plantedBugs.length - missed} of ${plantedBugs.length} planted bugs found`);
+  return missed === 0;
+}
+
+const options = parseOptions(process.argv.slice(2));
+const share = process.env.METASTORE_SIM_SHARE;
+if (share !== undefined) {
+  // What the members do behind a promise that nobody waits for may throw: that is the seed's failure, and the end of this process.
+  process.once("uncaughtException", (error) => {
+    process.send!({ seed: seedUnderWay, failure: error.stack ?? error.message }, () => process.exit(1));
+  });
+  await runShare(options, Number(share), (report) => process.send!(report));
+  process.disconnect();
+} else {
+  const run = (): Promise<boolean> => {
+    if (options.isMended) return runMended(options);
+    if (options.isPlanted) return runPlanted(options);
+    return options.mutants.length === 0 ? runSeeds(options) : runMutant(options);
+  };
+  process.exitCode = (await run()) ? 0 : 1;
+}

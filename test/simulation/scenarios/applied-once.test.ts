@@ -1,0 +1,187 @@
+import assert from "node:assert/strict";
+import { fromUtf8 } from "../../../src/lib/bytes.ts";
+import { messageType } from "../../../src/server/raft/index.ts";
+import { makeMessage } from "../../../src/server/raft/messages.ts";
+import { keyValues, put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
+import { digestOf } from "../members/state-member.ts";
+
+async function digests(cluster: ScriptedCluster) {
+  return await cluster.settle(Promise.all(cluster.members.map(({ state }) => digestOf(state))));
+}
+
+describe("a snapshot that begins while a delete of many keys is under way", () => {
+  it("does not hold the delete as applied: own snapshot, then a restart", async () => {
+    let marked = 0;
+    // Member 3 alone takes snapshots: after each batch of entries.
+    const cluster = new ScriptedCluster([1n, 2n, 3n], (id) =>
+      id === 3n ? { node: { snapshotEntriesMin: 1, snapshotLogBytesMin: 1 } } : {},
+    );
+    await cluster.begin();
+    const { leader } = cluster;
+    for (let i = 0; i < 60; i++) await cluster.settle(put(leader, `a${100 + i}`));
+    await cluster.pass(500);
+    const member = cluster.member(3n);
+    const { store } = member.state;
+    const openSnapshot = store.openSnapshot.bind(store);
+    store.openSnapshot = (after) => {
+      if (store.isWriting) marked++;
+      return openSnapshot(after);
+    };
+    // Two batches to apply: more than 1 MiB is not handed out at once.
+    const isPaused = member !== leader;
+    assert.ok(isPaused);
+    member.pause();
+    const last = put(leader, "b", "v".repeat(1_200_000));
+    const deletion = leader.node.propose({
+      kind: "deleteRange",
+      request: { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false },
+    });
+    await cluster.settle(Promise.all([last, deletion]));
+    await cluster.pass(200);
+    member.resume();
+    await cluster.until(() => member.node.appliedIndex === leader.node.appliedIndex);
+    await cluster.until(() => !store.isWriting);
+    // It is killed before the next snapshot: nothing more is written.
+    await cluster.pass(20);
+    assert.equal(new Set(await digests(cluster)).size, 1, "before the restart");
+    assert.equal(marked, 1, "a snapshot began within the delete");
+    cluster.kill(member.id, "clean");
+    await cluster.start(member.id, { node: { snapshotEntriesMin: 1e9 } });
+    await cluster.until(() => member.isServing);
+    await cluster.pass(1_000);
+    assert.equal(new Set(cluster.members.map(({ node }) => node.appliedIndex)).size, 1);
+    const after = await digests(cluster);
+    assert.deepEqual(
+      after,
+      after.map(() => after[0]),
+      "after the restart",
+    );
+  });
+
+  it("does not hold the delete as applied: a follower that is far behind", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries: 1 } }));
+    await cluster.begin();
+    await cluster.pass(500);
+    const { leader } = cluster;
+    const behind = cluster.followers[0] as ScriptedMember;
+    cluster.passes = (from, to) => from !== behind.id && to !== behind.id;
+    for (let i = 0; i < 300; i++) await cluster.settle(put(leader, `a${1000 + i}`));
+    const deletion = leader.node.propose({
+      kind: "deleteRange",
+      request: { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false },
+    });
+    await cluster.until(() => leader.state.store.isWriting);
+    cluster.passes = () => true;
+    await cluster.settle(deletion);
+    await cluster.pass(3_000);
+    assert.equal(new Set(cluster.members.map(({ node }) => node.appliedIndex)).size, 1);
+    const after = await digests(cluster);
+    assert.deepEqual(
+      after,
+      after.map(() => after[0]),
+    );
+  });
+});
+
+describe("a member whose clock went back, which is started twice", () => {
+  it("does not take the commands of the run before for its own", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n]);
+    await cluster.begin();
+    const old = cluster.leader;
+    const [member, other] = cluster.followers as [ScriptedMember, ScriptedMember];
+    await cluster.settle(put(member, "first"));
+
+    // The clock goes back by an hour, and the member starts again.
+    const { clock } = cluster;
+    const wallMs = clock.wallMs.bind(clock);
+    clock.wallMs = () => wallMs() - 3_600_000;
+    cluster.kill(member.id, "clean");
+    await cluster.start(member.id);
+    await cluster.until(() => member.isServing);
+    // It learns that its run is out of date, and begins another.
+    put(member, "second").catch(() => {});
+    await cluster.pass(100);
+    // The leader's process stands still; what it is asked for stays in its sockets.
+    old.pause();
+    for (const key of ["lost1", "lost2", "lost3"]) put(member, key).catch(() => {});
+    await cluster.pass(5);
+    // The member dies, and is back before there is another leader.
+    cluster.kill(member.id, "clean");
+    await cluster.start(member.id);
+    await cluster.until(() => member.isServing);
+    await cluster.pass(3_000);
+    if (member.isLeader) {
+      member.node.moveLeader(other.id).catch(() => {});
+      await cluster.until(() => other.isLeader);
+      await cluster.pass(300);
+    }
+    await cluster.settle(put(member, "third").catch(() => {}));
+    await cluster.settle(put(member, "fourth"));
+
+    // The old leader goes on: it hears of the new one, and passes on what it was asked for.
+    let answered = "";
+    cluster.onSend = (from, { type }) => {
+      if (from !== old.id || type !== messageType.prop || answered !== "") return;
+      answered = "?";
+      put(member, "fifth").then(
+        () => (answered = "yes"),
+        (error: Error) => (answered = error.message),
+      );
+    };
+    old.resume(() =>
+      old.handler?.receive([
+        makeMessage({ type: messageType.heartbeat, to: old.id, from: other.id, term: other.node.term }),
+      ]),
+    );
+    await cluster.until(() => answered !== "" && answered !== "?");
+    await cluster.pass(2_000);
+    const digests = await cluster.settle(Promise.all(cluster.members.map(({ state }) => digestOf(state))));
+    assert.equal(new Set(digests).size, 1, "the members differ");
+    for (const each of cluster.members) {
+      const found = (await keyValues(each)).some(({ key }) => key === "fifth");
+      assert.ok(answered !== "yes" || found, `member ${each.id} has lost an acknowledged write`);
+    }
+  });
+});
+
+describe("a member whose clock shows the same time whenever it starts", () => {
+  it("does not take its commands for those of the run before", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n]);
+    await cluster.begin();
+    const [member] = cluster.followers as [ScriptedMember];
+    const { clock } = cluster;
+    const wallMs = clock.wallMs.bind(clock);
+    for (const run of ["a", "b", "c"]) {
+      clock.wallMs = () => 1_000;
+      cluster.kill(member.id, "clean");
+      await cluster.start(member.id);
+      clock.wallMs = wallMs;
+      await cluster.until(() => member.isServing);
+      for (const key of ["1", "2"]) await cluster.settle(put(member, run + key));
+    }
+    const keys = (await keyValues(member)).map(({ key }) => key);
+    assert.deepEqual(keys, ["a1", "a2", "b1", "b2", "c1", "c2"]);
+  });
+});
+
+describe("a write that the old leader never had", () => {
+  for (const catchUpEntries of [5_000, 1]) {
+    it(`is given to the next one, where the member ${catchUpEntries === 1 ? "gets a snapshot" : "catches up by the log"} first`, async () => {
+      const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries } }));
+      await cluster.begin();
+      const { leader } = cluster;
+      await cluster.pass(200);
+      const [asked, next] = cluster.followers as [ScriptedMember, ScriptedMember];
+      cluster.passes = (from, to) => from !== asked.id && to !== asked.id;
+      const write = put(asked, "a");
+      await cluster.pass(5);
+      leader.node.moveLeader(next.id).catch(() => {});
+      await cluster.until(() => next.isLeader);
+      await cluster.pass(100);
+      await cluster.settle(Promise.all(Array.from({ length: 300 }, (_, i) => put(next, `b${i}`))));
+      await cluster.settle(Promise.all(Array.from({ length: 300 }, (_, i) => put(next, `c${i}`))));
+      cluster.passes = () => true;
+      await cluster.settle(write);
+    });
+  }
+});

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { put, ScriptedCluster, urlOf } from "../members/scripted-cluster.ts";
+
+const SLOW = 3n;
+
+describe("a member that still applies old changes of the members when a snapshot comes", () => {
+  it("counts the votes of those in the snapshot", async () => {
+    let gate: Promise<void> | undefined;
+    const cluster = new ScriptedCluster([1n, 2n, SLOW], (id) => ({
+      node: {
+        catchUpEntries: 5,
+        appliedLogBytesMax: 20_000,
+        ...(id === SLOW ? { beforeApply: () => gate } : {}),
+      },
+    }));
+    await cluster.begin();
+    if (cluster.leader.id !== 1n) await cluster.settle(cluster.leader.node.moveLeader(1n));
+    const leader = cluster.member(1n);
+    const slow = cluster.member(SLOW);
+    const cutOff = (from: bigint, to: bigint): boolean => from !== SLOW && to !== SLOW;
+
+    cluster.passes = cutOff;
+    for (const id of [4n, 5n]) {
+      await cluster.settle(leader.node.memberAdd([urlOf(id)], true));
+      await cluster.start(id);
+      await cluster.until(() => cluster.member(id).isServing);
+    }
+    const changesEnd = leader.node.raftIndex;
+    let release = (): void => {};
+    gate = new Promise((resolve) => {
+      release = resolve;
+    });
+    cluster.passes = () => true;
+    await cluster.until(() => slow.node.raftIndex >= changesEnd);
+    await cluster.pass(50);
+
+    cluster.passes = cutOff;
+    for (const id of [4n, 5n]) await cluster.settle(leader.node.memberPromote(id));
+    for (let i = 0; i < 300; i++) await cluster.settle(put(leader, `k${i}`, "x".repeat(200)));
+    cluster.passes = () => true;
+    await cluster.until(() => slow.node.raftIndex > changesEnd + 200);
+    gate = undefined;
+    release();
+    await cluster.until(() => slow.node.appliedIndex >= leader.node.appliedIndex);
+
+    assert.deepEqual([...slow.node.voters].sort(), [1n, 2n, 3n, 4n, 5n]);
+    assert.deepEqual([...slow.state.position.confState.voters].sort(), [1n, 2n, 3n, 4n, 5n]);
+  });
+});

@@ -1,0 +1,126 @@
+import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
+import { RequestError } from "../../../src/lib/errors.ts";
+import { CrashingMember, type LogRead } from "../members/crashing-member.ts";
+import { type LogAnswer, LogMember, type LogMemberSizes } from "../members/log-member.ts";
+import { Random } from "../random.ts";
+import { type LogShape, RandomLog } from "../workload/random-log.ts";
+
+const SEED = Number(process.env["METASTORE_SEED"] ?? 1);
+const SEEDS = Number(process.env["METASTORE_LOG_SEEDS"] ?? 40);
+/** One seed in so many is run with very many keys too. */
+const MANY_KEYS_SHARE = 20;
+const STRETCHES = 4;
+const STRETCH_ENTRIES_MAX = 60;
+/** What a member on disk may say in the place of an answer that does not fit in its memory. */
+const cutAnswers = new Set(
+  (["answerLost", "answerTooLarge"] as const).map((code) => new RequestError(code).message),
+);
+
+function shapeOf(random: Random): LogShape {
+  return {
+    keys: random.pick([6, 40, 300]),
+    valueBytesMax: random.pick([3, 300, 3_000]),
+    operationsMax: random.pick([5, 40, 100]),
+    isFull: false,
+  };
+}
+
+function sizesOf(random: Random): LogMemberSizes {
+  return {
+    cacheSizeBytes: random.pick([0, 2_000, 65_536]),
+    readBytesMax: random.pick([2_000, 30_000, Number.POSITIVE_INFINITY]),
+    changeBytesMax: random.pick([1, 2_000, 4_194_304]),
+    deletesPerTurnMax: random.pick([1, 3, 40, 1_000]),
+  };
+}
+
+/** Page by page a thousand looks at a thousand keys would take minutes. */
+const largeTurns: LogMemberSizes = {
+  cacheSizeBytes: 65_536,
+  deletesPerTurnMax: 1_000,
+  changeBytesMax: 4_194_304,
+  readBytesMax: Number.POSITIVE_INFINITY,
+};
+/** More keys than one turn looks at or deletes. */
+const manyKeys: LogShape = { keys: 1_200, valueBytesMax: 10, operationsMax: 100, isFull: true };
+
+function assertSameAnswers(memory: readonly LogAnswer[], disk: readonly LogAnswer[], isPart: boolean): void {
+  for (const [i, [sequence, answer]] of disk.entries()) {
+    if (typeof answer === "string" && cutAnswers.has(answer)) continue;
+    if (!isDeepStrictEqual(memory[i], [sequence, answer])) assert.deepEqual([sequence, answer], memory[i]);
+  }
+  if (!isPart) assert.equal(disk.length, memory.length);
+}
+
+/** At the revision that was newest then, the member in memory still reads the same. */
+async function assertSameRead(memory: LogMember, { request, revision, response }: LogRead): Promise<void> {
+  const asked = request.revision > 0 ? request.revision : revision;
+  if (asked < memory.state.store.compactRevision) return;
+  const { kvs, more, count } = await memory.state.store.range({ ...request, revision: asked });
+  assert.deepEqual({ kvs: response.kvs, more: response.more, count: response.count }, { kvs, more, count });
+}
+
+const told = (member: LogMember) => member.told();
+
+async function run(seed: number, hasManyKeys: boolean): Promise<void> {
+  const random = new Random(seed, "members");
+  const shape = hasManyKeys ? manyKeys : shapeOf(random);
+  const sizes = hasManyKeys ? largeTurns : sizesOf(random);
+  const log = new RandomLog(seed, shape);
+  const disk = new CrashingMember(random, log, sizes);
+  let memory = LogMember.inMemory(disk.run);
+  await disk.start();
+  for (let stretch = 0; stretch < STRETCHES; stretch++) {
+    memory.beginRun(disk.run);
+    for (let count = random.between(1, STRETCH_ENTRIES_MAX); count > 0; count--) {
+      log.write(disk.run, memory.state);
+      await memory.apply(log.entries.slice(-1));
+    }
+    if (random.chance(0.1)) {
+      memory.takeAnswers();
+      await disk.install(await memory.snapshot());
+    } else {
+      const { answers, hasCrashed } = await disk.catchUp();
+      assertSameAnswers(memory.takeAnswers(), answers, hasCrashed);
+    }
+    assert.deepEqual(await disk.ask(told), await told(memory));
+    const { reads, snapshots } = disk.takeSeen();
+    for (const read of reads) await assertSameRead(memory, read);
+    for (const snapshot of snapshots) {
+      const late = LogMember.inMemory(disk.run);
+      await late.install(snapshot);
+      await late.apply(log.entries.slice(snapshot.place.index));
+      assert.deepEqual(await told(late), await told(memory));
+    }
+    if (random.chance(0.1)) {
+      const next = LogMember.inMemory(disk.run);
+      await next.install(await disk.ask((member) => member.snapshot()));
+      memory = next;
+      assert.deepEqual(await told(memory), await disk.ask(told));
+    }
+    if (random.chance(0.2)) await disk.restart();
+  }
+}
+
+async function runAll(seeds: number, hasManyKeys: boolean): Promise<void> {
+  for (let seed = SEED; seed < SEED + seeds; seed++) {
+    try {
+      await run(seed, hasManyKeys);
+    } catch (error) {
+      throw new Error(`METASTORE_SEED=${seed} METASTORE_LOG_SEEDS=1 repeats it`, { cause: error });
+    }
+  }
+}
+
+describe("Any log", () => {
+  it("gives a member on disk the state and the answers that it gives one in memory", async function () {
+    this.timeout(0);
+    await runAll(SEEDS, false);
+  });
+
+  it("does so where transactions look at very many keys", async function () {
+    this.timeout(0);
+    await runAll(Math.ceil(SEEDS / MANY_KEYS_SHARE), true);
+  });
+});

@@ -1,0 +1,144 @@
+import assert from "node:assert/strict";
+import { messageType } from "../../../src/server/raft/index.ts";
+import { makeMessage } from "../../../src/server/raft/messages.ts";
+import { keyValues, put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
+
+describe("the removal of one of two members (node/DESIGN.md, I12)", () => {
+  it("is not told before the commit index that covers it is durable here", async () => {
+    const cluster = new ScriptedCluster([1n, 2n]);
+    await cluster.begin();
+    const { leader } = cluster;
+    const [other] = cluster.followers as [ScriptedMember];
+    // The change is in both logs, which the leader does not know yet.
+    cluster.passes = (from, _to, { type }) => !(from === other.id && type === messageType.appResp);
+    leader.node.memberRemove(other.id).catch(() => {});
+    const index = leader.node.raftIndex + 1;
+    await cluster.pass(10);
+    // A write of the leader's disk takes long. Meanwhile the change is committed.
+    leader.holdDisk();
+    cluster.passes = () => true;
+    put(leader, "a").catch(() => {});
+    await cluster.until(() => leader.node.raftIndex === index);
+    await cluster.pass(5);
+    assert.equal(other.node.raftIndex, index - 1, "not told yet");
+    // That write ends, and the next one, which has the commit index, takes long too.
+    leader.releaseDisk();
+    leader.holdDisk();
+    await cluster.pass(100);
+    const isTold = other.node.raftIndex >= index;
+    await cluster.pass(1_500);
+    if (other.failures.length > 0) cluster.kill(other.id, "clean");
+    cluster.kill(leader.id, "dropped");
+    await cluster.start(leader.id);
+    await cluster.until(() => leader.isServing);
+    assert.ok(!isTold);
+  });
+});
+
+describe("changes of members that would cost the quorum", () => {
+  const strict = { node: { reconfiguration: { isStrict: true, learnersMax: 1 } } };
+
+  it("are refused too where a member is asked that has not heard yet of the change before", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n, 4n], () => strict);
+    await cluster.begin();
+    const { leader } = cluster;
+    const [gone, late, down] = cluster.followers as [ScriptedMember, ScriptedMember, ScriptedMember];
+    await cluster.settle(Promise.all(cluster.members.map(({ node }) => node.publish([]))));
+    await cluster.pass(6_000);
+    cluster.kill(down.id, "clean");
+    // It takes the change into its log, and hears no more.
+    let isCutOff = false;
+    cluster.passes = (_from, to) => to !== late.id || !isCutOff;
+    cluster.onSend = (from, { type }) => {
+      isCutOff ||= from === late.id && type === messageType.appResp;
+    };
+    await cluster.settle(leader.node.memberRemove(gone.id));
+    assert.equal(late.node.members().length, 4, "it has not heard of it");
+    const refused = assert.rejects(late.node.memberRemove(late.id), /unhealthy cluster/);
+    await cluster.pass(50);
+    cluster.passes = () => true;
+    await cluster.settle(refused);
+    await cluster.settle(put(leader, "a"));
+  });
+
+  it("are refused where a learner that is away would get a vote that the cluster then needs", async () => {
+    const cluster = new ScriptedCluster([1n], () => strict);
+    await cluster.begin();
+    const lone = cluster.member(1n);
+    await cluster.settle(lone.node.publish([]));
+    await cluster.settle(lone.node.memberAdd(["http://127.0.0.1:2382"], true));
+    const learner = await cluster.start(2n);
+    await cluster.until(() => learner.isServing);
+    await cluster.settle(learner.node.publish([]));
+    await cluster.pass(200);
+    cluster.kill(2n, "clean");
+    await assert.rejects(cluster.settle(lone.node.memberPromote(2n)), /in sync with leader/);
+    await cluster.settle(put(lone, "a"));
+    await cluster.start(2n);
+    await cluster.pass(100);
+    assert.equal((await cluster.settle(lone.node.memberPromote(2n))).length, 2);
+  });
+});
+
+describe("a leader that was removed", () => {
+  it("answers no read without the one voter that is left", async () => {
+    const cluster = new ScriptedCluster([1n, 2n]);
+    await cluster.begin();
+    const left = cluster.leader;
+    const [removed] = cluster.followers as [ScriptedMember];
+    // One operator removes the other member, and another one hands leadership to it.
+    left.node.memberRemove(removed.id).catch(() => {});
+    left.node.moveLeader(removed.id).catch(() => {});
+    await cluster.until(() => removed.isLeader && removed.node.members().length === 1);
+    await cluster.until(() => left.node.members().length === 1);
+    await cluster.pass(5);
+    // A wall between them refuses connections from now on.
+    cluster.passes = () => false;
+    left.handler?.gone(removed.id);
+    await cluster.until(() => left.isLeader);
+    await cluster.settle(put(left, "a"));
+    const revision = left.state.store.currentRevision;
+    const read = removed.node.readBarrier().then(
+      () => removed.state.store.currentRevision,
+      () => undefined,
+    );
+    const seen = await cluster.settle(read);
+    assert.ok(
+      seen === undefined || seen >= revision,
+      `a write at revision ${revision} was answered; the read saw ${seen}`,
+    );
+  });
+});
+
+async function read(member: ScriptedMember): Promise<string[]> {
+  return (await keyValues(member)).map(({ key, value, version }) => `${key}=${value} v${version}`);
+}
+
+describe("a write of a member that was removed since", () => {
+  it("is applied once, where the old leader comes back with it in its sockets", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n, 4n]);
+    await cluster.begin();
+    const old = cluster.leader;
+    const [asked, next] = cluster.followers as [ScriptedMember, ScriptedMember];
+    await cluster.pass(200);
+    old.pause();
+    await cluster.settle(put(asked, "a", "old"));
+    await cluster.until(() => cluster.members.some((each) => each !== old && each.isLeader));
+    if (!next.isLeader) {
+      const leader = cluster.members.find((each) => each !== old && each.isLeader);
+      leader?.node.moveLeader(next.id).catch(() => {});
+      await cluster.until(() => next.isLeader);
+      await cluster.pass(300);
+    }
+    await cluster.settle(next.node.memberRemove(asked.id));
+    await cluster.settle(put(next, "a", "new"));
+    await cluster.pass(2_000);
+    const before = await read(next);
+    const heartbeat = { type: messageType.heartbeat, to: old.id, from: next.id, term: next.node.term };
+    // What comes on the stream for small messages may come before what waits on the one for the log.
+    old.resume(() => old.handler?.receive([makeMessage(heartbeat)]));
+    await cluster.pass(2_000);
+    assert.deepEqual(before, ["a=new v2"]);
+    assert.deepEqual(await read(next), before);
+  });
+});

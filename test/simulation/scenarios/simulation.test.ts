@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { runWorld, type WorldRun } from "../simulation.ts";
+
+const SEED = Number(process.env.METASTORE_SEED ?? 1);
+const SEEDS = 2;
+const SAFETY_MS = 8_000;
+
+async function run(seed: number, rest: Partial<WorldRun> = {}) {
+  return await runWorld({ seed, safetyMs: SAFETY_MS, ...rest }).catch((error: Error) => {
+    error.message = `npm run sim -- --seed ${seed} --time ${SAFETY_MS / 1000}s: ${error.message}`;
+    throw error;
+  });
+}
+
+describe("A simulated cluster", function () {
+  this.timeout(120_000);
+
+  it(`keeps every promise through its misfortunes, and comes to rest (seeds ${SEED} to ${SEED + SEEDS - 1})`, async () => {
+    let checked = 0;
+    for (let seed = SEED; seed < SEED + SEEDS; seed++) {
+      checked += (await run(seed)).counts.of("operations checked");
+    }
+    assert.ok(checked > 0, "clients did something");
+  });
+
+  for (const members of [1, 3, 5]) {
+    it(`works with ${members} members`, async () => {
+      const { counts } = await run(SEED, { members, safetyMs: 3_000 });
+      assert.ok(counts.of("operations checked") > 0);
+    });
+  }
+
+  for (const storage of ["rocksdb", "mixed"] as const) {
+    it(`keeps every promise with members whose storage is ${storage}`, async () => {
+      const { counts } = await run(SEED, { members: 3, safetyMs: 3_000, storage });
+      assert.ok(counts.of("operations checked") > 0);
+    });
+  }
+});

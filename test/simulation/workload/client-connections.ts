@@ -1,0 +1,62 @@
+import { EventEmitter } from "node:events";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Server, Socket } from "node:net";
+import type { Clock } from "../../../src/lib/clock.ts";
+import type { Log } from "../../../src/lib/logger.ts";
+import { lateListener } from "../../../src/server/api/http/lazy-listener.ts";
+import {
+  ConnectionRoom,
+  clientConnectionsMax,
+} from "../../../src/server/api/transport/connection-limiter.ts";
+import type { SimFs } from "../environment/disk.ts";
+
+const DESCRIPTORS_MAX = 256;
+/** What files and other members need at most. */
+const OWN_DESCRIPTORS = 64;
+
+/** A connection that says nothing, as a socket looks to who counts them. */
+export class SilentSocket extends EventEmitter {
+  readonly bytesRead = 0;
+  isOpen = true;
+
+  destroy(): void {
+    if (!this.isOpen) return;
+    this.isOpen = false;
+    this.emit("close");
+  }
+}
+
+/** The connections of clients to one process, which share its descriptors with its files, and the HTTP that is asked by them. */
+export class ClientConnections {
+  readonly #server = new EventEmitter();
+  readonly #http: ReturnType<typeof lateListener>;
+  #open = 0;
+
+  constructor(fs: SimFs, clock: Clock, log: Log) {
+    this.#server.on("connection", () => {});
+    const room = new ConnectionRoom(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
+    room.guard(this.#server as Server);
+    fs.areDescriptorsTaken = () => this.#open > DESCRIPTORS_MAX - OWN_DESCRIPTORS;
+    // What serves HTTP is read from disk when it is first needed.
+    this.#http = lateListener(async () => {
+      await fs.readDirectory("/");
+      return (_request, response) => response.end();
+    });
+  }
+
+  connect(): SilentSocket {
+    const socket = new SilentSocket();
+    this.#open++;
+    socket.once("close", () => this.#open--);
+    this.#server.emit("connection", socket as unknown as Socket);
+    return socket;
+  }
+
+  /** False: the request was cut off. */
+  askHttp(): Promise<boolean> {
+    return new Promise((resolve) => {
+      const response = { end: () => resolve(true), destroy: () => resolve(false) };
+      this.#http.listener({} as IncomingMessage, response as unknown as ServerResponse);
+    });
+  }
+}

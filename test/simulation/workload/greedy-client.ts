@@ -1,0 +1,155 @@
+import { type RequestOp, sortOrder, sortTarget, type TxnRequest } from "../../../src/codec/index.ts";
+import { assert } from "../../../src/lib/assert.ts";
+import type { ModelRequest, WriteOrRead } from "../../support/checkers/index.ts";
+import type { VirtualTime } from "../environment/virtual-time.ts";
+import type { FaultCounts } from "../fault-counts.ts";
+import type { Tripwire } from "../invariants/violation.ts";
+import { TXN_KEYS_MAX } from "../members/full-member.ts";
+import type { Random } from "../random.ts";
+import type { ClientDoor } from "./client-transport.ts";
+import { CALL_TIMEOUT_MS, perform, type Recorder, recorded } from "./kv-client.ts";
+import { rangeRequest, txnRequest, txnResponse } from "./requests.ts";
+
+const CLIENT = 2_000;
+/** About as much as a request may have: a chunk of a snapshot must hold it. */
+const VALUE_BYTES = 1_500_000;
+/** To look for an interval counts as ten keys at least. */
+const RANGES = TXN_KEYS_MAX / 10 + 1;
+const LEASE_FIRST = 0x7000_0000;
+const LEASE_KEYS = 12;
+const LARGE_VALUES = 6;
+const REFUSED_PUTS = 8;
+const NO_LEASE = "6fffffff";
+
+interface GreedyContext {
+  readonly door: ClientDoor;
+  readonly time: VirtualTime;
+  readonly recorder: Recorder;
+  readonly tripwire: Tripwire;
+  readonly counts: FaultCounts;
+  readonly random: Random;
+}
+
+/** Asks for as much as a request may, and for more. */
+export class GreedyClient {
+  readonly #context: GreedyContext;
+  readonly #random: Random;
+  #values = 0;
+  #leases = 0;
+
+  constructor(context: GreedyContext) {
+    this.#context = context;
+    this.#random = context.random;
+  }
+
+  /** The first transaction of an empty store has a past too. */
+  async begin(): Promise<void> {
+    while (this.#context.door.pick(this.#random) === undefined) await this.#context.door.sleep(1);
+    await this.#writeAndReadPast();
+  }
+
+  async ask(): Promise<void> {
+    const asked = this.#random.below(10);
+    if (asked < 3) await this.#write([this.#largePut("v")]);
+    else if (asked === 3) await this.#readAllOverAndOver();
+    else if (asked === 4) await this.#writeInVain();
+    else if (asked === 5) await this.#deleteLargeValues();
+    else if (asked === 6) await this.#revokeLeaseOfManyKeys();
+    else if (asked === 7) await this.#writeAndReadPast();
+    else await this.#readAll(asked === 8);
+  }
+
+  #largePut(key: string): WriteOrRead & { kind: "put" } {
+    return { kind: "put", key, value: `${this.#values++}`.padEnd(VALUE_BYTES, "."), lease: "" };
+  }
+
+  #write(success: readonly WriteOrRead[], performed = perform): Promise<unknown> {
+    const request = { kind: "txn" as const, compares: [], success, failure: [] };
+    return recorded(this.#context, CLIENT, this.#random, request, performed);
+  }
+
+  /** What is refused is in the log all the same. */
+  async #writeInVain(): Promise<void> {
+    for (let i = 0; i < REFUSED_PUTS; i++) await this.#write([{ ...this.#largePut("v"), lease: NO_LEASE }]);
+  }
+
+  /** Together they are more than a member loads at once. */
+  async #deleteLargeValues(): Promise<void> {
+    for (let i = 0; i < LARGE_VALUES; i++) await this.#write([this.#largePut(`w${i}`)]);
+    await this.#write([{ kind: "delete", key: "w", rangeEnd: "x" }]);
+  }
+
+  async #revokeLeaseOfManyKeys(): Promise<void> {
+    const lease = (LEASE_FIRST + this.#leases++).toString(16);
+    const ask = (request: ModelRequest) => recorded(this.#context, CLIENT, this.#random, request);
+    await ask({ kind: "leaseGrant", lease, ttlSeconds: 5 });
+    const put = (_: unknown, i: number): WriteOrRead => {
+      return { kind: "put", key: `g${i}`, value: `${this.#values++}`, lease };
+    };
+    await this.#write(Array.from({ length: LEASE_KEYS }, put));
+    await ask({ kind: "leaseRevoke", lease });
+  }
+
+  /** A transaction sees the past as it was, whatever it has written itself. */
+  async #writeAndReadPast(): Promise<void> {
+    const put: WriteOrRead = { kind: "put", key: "p", value: `${this.#values++}`, lease: "" };
+    await this.#write([put], async (node, request) => {
+      assert(request.kind === "txn", "it is a put");
+      const { success, ...rest } = txnRequest(request);
+      const past: RequestOp = { case: "range", request: rangeRequest("p", "q", node.kv.currentRevision) };
+      const asked = { kind: "txn" as const, request: { ...rest, success: [...success, past] } };
+      try {
+        const { responses, ...answer } = await node.propose<"txn">(asked);
+        return txnResponse({ ...answer, responses: responses.slice(0, success.length) });
+      } catch (error) {
+        // Others compact, and then nothing was written.
+        if ((error as { code?: string }).code !== "compacted") throw error;
+        return await perform(node, request);
+      }
+    });
+  }
+
+  /** A long read ends a turn now and then, and again while what it has found is sorted. */
+  async #readAll(isSorted: boolean): Promise<void> {
+    const { door, tripwire } = this.#context;
+    const member = door.pick(this.#random);
+    if (member?.keysPerTurn === undefined) return;
+    const { keysPerTurn, turns } = member;
+    const order = isSorted ? { sortOrder: sortOrder.ascend, sortTarget: sortTarget.value } : {};
+    const request = { ...rangeRequest("a", "z", 0), ...order };
+    const outcome = await door.call(
+      member,
+      async (node) => {
+        const before = turns.ended;
+        const { kvs } = await node.kv.range(request);
+        return { keys: kvs.length, ended: turns.ended - before };
+      },
+      CALL_TIMEOUT_MS,
+    );
+    if (outcome.kind !== "answered") return;
+    const { keys, ended } = outcome.value;
+    if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerTurn) - 1)) return;
+    const detail = `member ${member.id} has read ${keys} keys${isSorted ? " and sorted them" : ""} in ${ended + 1} turns`;
+    tripwire.guard(() => tripwire.fail("long work lets others have a turn", detail));
+  }
+
+  /** As one that no server has looked at first: what is in the log is refused by the state. */
+  async #readAllOverAndOver(): Promise<void> {
+    const { door, tripwire, counts } = this.#context;
+    const member = door.pick(this.#random);
+    if (member === undefined) return;
+    const all: RequestOp = { case: "range", request: rangeRequest("k", "l", 0) };
+    const txnOf = (success: RequestOp[]): TxnRequest => ({ compare: [], success, failure: [] });
+    const ranges = txnOf(Array.from({ length: RANGES }, () => all));
+    const request = this.#random.chance(0.5) ? ranges : txnOf([{ case: "txn", request: ranges }]);
+    const outcome = await door.call(
+      member,
+      (node) => node.propose<"txn">({ kind: "txn", request }),
+      CALL_TIMEOUT_MS,
+    );
+    if (outcome.kind === "refused") counts.add("greedy transactions refused");
+    if (outcome.kind !== "answered") return;
+    const detail = `member ${member.id} has answered ${RANGES} ranges of one transaction`;
+    tripwire.guard(() => tripwire.fail("no transaction looks at more keys than it may", detail));
+  }
+}

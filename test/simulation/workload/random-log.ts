@@ -1,0 +1,324 @@
+import {
+  alarmAction,
+  alarmType,
+  type Compare,
+  type CompareUnion,
+  compareResult,
+  compareTarget,
+  type PutRequest,
+  type RangeRequest,
+  type RequestOp,
+  type TxnRequest,
+} from "../../../src/codec/index.ts";
+import { type ByteString, EMPTY, fromUtf8, OPEN_END } from "../../../src/lib/bytes.ts";
+import { RequestError } from "../../../src/lib/errors.ts";
+import { LEASE_TIME_UNKNOWN } from "../../../src/server/lease/index.ts";
+import { assertValidTxn } from "../../../src/server/mvcc/index.ts";
+import { confChangeType, type Entry, encodeConfChange, entryType } from "../../../src/server/raft/index.ts";
+import {
+  type Command,
+  type CommandId,
+  clusterVersionKnown,
+  encodeCommand,
+  encodeMemberChange,
+  type StateMachine,
+} from "../../../src/server/state/index.ts";
+import { Random } from "../random.ts";
+
+/** How large what the log holds is. */
+export interface LogShape {
+  readonly keys: number;
+  readonly valueBytesMax: number;
+  /** Keys that are put or deleted one by one in one transaction. */
+  readonly operationsMax: number;
+  /** All keys are there from the beginning on, and some transactions look at each of them a thousand times. */
+  readonly isFull: boolean;
+}
+
+type Run = Omit<CommandId, "sequence">;
+
+const OPERATIONS_MAX = 128;
+/** Of a transaction, and of each in it: with a thousand keys they look at as many as limits.txnKeysMax. */
+const COMPARES_OF_ALL = 32;
+const LEASES = 4;
+const MEMBERS = 6;
+const TERM = 1;
+
+/**
+ * A log with commands of every kind, as proposers may write them: the same seed and the same revisions give the same
+ * entries. Some of its commands come twice, and some are those of a run that is over.
+ */
+export class RandomLog {
+  readonly entries: Entry[] = [];
+  readonly #random: Random;
+  readonly #shape: LogShape;
+  readonly #sequences = new Map<string, number>();
+  #leaseTimeMs = 0;
+  /** For a while nothing but single keys are touched: members on disk load for many such commands at once. */
+  #isOfKeys = false;
+  /** Keys that have been put to begin with. */
+  #filled = 0;
+  /** What often comes right behind the last command, for what it touches is another thing then. */
+  #next: (() => Command) | undefined;
+  #state!: StateMachine;
+
+  constructor(seed: number, shape: LogShape) {
+    this.#random = new Random(seed, "log");
+    this.#shape = shape;
+  }
+
+  /** One more entry, of the run or of another member. `state`: what its proposer knows. */
+  write(run: Run, state: StateMachine): void {
+    const random = this.#random;
+    this.#state = state;
+    if (random.chance(0.05)) this.#isOfKeys = !this.#isOfKeys;
+    const by = random.chance(0.6) ? run : { proposer: 2n, runId: random.chance(0.03) ? 2 : 1 };
+    const draw = random.below(100);
+    if (draw === 0) this.#add(entryType.normal, new Uint8Array(0));
+    else if (draw < 4) this.#add(entryType.confChange, this.#memberChange(by));
+    else if (draw < 8 && this.entries.length > 0) {
+      const { type, data } = random.pick(this.entries.slice(-20));
+      this.#add(entryType.normal, type === entryType.normal ? data : new Uint8Array(0));
+    } else this.#add(entryType.normal, encodeCommand(this.#idOf(by), this.#command()));
+  }
+
+  #add(type: Entry["type"], data: Uint8Array): void {
+    this.entries.push({ term: TERM, index: this.entries.length + 1, type, data });
+  }
+
+  #idOf(run: Run): CommandId {
+    const name = `${run.proposer} ${run.runId}`;
+    const sequence = (this.#sequences.get(name) ?? 0) + 1;
+    this.#sequences.set(name, sequence);
+    return { ...run, sequence };
+  }
+
+  #memberChange(by: Run): Uint8Array {
+    const random = this.#random;
+    const type = random.pick([
+      confChangeType.addNode,
+      confChangeType.addLearnerNode,
+      confChangeType.updateNode,
+      confChangeType.removeNode,
+    ]);
+    const context = encodeMemberChange({
+      id: this.#idOf(by),
+      peerUrls: [`http://${random.below(MEMBERS)}:1`],
+      isPromotion: type === confChangeType.addNode && random.chance(0.5),
+      learnersMax: 1,
+      isVoterToBe: type === confChangeType.addLearnerNode && random.chance(0.3),
+    });
+    return encodeConfChange({ type, nodeId: BigInt(random.between(2, MEMBERS)), context });
+  }
+
+  #command(): Command {
+    const random = this.#random;
+    if (this.#shape.isFull && this.#filled < this.#shape.keys) return { kind: "txn", request: this.#fill() };
+    // Next to nothing is applied while there is one.
+    const [alarm] = this.#state.alarms.list();
+    if (alarm !== undefined && random.chance(0.2))
+      return { kind: "alarm", request: { action: alarmAction.deactivate, ...alarm } };
+    const next = this.#next;
+    this.#next = undefined;
+    if (next !== undefined && random.chance(0.4)) return next();
+    const draw = random.below(100);
+    if (draw < 30) return { kind: "put", request: this.#put() };
+    if (draw < 40) return { kind: "deleteRange", request: this.#delete() };
+    if (draw < 70) return { kind: "txn", request: this.#txn() };
+    if (draw < 80) return { kind: "leaseRevoke", request: { id: this.#lease() } };
+    if (draw < 90) return this.#grant();
+    if (draw < 93) return { kind: "compaction", request: { revision: this.#revision(), physical: false } };
+    if (draw < 95) {
+      this.#next = () => ({ kind: "txn", request: this.#txn() });
+      return { kind: "clusterVersion", version: clusterVersionKnown };
+    }
+    return this.#besideKeys();
+  }
+
+  #grant(): Command {
+    const random = this.#random;
+    this.#leaseTimeMs += random.below(1_000);
+    const leaseTimeMs = random.chance(0.3) ? LEASE_TIME_UNKNOWN : this.#leaseTimeMs;
+    return { kind: "leaseGrant", id: this.#lease(), ttl: random.between(2, 100), leaseTimeMs };
+  }
+
+  #besideKeys(): Command {
+    const random = this.#random;
+    const id = this.#lease();
+    const leaseTimeMs = this.#leaseTimeMs;
+    switch (random.below(4)) {
+      case 0:
+        return { kind: "leaseTick", leaseTimeMs, fixed: [{ id, deadlineMs: leaseTimeMs + 5_000 }] };
+      case 1:
+        return { kind: "leaseFloat", ids: [id] };
+      case 2:
+        return { kind: "memberAttributes", memberId: 2n, name: `m${id}`, clientUrls: [] };
+      default: {
+        const alarm = random.pick([alarmType.noSpace, alarmType.corrupt]);
+        return { kind: "alarm", request: { action: alarmAction.activate, memberId: 1n, alarm } };
+      }
+    }
+  }
+
+  #lease(): bigint {
+    const random = this.#random;
+    return random.chance(0.5) ? 1n : BigInt(random.between(1, LEASES));
+  }
+
+  /** One that there is, most of the time: a transaction with any other is refused. */
+  #leaseOfPut(): bigint {
+    const id = this.#lease();
+    if (!this.#state.lessor.has(id) && !this.#random.chance(0.03)) return 0n;
+    this.#next = () => ({ kind: "leaseRevoke", request: { id } });
+    return id;
+  }
+
+  #key(number = this.#random.below(this.#shape.keys)): ByteString {
+    return fromUtf8(`k${String(number).padStart(4, "0")}`);
+  }
+
+  /** One key, a few, many or all; now and then an interval without any. */
+  #interval(): { key: ByteString; rangeEnd: ByteString } {
+    const random = this.#random;
+    if (this.#isOfKeys) return { key: this.#key(), rangeEnd: EMPTY };
+    const key = random.chance(0.1) ? OPEN_END : this.#key();
+    const rangeEnd = random.pick([EMPTY, this.#key(), this.#key(), fromUtf8("l"), OPEN_END]);
+    return { key, rangeEnd };
+  }
+
+  /** About the newest one, or in the past, or compacted. */
+  #revision(): number {
+    const random = this.#random;
+    const { currentRevision, compactRevision } = this.#state.store;
+    const past = random.between(Math.max(1, compactRevision - 1), currentRevision + 1);
+    return random.pick([past, past, currentRevision, currentRevision + random.below(3), compactRevision]);
+  }
+
+  /** `isKeeping`: it may be refused where there is no such key. */
+  #put(key = this.#key(), isKeeping = this.#random.chance(0.1)): PutRequest {
+    const random = this.#random;
+    const ignoreValue = isKeeping && random.chance(0.6);
+    const ignoreLease = isKeeping && random.chance(0.6);
+    const valueBytes = ignoreValue || random.chance(0.1) ? 0 : random.below(this.#shape.valueBytesMax);
+    const lease = !ignoreLease && random.chance(0.4) ? this.#leaseOfPut() : 0n;
+    const value = fromUtf8("v".repeat(valueBytes));
+    return { key, value, lease, prevKv: random.chance(0.3), ignoreValue, ignoreLease };
+  }
+
+  #delete() {
+    return { ...this.#interval(), prevKv: this.#random.chance(0.3) };
+  }
+
+  /** Also for who reads beside the log. */
+  range(): RangeRequest {
+    const random = this.#random;
+    const bound = (): number => (random.chance(0.05) ? random.below(this.#state.store.currentRevision) : 0);
+    return {
+      ...this.#interval(),
+      limit: random.pick([0, 0, 1, 2, 5, 40, -1]),
+      revision: !this.#isOfKeys && random.chance(0.3) ? this.#revision() : 0,
+      sortOrder: random.pick([0, 0, 1, 2]),
+      sortTarget: random.pick([0, 0, 1, 2, 3, 4]),
+      serializable: random.chance(0.5),
+      keysOnly: random.chance(0.2),
+      countOnly: random.chance(0.2),
+      minModRevision: bound(),
+      maxModRevision: bound(),
+      minCreateRevision: bound(),
+      maxCreateRevision: bound(),
+    };
+  }
+
+  #txn(): TxnRequest {
+    for (;;) {
+      const request = this.#anyTxn();
+      if (isValid(() => assertValidTxn(request, OPERATIONS_MAX))) return request;
+    }
+  }
+
+  #anyTxn(): TxnRequest {
+    const random = this.#random;
+    if (this.#shape.isFull && random.chance(0.1)) return this.#costlyTxn(1);
+    return random.chance(0.3) ? this.#longTxn() : this.#nestedTxn(1);
+  }
+
+  #fill(): TxnRequest {
+    const count = Math.min(OPERATIONS_MAX, this.#shape.keys - this.#filled);
+    const success = Array.from({ length: count }, (): RequestOp => {
+      return { case: "put", request: this.#put(this.#key(this.#filled++), false) };
+    });
+    return { compare: [], success, failure: [] };
+  }
+
+  #costlyTxn(depth: number): TxnRequest {
+    const key = OPEN_END;
+    const holds = { result: compareResult.greater, target: compareTarget.version, key, rangeEnd: key };
+    const compare = Array.from({ length: COMPARES_OF_ALL }, (): Compare => {
+      return { ...holds, union: { case: "version", value: 0 } };
+    });
+    const success: RequestOp[] =
+      depth === 1
+        ? compare.map(() => ({ case: "txn", request: this.#costlyTxn(2) }))
+        : [{ case: "deleteRange", request: this.#delete() }];
+    return { compare, success, failure: [] };
+  }
+
+  /** Many keys one by one, most of them with the same lease. */
+  #longTxn(): TxnRequest {
+    const random = this.#random;
+    const count = random.between(1, this.#shape.operationsMax);
+    const keys = new Set(Array.from({ length: count }, () => this.#key()));
+    const lease = random.chance(0.7) ? this.#leaseOfPut() : 0n;
+    const isDelete = random.chance(0.2);
+    const isKeeping = random.chance(0.1);
+    const success = [...keys].map((key): RequestOp => {
+      if (isDelete) return { case: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: false } };
+      const request = this.#put(key, isKeeping);
+      return { case: "put", request: isKeeping ? request : { ...request, lease } };
+    });
+    return { compare: [], success, failure: [] };
+  }
+
+  #nestedTxn(depth: number): TxnRequest {
+    const random = this.#random;
+    const several = <T>(countMax: number, each: () => T): T[] =>
+      Array.from({ length: random.below(countMax + 1) }, each);
+    const operation = (): RequestOp => {
+      const draw = random.below(10);
+      if (draw < 4) return { case: "put", request: this.#put() };
+      if (draw < 6) return { case: "deleteRange", request: this.#delete() };
+      if (draw < 9 || depth > 2) return { case: "range", request: this.range() };
+      return { case: "txn", request: this.#nestedTxn(depth + 1) };
+    };
+    return {
+      compare: several(2, () => this.#compare()),
+      success: several(5, operation),
+      failure: several(3, operation),
+    };
+  }
+
+  #compare(): Compare {
+    const random = this.#random;
+    const { currentRevision } = this.#state.store;
+    const unions: CompareUnion[] = [
+      { case: "version", value: random.below(3) },
+      { case: "createRevision", value: random.below(currentRevision) },
+      { case: "modRevision", value: random.below(currentRevision) },
+      { case: "value", value: random.chance(0.5) ? EMPTY : fromUtf8("vvv") },
+      { case: "lease", value: random.chance(0.5) ? 0n : this.#lease() },
+    ];
+    const target = random.below(unions.length);
+    const union = random.chance(0.05) ? ({ case: undefined } as const) : unions[target]!;
+    return { ...this.#interval(), result: random.below(4), target, union };
+  }
+}
+
+function isValid(check: () => void): boolean {
+  try {
+    check();
+    return true;
+  } catch (error) {
+    if (!(error instanceof RequestError)) throw error;
+    return false;
+  }
+}

@@ -1,0 +1,129 @@
+/** The suites that each test command runs. `npm test` must finish within 15 minutes on two idle cores, including Go's first build. */
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { repositoryRoot } from "../harness/programs.ts";
+
+export interface Suite {
+  readonly name: string;
+  readonly command: readonly [program: string, ...args: string[]];
+  /** Programs that must be on the PATH. The suite is reported as skipped if one is missing. */
+  readonly requires?: readonly string[];
+  /** Counts the suite as one test, judged by its exit code. Fuzzers use this, because their iterations are not separate tests. */
+  readonly isOneTest?: boolean;
+}
+
+const allTestFiles = readdirSync(join(repositoryRoot, "test"), { recursive: true, encoding: "utf8" })
+  .filter((path) => path.endsWith(".test.ts"))
+  .map((path) => `test/${path}`)
+  .sort();
+
+const matching = (pattern: RegExp): string[] => allTestFiles.filter((file) => pattern.test(file));
+
+const fastFiles = matching(
+  /^test\/unit\/(cli|codec|server\/(auth|config|lease|mvcc|node|raft|state|watch))\//,
+);
+const commandFiles = matching(/^test\/integration\//);
+const toolFiles = matching(
+  /^test\/(simulation\/model-check|tooling\/(bench|checkers|cluster|crash|etcd-suites|simulation|protocol))\//,
+);
+const guideFiles = matching(/^test\/e2e\/cluster\/(readme|in-production|alerts)\.test/);
+const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
+const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
+  (file) => ![...guideFiles, ...operatorFiles].includes(file),
+);
+
+/** Every test file that no other group claims, so that a new file cannot be left out by accident. */
+const unitFiles = matching(/^test\/(?!e2e\/cluster|compatibility)/).filter(
+  (file) => ![...commandFiles, ...toolFiles].includes(file),
+);
+
+const mocha = (...args: string[]) =>
+  [process.execPath, "node_modules/mocha/bin/mocha.js", "--exit", ...args] as const;
+const inParallel = (jobs: number, files: readonly string[]) =>
+  mocha("--parallel", `--jobs=${jobs}`, ...files);
+const script = (name: string, args = "") =>
+  ["npm", "run", "--silent", name, "--", ...args.split(" ").filter(Boolean)] as const;
+
+export const fastSuites: readonly Suite[] = [
+  {
+    name: "Unit tests of the core",
+    command: mocha("--parallel", "--jobs=2", "--reporter=dot", ...fastFiles),
+  },
+];
+
+export const defaultSuites: readonly Suite[] = [
+  { name: "Formatting, lint, layers and types", command: script("check"), isOneTest: true },
+  { name: "Unit and property tests", command: inParallel(3, unitFiles) },
+  { name: "Commands and the installed package", command: inParallel(2, commandFiles) },
+  { name: "README and production guide", command: mocha(...guideFiles), requires: ["bash", "curl"] },
+  {
+    name: "Simulator, mixed engines",
+    command: script("sim", "--seeds 10 --time 30s --storage mixed --jobs 2"),
+    isOneTest: true,
+  },
+  {
+    name: "Kill -9 under load",
+    command: script("test:kill", "--kills 5 --keys 20000 --seed 1 --ready-limit-ms none"),
+    isOneTest: true,
+  },
+  {
+    name: "Conformance with the npm etcd3 client",
+    command: script("test:conformance", "--only etcd3"),
+  },
+  {
+    name: "etcd's robustness suite, a fixed sample",
+    command: script("test:robustness", "--sample --jobs 2"),
+  },
+];
+
+/** Returns the suites that `npm test` leaves out. Those that draw random inputs start from `seed`. */
+export const extendedSuites = (seed: string): readonly Suite[] => [
+  { name: "Unit and property tests with a new seed", command: inParallel(3, unitFiles) },
+  { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
+  { name: "Conformance with real clients", command: script("test:conformance") },
+  {
+    name: "etcd's black-box tests, a sample",
+    command: script("test:etcd-suites", `--minutes 3 --seed ${seed}`),
+    requires: ["go"],
+  },
+  {
+    name: "Kill -9 under load",
+    command: script("test:kill", `--kills 20 --keys 20000 --seed ${seed} --ready-limit-ms none`),
+    isOneTest: true,
+  },
+  ...["memory", "mixed"].map((storage) => ({
+    name: `Simulator, ${storage}`,
+    command: script("sim", `--seeds 20 --seed ${seed} --time 30s --harsh --storage ${storage}`),
+    isOneTest: true,
+  })),
+  { name: "Simulator finds past defects again", command: script("sim", "--mended --sample") },
+  {
+    name: "Clusters under faults, and the runbook",
+    command: mocha(...clusterFiles),
+    requires: ["bash", "curl"],
+  },
+  { name: "Operator scenarios", command: mocha(...operatorFiles) },
+  { name: "Operator scenarios on one cluster under load", command: script("test:operator") },
+  {
+    name: "Rolling upgrade",
+    command: script("test:upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),
+  },
+  { name: "Every request at every size", command: script("test:requests", `--rounds 5 --seed ${seed}`) },
+  {
+    name: "etcd's robustness suite",
+    command: script("test:robustness", `--runs 60 --jobs 2 --seed ${seed}`),
+  },
+  { name: "etcd's robustness suite catches the controls", command: script("test:robustness", "--controls") },
+  { name: "Memory limits, memory engine", command: script("test:memory", "--engine memory") },
+  {
+    name: "Memory limits, RocksDB",
+    command: script("test:memory", "--engine rocksdb --quota 300 --size 1000,100000,1000000"),
+  },
+  { name: "Hostile clients", command: script("test:hostile") },
+  { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
+  {
+    name: "HTTP/2 compared with grpc-js",
+    command: script("test:differential", `--calls 3000 --seed ${seed}`),
+  },
+  { name: "HTTP/2 frame fuzzer", command: script("test:fuzz-frames", `--frames 200000 --seed ${seed}`) },
+];

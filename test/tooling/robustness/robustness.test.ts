@@ -1,0 +1,57 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { controls, patchedSource } from "../../compatibility/robustness/controls.ts";
+import { engines, faults, planRuns } from "../../compatibility/robustness/plan.ts";
+import { hasPassed, isCaughtBy, type Result, validators } from "../../compatibility/robustness/verdict.ts";
+
+const success: Result = {
+  ...{ operations: 1, historicalReads: 1, watchEvents: 1, snapshotTransfer: false },
+  ...{ linearizable: "Success", watch: "Success", serializable: "Success" },
+};
+
+describe("The robustness runner", () => {
+  it("plans every fault on both engines, and at least 20 isolated leaders, in 60 runs", () => {
+    for (const seed of [1, 16, 999_999]) {
+      const runs = planRuns(60, seed);
+      const combinations = new Set(runs.map(({ engine, fault }) => `${engine} ${fault}`));
+      assert.equal(combinations.size, engines.length * faults.length, `seed ${seed}`);
+      assert.ok(runs.filter(({ fault }) => fault.startsWith("isolate-leader")).length >= 20, `seed ${seed}`);
+    }
+  });
+
+  it("plans the same run again from its seed, engine and fault", () => {
+    for (const run of planRuns(60, 5)) {
+      assert.deepEqual(planRuns(1, run.seed, { engine: run.engine, fault: run.fault }), [run]);
+    }
+  });
+
+  it("plans exactly the faults that the Go driver implements", () => {
+    const source = readFileSync(
+      new URL("../../compatibility/robustness/faults_test.go", import.meta.url),
+      "utf8",
+    );
+    const implemented = [...source.matchAll(/^\t"([a-z-]+)": +\{/gm)].map((match) => match[1]);
+    assert.deepEqual(implemented.sort(), [...faults].sort());
+  });
+
+  it("passes a run only if the driver and all three validators succeeded", () => {
+    assert.ok(hasPassed({ exitCode: 0, result: success }));
+    assert.ok(!hasPassed({ exitCode: 1, result: success }));
+    assert.ok(!hasPassed({ exitCode: 0, result: undefined }));
+    for (const validator of validators) {
+      for (const status of ["", "Timeout", "DeadlineExceeded", "Failure"]) {
+        const outcome = { exitCode: 0, result: { ...success, [validator]: status } };
+        assert.ok(!hasPassed(outcome), `${validator}: ${status}`);
+        assert.equal(isCaughtBy(validator, outcome), status === "Failure");
+      }
+    }
+  });
+
+  it("has one control for each validator, and its patch still applies", () => {
+    assert.deepEqual(
+      controls.map(({ validator }) => validator),
+      validators,
+    );
+    for (const control of controls) assert.ok(patchedSource(control).includes(control.to), control.name);
+  });
+});

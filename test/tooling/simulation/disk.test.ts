@@ -1,0 +1,148 @@
+import assert from "node:assert/strict";
+import { writeFully } from "../../../src/lib/fs/file-operations.ts";
+import { errorCode, type FsFile } from "../../../src/lib/fs/fs.ts";
+import { type CrashMode, SimFs } from "../../simulation/environment/disk.ts";
+
+const SEEDS = 60;
+const path = "/data/file";
+
+/** A disk with an empty durable /data/file, open. */
+async function setUp(seed = 1, isDurable = false): Promise<{ fs: SimFs; file: FsFile }> {
+  const fs = new SimFs({ seed });
+  await fs.createDirectory("/data");
+  await fs.syncDirectory("/");
+  const file = await fs.open(path, { access: "create", durable: isDurable });
+  await fs.syncDirectory("/data");
+  return { fs, file };
+}
+
+const write = (file: FsFile, text: string, position = 0): Promise<void> =>
+  writeFully(file, [Buffer.from(text)], position);
+
+const textAfter = (fs: SimFs, mode: CrashMode): string =>
+  fs.reboot(mode, { seed: 1 }).contentOf(path).toString();
+
+const failsWith =
+  (code: string) =>
+  (error: unknown): boolean =>
+    errorCode(error) === code;
+
+/** What each seed leads to, each once. */
+async function outcomes(course: (seed: number) => Promise<string>): Promise<string[]> {
+  const found = new Set<string>();
+  for (let seed = 0; seed < SEEDS; seed++) found.add(await course(seed));
+  return [...found].sort();
+}
+
+describe("The simulated disk", () => {
+  it("never writes again what a failed sync was to write, though it is read back", async () => {
+    const found = await outcomes(async (seed) => {
+      const { fs, file } = await setUp(seed);
+      await write(file, "ab");
+      fs.failNext("EIO");
+      await assert.rejects(file.sync(), failsWith("EIO"));
+      await file.sync();
+      assert.equal(fs.contentOf(path).toString(), "ab");
+      return textAfter(fs, "dropped");
+    });
+    assert.deepEqual(found, ["", "a", "ab"]);
+  });
+
+  it("never writes again what a failed durable write has left in the cache, until it is written anew", async () => {
+    const found = await outcomes(async (seed) => {
+      const { fs, file } = await setUp(seed, true);
+      fs.failNext("EIO");
+      await assert.rejects(write(file, "ab"), failsWith("EIO"));
+      const next = fs.reboot("clean", { seed });
+      const seen = next.contentOf(path).toString();
+      const again = await next.open(path, { access: "write", durable: true });
+      await again.sync();
+      const kept = textAfter(next.copy({ seed }), "dropped");
+      await write(again, "ab");
+      assert.equal(textAfter(next, "dropped"), "ab");
+      return `${seen}>${kept}`;
+    });
+    assert.ok(found.includes("ab>"), `seen, and lost by the next loss of power: ${found}`);
+    assert.ok(found.includes("ab>ab"), `seen, and on the disk: ${found}`);
+  });
+
+  it("never makes a name durable whose directory failed to sync, until another changes beside it", async () => {
+    const namesAfter = async (fs: SimFs): Promise<string> =>
+      (await fs.copy({ seed: 1 }).reboot("dropped", { seed: 1 }).readDirectory("/data")).join();
+    const found = await outcomes(async (seed) => {
+      const { fs } = await setUp(seed);
+      await fs.rename(path, "/data/renamed");
+      fs.failNext("EIO");
+      await assert.rejects(fs.syncDirectory("/data"), failsWith("EIO"));
+      await fs.syncDirectory("/data");
+      assert.deepEqual(await fs.readDirectory("/data"), ["renamed"]);
+      const kept = await namesAfter(fs);
+      await fs.open("/data/other", { access: "create" });
+      await fs.syncDirectory("/data");
+      assert.equal(await namesAfter(fs), "other,renamed");
+      return kept;
+    });
+    assert.deepEqual(found, ["file", "renamed"]);
+  });
+
+  it("may undo at a loss of power a rename, a removal and a new directory that were not synced", async () => {
+    const changes: Record<string, (fs: SimFs) => Promise<void>> = {
+      new: (fs) => fs.rename(path, "/data/new"),
+      "": (fs) => fs.unlink(path),
+      "directory,file": (fs) => fs.createDirectory("/data/directory/below"),
+    };
+    for (const [after, change] of Object.entries(changes)) {
+      const course = (mode: CrashMode, isSynced: boolean) => async (seed: number) => {
+        const { fs } = await setUp(seed);
+        await change(fs);
+        if (isSynced) await fs.syncDirectory("/data");
+        return (await fs.reboot(mode, { seed }).readDirectory("/data")).join();
+      };
+      assert.deepEqual(await outcomes(course("clean", false)), [after]);
+      assert.deepEqual(await outcomes(course("dropped", false)), ["file"]);
+      assert.deepEqual(await outcomes(course("torn", false)), [after, "file"].sort());
+      for (const mode of ["dropped", "torn"] as const)
+        assert.deepEqual(await outcomes(course(mode, true)), [after]);
+    }
+  });
+
+  it("takes of a write what there is room for, and more once there is more", async () => {
+    const { fs, file } = await setUp();
+    fs.capacityBytes = 3;
+    await assert.rejects(write(file, "abcdef"), failsWith("ENOSPC"));
+    assert.equal(fs.contentOf(path).toString(), "abc");
+    await write(file, "xyz");
+    await assert.rejects(fs.lock("/data/lock"), failsWith("ENOSPC"));
+    fs.capacityBytes = 6;
+    await write(file, "abcdef");
+    assert.equal(fs.contentOf(path).toString(), "abcdef");
+  });
+
+  it("opens neither files nor directories without descriptors, and goes on with what is open", async () => {
+    const { fs, file } = await setUp();
+    fs.isWithoutDescriptors = true;
+    for (const refused of [
+      () => fs.open(path, { access: "read" }),
+      () => fs.open("/data/new", { access: "create" }),
+      () => fs.readDirectory("/data"),
+      () => fs.syncDirectory("/data"),
+      () => fs.lock("/data/lock"),
+    ]) {
+      await assert.rejects(refused, failsWith("EMFILE"));
+    }
+    await write(file, "ab");
+    await file.sync();
+    fs.isWithoutDescriptors = false;
+    assert.deepEqual(await fs.readDirectory("/data"), ["file"]);
+    assert.equal(textAfter(fs, "dropped"), "ab");
+  });
+
+  it("is as full, and the computer as short of descriptors, for the next process", async () => {
+    for (const mode of ["clean", "dropped", "torn"] as const) {
+      const { fs } = await setUp();
+      Object.assign(fs, { capacityBytes: 0, isWithoutDescriptors: true });
+      const next = fs.reboot(mode, { seed: 1 });
+      assert.deepEqual([next.capacityBytes, next.isWithoutDescriptors], [0, true]);
+    }
+  });
+});

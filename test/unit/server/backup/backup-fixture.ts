@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import type { Member } from "../../../../src/codec/index.ts";
+import { createPrng } from "../../../../src/lib/prng.ts";
+import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
+import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
+import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
+import { type BackupNote, encodePeerUrls, type StateMachine } from "../../../../src/server/state/index.ts";
+import type { SnapshotHeader } from "../../../../src/server/storage/index.ts";
+import { applyTo, createState } from "../../../simulation/members/state-member.ts";
+import { randomCommands } from "../../../simulation/workload/commands.ts";
+import { sourceOf } from "../backup-format/bolt/bolt-fixture.ts";
+
+export const header: SnapshotHeader = {
+  clusterId: 0xc1n,
+  memberId: 0x51n,
+  metadata: { index: 77, term: 5, confState: { ...emptyConfState, voters: [0x51n] } },
+};
+
+export const note: BackupNote = {
+  storageVersion: "3.6.0",
+  productVersion: "0.1.0",
+  takenAtMs: 1_700_000_000_000,
+  memberName: "n1",
+};
+
+/** The state of a member after random commands, the same for the same seed. */
+export function busyState(seed: number, commands = 300): StateMachine {
+  const state = createState();
+  state.applyConfChange({
+    type: confChangeType.addNode,
+    nodeId: header.memberId,
+    context: encodePeerUrls(["http://127.0.0.1:2380"]),
+  });
+  for (const command of randomCommands(createPrng(seed), commands)) applyTo(state, command);
+  return state;
+}
+
+/** The bytes of a backup, as a server makes them. */
+export async function backupOf(state: StateMachine, of: SnapshotHeader = header): Promise<Buffer> {
+  const view = state.openView();
+  const { sizeBytes, pieces } = encodeBackup({ header: of, state: view, note }, async () => {});
+  const bytes = await joined(pieces).finally(() => view.close());
+  assert.equal(bytes.length, sizeBytes);
+  return bytes;
+}
+
+export async function joined(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
+  const found: Uint8Array[] = [];
+  for await (const piece of pieces) found.push(Buffer.from(piece));
+  return Buffer.concat(found);
+}
+
+/** The bytes as a file that is open. */
+export function fileOf(bytes: Uint8Array, name = "b.snap"): BackupFile {
+  const { read } = sourceOf(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+  return new BackupFile(name, bytes.length, { read, close: async () => {} }, undefined);
+}
+
+/** The bytes in blocks of at most `blockBytes`. */
+export async function* blocksOf(bytes: Uint8Array, blockBytes = 65_536): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += blockBytes) yield bytes.subarray(at, at + blockBytes);
+}
+
+/** Live keys, counted one by one. */
+export function liveKeys(state: StateMachine): number {
+  return state.store.stats().liveKeys;
+}
+
+export function idsOf(members: readonly Member[]): string[] {
+  return members.map(({ id }) => id.toString(16));
+}
