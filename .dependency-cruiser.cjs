@@ -45,7 +45,6 @@ const modules = [
 /** Files other than index.ts through which a module may be imported. */
 const additionalEntryPoints = {
   "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
-  "server/backup-format": ["bolt/index", "etcd/index"],
 };
 
 const entryPointRules = modules.map((folder) => ({

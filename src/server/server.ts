@@ -4,26 +4,33 @@ import { StorageFailure, UsageError } from "../lib/errors.ts";
 import { errorCode, type Fs, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import type { Log } from "../lib/logger.ts";
-import { createNode, openNetwork } from "./bootstrap/create-node.ts";
-import { type FindMembers, withFoundMembers } from "./bootstrap/discovery.ts";
-import type { OpenedMember } from "./bootstrap/first-start.ts";
-import { openMember, recoverLog } from "./bootstrap/open-member.ts";
-import type { MemberStorage } from "./bootstrap/open-storage.ts";
-import { createStartContext, type StartContext } from "./bootstrap/start-context.ts";
+import { refuseOtherMembers, takeOver } from "./backup/index.ts";
+import type { MemberStorage, OpenedMember } from "./bootstrap/index.ts";
+import {
+  createNode,
+  createStartContext,
+  type FindMembers,
+  openMember,
+  openNetwork,
+  recoverLog,
+  type StartContext,
+  withFoundMembers,
+} from "./bootstrap/index.ts";
 import { type Config, clientUrlsOf } from "./config/index.ts";
 import { createServerLog, type ServerLog } from "./logging/index.ts";
 import type { ServerMetrics } from "./metrics/index.ts";
 import { CorruptionCheck, type MemberNode, VersionKeeper } from "./node/index.ts";
 import type { SocketPeerNetwork } from "./peer/index.ts";
-import { type Housekeeping, startHousekeeping } from "./runtime/background-tasks.ts";
 import {
   type EarlyPorts,
+  type Housekeeping,
   type Listeners,
   openEarlyPorts,
   openListeners,
   type ServerAddresses,
-} from "./runtime/listeners.ts";
-import type { MemberTls } from "./secrets/member-tls.ts";
+  startHousekeeping,
+} from "./runtime/index.ts";
+import type { MemberTls } from "./secrets/index.ts";
 import type { MemberIdentity } from "./storage/index.ts";
 
 /** A member that serves. */
@@ -106,7 +113,7 @@ async function start(
   const context = await createStartContext(config, clock, fs, log);
   const { metrics, tls, failing, tracing } = context;
   let node: MemberNode | undefined;
-  const member = await openMember(context, (failure) =>
+  const member = await openMember(context, takeOver, (failure) =>
     node === undefined ? onFatal(failure) : node.fail(failure),
   );
   const { close, identity } = member.storage;
@@ -114,7 +121,7 @@ async function start(
   const onAbort = (): void => void node?.stop();
   try {
     tls.watch();
-    const recovered = await recoverLog(context, member.storage, fatal.promise);
+    const recovered = await recoverLog(context, member.storage, fatal.promise, refuseOtherMembers);
     parts.network = await openNetwork(context, member.storage, () => node);
     await member.bootstrapCheck.outwait(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);

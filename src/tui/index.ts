@@ -1,8 +1,7 @@
 /** The live view of a cluster: samples of its members, the model made from them, and the screen that shows it. */
 
-export { ClusterObserver, type ObserverOptions } from "../monitor/cluster-observer.ts";
-export type { ClusterModel } from "../monitor/model/cluster-model.ts";
-export { advance } from "../monitor/model/update-model.ts";
+export type { ClusterModel } from "../monitor/index.ts";
+export { advance, ClusterObserver, type ObserverOptions } from "../monitor/index.ts";
 export { eventText } from "./panels/events.ts";
 export type { LiveScreenEnd, LiveScreenOptions } from "./screen/live-screen.ts";
 export type { Disturbance } from "./screen-state.ts";

@@ -1,5 +1,4 @@
-import type { ClusterModel } from "../monitor/model/cluster-model.ts";
-import type { MemberModel } from "../monitor/model/member-model.ts";
+import type { ClusterModel, MemberModel } from "../monitor/index.ts";
 
 /** A key press, named as Ink names it. */
 export interface KeyPress {

@@ -1,4 +1,4 @@
-import type { ClusterModel } from "../monitor/model/cluster-model.ts";
+import type { ClusterModel } from "../monitor/index.ts";
 import { firstScreenState, type ScreenAbilities, type ScreenState } from "./screen-state.ts";
 
 /** All that one frame is drawn from. */

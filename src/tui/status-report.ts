@@ -1,7 +1,5 @@
-import type { ClusterModel } from "../monitor/model/cluster-model.ts";
-import { formatMs, formatSize } from "../monitor/model/format.ts";
-import { quantileOf } from "../monitor/model/histogram.ts";
-import type { MemberModel } from "../monitor/model/member-model.ts";
+import type { ClusterModel, MemberModel } from "../monitor/index.ts";
+import { formatMs, formatSize, quantileOf } from "../monitor/index.ts";
 
 export const statusColumns = [
   "NAME",

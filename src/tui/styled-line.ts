@@ -1,5 +1,6 @@
-/** What a piece of text means; the screen chooses the colour. */
-export type Tone = "good" | "warning" | "bad" | "dim" | "accent" | "title";
+import type { Tone } from "../monitor/index.ts";
+
+export type { Tone };
 
 export interface Segment {
   readonly text: string;

@@ -31,7 +31,7 @@ export function planTrial(
   publicTraces: string | undefined,
 ): TrialPlan {
   const tests = `test/unit/server/${area}`;
-  const folder = readdirSync(join(root, tests))
+  const folder = readdirSync(join(root, tests), { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".test.ts") && name !== TRACES_TEST)
     .sort()
     .map((name) => `${tests}/${name}`);

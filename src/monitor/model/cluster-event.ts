@@ -1,5 +1,3 @@
-import type { Tone } from "../../tui/styled-line.ts";
-
 /** Something worth telling. */
 export interface ClusterEvent {
   /** Milliseconds since the Unix epoch. */
@@ -9,3 +7,6 @@ export interface ClusterEvent {
   readonly text: string;
   readonly tone: Tone;
 }
+
+/** The meaning of a piece of text. The user interface maps each tone to a colour. */
+export type Tone = "good" | "warning" | "bad" | "dim" | "accent" | "title";

@@ -1,6 +1,6 @@
 import { StorageFailure } from "../../lib/errors.ts";
 import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
-import { EtcdReader, type Origin } from "../backup-format/etcd/index.ts";
+import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupNote, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";

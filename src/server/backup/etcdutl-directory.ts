@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { DecodeError } from "../../lib/errors.ts";
 import { isZero } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import { decodeRestoredLog, type RestoredLog } from "../backup-format/etcd/index.ts";
+import { decodeRestoredLog, type RestoredLog } from "../backup-format/index.ts";
 import { blocksOf, etcdPathsIn, usedByEtcd } from "../storage/index.ts";
 import { BackupFile } from "./backup-file.ts";
 

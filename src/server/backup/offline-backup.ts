@@ -4,9 +4,8 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLog } from "../../lib/logger.ts";
 import { PRODUCT_VERSION } from "../api/index.ts";
-import { encodeBackup } from "../backup-format/etcd/index.ts";
-import { createMemberState } from "../bootstrap/create-state.ts";
-import { type MemberState, recover } from "../bootstrap/open-storage.ts";
+import { encodeBackup } from "../backup-format/index.ts";
+import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
 import { replayLog } from "../node/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import {

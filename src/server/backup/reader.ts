@@ -1,7 +1,7 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/hash/crc32c.ts";
-import { isBolt, metaPageBytes } from "../backup-format/bolt/index.ts";
+import { isBolt, metaPageBytes } from "../backup-format/index.ts";
 import { encodeStateChunk, type StateChunk, type StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";

@@ -5,8 +5,7 @@ import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLog } from "../../lib/logger.ts";
-import { type MemberAddress, newClusterOf } from "../bootstrap/cluster-bootstrap.ts";
-import { dataFormatOf } from "../bootstrap/open-storage.ts";
+import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
   type ConfigInput,

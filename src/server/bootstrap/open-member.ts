@@ -1,5 +1,8 @@
+import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { refuseOtherMembers, takeOver } from "../backup/index.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
+import type { Log } from "../../lib/logger.ts";
+import type { Config } from "../config/index.ts";
 import type { StoreObserver } from "../mvcc/index.ts";
 import { pastInLog } from "../state/index.ts";
 import { DataDir, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
@@ -26,6 +29,7 @@ const TWIN_TIMEOUT_MS = 1_000;
  */
 export async function openMember(
   { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
+  takeOver: (options: { fs: Fs; log: Log; path: string; engine: Config["engine"] }) => Promise<unknown>,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
   const { engine, dataDir, cacheSizeBytes, compactionPace } = config;
@@ -81,6 +85,7 @@ export async function recoverLog(
   context: StartContext,
   storage: MemberStorage,
   failure: Promise<Error>,
+  refuseOtherMembers: (peers: Config["peers"], memberId: bigint, members: readonly Member[]) => void,
 ): Promise<RecoveredLog> {
   const { config, clock, fs, log, askMembers } = context;
   const { identity, state } = storage;

@@ -8,8 +8,8 @@ import type { FailingParts } from "../failpoints/index.ts";
 import type { ServerLog } from "../logging/index.ts";
 import { ServerMetrics } from "../metrics/index.ts";
 import { type ClusterMembers, fetchMembers } from "../peer/index.ts";
-import { type MemberTls, openMemberTls } from "../secrets/member-tls.ts";
-import { openTracing, type Tracing } from "../tracing/tracing.ts";
+import { type MemberTls, openMemberTls } from "../secrets/index.ts";
+import { openTracing, type Tracing } from "../tracing/index.ts";
 
 /** What the parts of a member are made with. */
 export interface StartContext {

@@ -1,7 +1,6 @@
 import { isDiskFull } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
-import type { MemberStorage } from "../bootstrap/open-storage.ts";
-import type { StartContext } from "../bootstrap/start-context.ts";
+import type { MemberStorage, StartContext } from "../bootstrap/index.ts";
 import { AutoCompactor, CorruptionCheck, type MemberNode, QuotaKeeper } from "../node/index.ts";
 import { QuotaMark } from "./quota-marker.ts";
 

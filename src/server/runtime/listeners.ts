@@ -27,8 +27,8 @@ import type { Config, ListenAddress } from "../config/index.ts";
 import { AuditLog } from "../logging/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
 import type { ServerNode } from "../node/index.ts";
-import { readAuthentication } from "../secrets/jwt-keys.ts";
-import type { Tracing } from "../tracing/tracing.ts";
+import { readAuthentication } from "../secrets/index.ts";
+import type { Tracing } from "../tracing/index.ts";
 import { HttpDoors, type HttpDoorsOptions, type HttpSurface } from "./http-handlers.ts";
 
 /** Where a running server answers: HOST:PORT, or [IPv6]:PORT, with the ports in use, or the URL of a unix socket. */

@@ -1,6 +1,5 @@
-import type { ClusterModel, Series } from "../../monitor/model/cluster-model.ts";
-import { formatMs, formatRate, formatShortCount, sparkline } from "../../monitor/model/format.ts";
-import type { MemberModel } from "../../monitor/model/member-model.ts";
+import type { ClusterModel, MemberModel, Series } from "../../monitor/index.ts";
+import { formatMs, formatRate, formatShortCount, sparkline } from "../../monitor/index.ts";
 import { type StyledLine, textWidth, toWidth } from "../styled-line.ts";
 
 const valueWidth = 9;

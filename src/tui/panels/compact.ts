@@ -1,5 +1,5 @@
-import type { ClusterModel } from "../../monitor/model/cluster-model.ts";
-import { formatShortCount } from "../../monitor/model/format.ts";
+import type { ClusterModel } from "../../monitor/index.ts";
+import { formatShortCount } from "../../monitor/index.ts";
 import { fitLine, type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 import { eventText } from "./events.ts";
 import { headerLine } from "./header.ts";

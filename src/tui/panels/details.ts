@@ -1,6 +1,5 @@
-import type { MemberStatus } from "../../monitor/cluster-sample.ts";
-import { formatAge, formatCount, formatMs, formatSize, sparkline } from "../../monitor/model/format.ts";
-import type { MemberModel } from "../../monitor/model/member-model.ts";
+import type { MemberModel, MemberStatus } from "../../monitor/index.ts";
+import { formatAge, formatCount, formatMs, formatSize, sparkline } from "../../monitor/index.ts";
 import { type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
 import { roleWord, stateWord } from "./member-words.ts";
 

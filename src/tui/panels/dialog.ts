@@ -1,4 +1,4 @@
-import type { ClusterModel } from "../../monitor/model/cluster-model.ts";
+import type { ClusterModel } from "../../monitor/index.ts";
 import type { MoveDialog } from "../screen-state.ts";
 import { plain, type StyledLine } from "../styled-line.ts";
 

@@ -1,5 +1,5 @@
-import type { ClusterEvent } from "../../monitor/model/cluster-event.ts";
-import { formatClock } from "../../monitor/model/format.ts";
+import type { ClusterEvent } from "../../monitor/index.ts";
+import { formatClock } from "../../monitor/index.ts";
 import { type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 
 /** In place of a member's name, for what is not about one member. */

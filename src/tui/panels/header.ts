@@ -1,6 +1,6 @@
 import { countText } from "../../cli/index.ts";
-import type { ClusterHealth, ClusterModel } from "../../monitor/model/cluster-model.ts";
-import { formatAge, formatClock, formatCount } from "../../monitor/model/format.ts";
+import type { ClusterHealth, ClusterModel } from "../../monitor/index.ts";
+import { formatAge, formatClock, formatCount } from "../../monitor/index.ts";
 import { lineWidth, type Segment, type StyledLine, spread } from "../styled-line.ts";
 
 const healths: Record<ClusterHealth, Segment> = {

@@ -5,8 +5,9 @@ import {
   formatMs,
   formatShortCount,
   formatSize,
-} from "../../monitor/model/format.ts";
-import { highFsyncMs, type MemberModel } from "../../monitor/model/member-model.ts";
+  highFsyncMs,
+  type MemberModel,
+} from "../../monitor/index.ts";
 import { fitLine, lineWidth, type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
 import { roleWord, stateWord } from "./member-words.ts";
 

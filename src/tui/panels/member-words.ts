@@ -1,4 +1,4 @@
-import type { MemberModel, MemberRole } from "../../monitor/model/member-model.ts";
+import type { MemberModel, MemberRole } from "../../monitor/index.ts";
 import type { Segment } from "../styled-line.ts";
 
 /** The sign is never alone: colour and sign say what the word says. */

@@ -1,5 +1,5 @@
-import type { ClusterModel } from "../../monitor/model/cluster-model.ts";
-import { bar, formatCount, formatSize } from "../../monitor/model/format.ts";
+import type { ClusterModel } from "../../monitor/index.ts";
+import { bar, formatCount, formatSize } from "../../monitor/index.ts";
 import { plain, type StyledLine, type Tone } from "../styled-line.ts";
 
 /** From where the fullness of the quota deserves a look, and from where action. */

@@ -1,5 +1,5 @@
 import { Box } from "ink";
-import { formatAge } from "../../monitor/model/format.ts";
+import { formatAge } from "../../monitor/index.ts";
 import { type Layout, layoutOf, windowOf } from "../layout.ts";
 import { latencyLines, memberChartLines, throughputLines } from "../panels/charts.ts";
 import { compactLines } from "../panels/compact.ts";

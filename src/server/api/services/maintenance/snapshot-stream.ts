@@ -4,7 +4,7 @@ import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { digestBytes } from "../../../../lib/hash/sha256.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
-import { encodeBackup } from "../../../backup-format/etcd/index.ts";
+import { encodeBackup } from "../../../backup-format/index.ts";
 import { type BackupNote, clusterVersionText } from "../../../state/index.ts";
 import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import { PRODUCT_VERSION } from "../../version.ts";

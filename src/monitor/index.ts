@@ -1,0 +1,21 @@
+/** Polls the members of a cluster and maintains a model of its state over time. It contains no terminal code. */
+
+export { ClusterObserver, type ObserverOptions } from "./cluster-observer.ts";
+export { type ClusterSample, type MemberStatus } from "./cluster-sample.ts";
+export { failureText } from "./failure-text.ts";
+export { type ClusterEvent, type Tone } from "./model/cluster-event.ts";
+export { type ClusterHealth, type ClusterModel, type Series } from "./model/cluster-model.ts";
+export {
+  bar,
+  formatAge,
+  formatClock,
+  formatCount,
+  formatMs,
+  formatRate,
+  formatShortCount,
+  formatSize,
+  sparkline,
+} from "./model/format.ts";
+export { quantileOf } from "./model/histogram.ts";
+export { highFsyncMs, type MemberModel, type MemberRole } from "./model/member-model.ts";
+export { advance } from "./model/update-model.ts";

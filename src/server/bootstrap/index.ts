@@ -1,0 +1,10 @@
+/** Decides which member this process is, opens its data directory and constructs its parts. */
+
+export { type MemberAddress, newClusterOf } from "./cluster-bootstrap.ts";
+export { createNode, openNetwork } from "./create-node.ts";
+export { createMemberState } from "./create-state.ts";
+export { type FindMembers, withFoundMembers } from "./discovery.ts";
+export { type OpenedMember } from "./first-start.ts";
+export { openMember, recoverLog } from "./open-member.ts";
+export { dataFormatOf, type MemberState, type MemberStorage, recover } from "./open-storage.ts";
+export { createStartContext, type StartContext } from "./start-context.ts";
