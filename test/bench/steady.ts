@@ -1,5 +1,5 @@
 /**
- * An hour of steady load: npm run bench:steady -- [--minutes 60] [--share 0.7] [--clients 100] [--keys 100000]
+ * An hour of steady load: npm run bench:soak -- [--minutes 60] [--share 0.7] [--clients 100] [--keys 100000]
  * [--storage memory] [--server etcd]. Measures how many puts a second the server takes at most, then puts a share of that
  * for the time given, a minute at a time, and prints resident memory for each ten minutes, by how much that moved after
  * the first ten, the longest call, how far the schedule fell behind, and each minute in which it did by over a second, with

@@ -12,7 +12,7 @@ import { type FaultKind, faultKinds } from "./settings.ts";
 import { runWorld } from "./simulation.ts";
 
 /**
- * npm run sim: whole clusters in one process, from a seed.
+ * npm run test:simulation: whole clusters in one process, from a seed.
  *   --seed N      the first seed (1)
  *   --seeds N     how many, one after the other (1)
  *   --time T      virtual time with faults: 90s, 5m, 1h, or seconds (60s)
@@ -30,7 +30,7 @@ import { runWorld } from "./simulation.ts";
  * Ends with 1 when a seed failed or a planted bug was not found.
  */
 const USAGE =
-  "npm run sim -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--planted] [--mended [--sample]]";
+  "npm run test:simulation -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--planted] [--mended [--sample]]";
 const PLANTED_SEEDS_MAX = 200;
 const MENDED_SEEDS_MAX = 1_000;
 const SEEDS_PER_JOB_MIN = 10;
@@ -138,7 +138,7 @@ function worldArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }
 /** The command that runs one seed again, as it was run. */
 function replayCommand(seed: number, options: Options): string {
   const rest = worldArgs(options).map((arg) => (arg.includes(" ") ? JSON.stringify(arg) : arg));
-  return `npm run sim -- --seed ${seed} ${rest.join(" ")}`;
+  return `npm run test:simulation -- --seed ${seed} ${rest.join(" ")}`;
 }
 
 let seedUnderWay = 0;
@@ -277,7 +277,7 @@ async function runMended(options: Options): Promise<boolean> {
   return missed === 0;
 }
 
-/** Each planted bug must be found; the production code without it passes them (`npm run sim -- --seeds 200`). */
+/** Each planted bug must be found; the production code without it passes them (`npm run test:simulation -- --seeds 200`). */
 async function runPlanted(options: Options): Promise<boolean> {
   let missed = 0;
   for (const { name, seams, faults: needed } of plantedBugs) {

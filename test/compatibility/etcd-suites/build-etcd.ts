@@ -1,5 +1,5 @@
 /**
- * PATH="$(npm run -s yardstick):$PATH": the etcd that tests and benchmarks compare with, and its etcdctl and etcdutl, at the version in
+ * PATH="$(npm run -s build:etcd):$PATH": the etcd that tests and benchmarks compare with, and its etcdctl and etcdutl, at the version in
  * go.mod. Go builds them the first time. Prints their folder.
  */
 import { buildEtcd } from "./programs.ts";

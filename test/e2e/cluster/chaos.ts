@@ -1,5 +1,5 @@
 /**
- * Mixed faults on clusters of real processes: npm run chaos -- --minutes 5 --seed 1 [--server etcd] [--storage mixed] [--rounds 1]
+ * Mixed faults on clusters of real processes: npm run test:chaos -- --minutes 5 --seed 1 [--server etcd] [--storage mixed] [--rounds 1]
  * [--seconds 50] [--size 3] [--clients 12] [--only kill,partition] [--canary] [--quiet]. Round n of seed s is seed s + n.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -73,7 +73,7 @@ async function main(): Promise<number> {
     else {
       isKept = true;
       console.log(
-        `again: npm run chaos -- ${[...others, "--rounds", "1", "--seed", String(seed)].join(" ")}`,
+        `again: npm run test:chaos -- ${[...others, "--rounds", "1", "--seed", String(seed)].join(" ")}`,
       );
     }
   }

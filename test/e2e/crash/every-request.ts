@@ -1,5 +1,5 @@
 /**
- * Every request at every size: npm run test:requests [-- --storage memory|rocksdb] [--rounds 40] [--seed 1]. A real server gets each
+ * Every request at every size: npm run test:request-sizes [-- --storage memory|rocksdb] [--rounds 40] [--seed 1]. A real server gets each
  * RPC, over gRPC and as JSON, with the ends of all number types, large and nested values, and what no client would send. It
  * must go on, keep others waiting for no longer than a moment, stay within its heap, and start again with the same content.
  */

@@ -1,5 +1,5 @@
 /**
- * npm run explore [-- --states N] [--scene TEXT] [--planted]: all orders of events in small worlds, see test/simulation/model-check/README.md. `--planted`
+ * npm run test:model-check [-- --states N] [--scene TEXT] [--planted]: all orders of events in small worlds, see test/simulation/model-check/README.md. `--planted`
  * looks for rules of test/mutants that are broken on purpose. Ends with 1 when an invariant breaks, or a planted fault is
  * not found; with 64 when called wrongly.
  */

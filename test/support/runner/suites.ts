@@ -58,7 +58,7 @@ export const defaultSuites: readonly Suite[] = [
   { name: "README and production guide", command: mocha(...guideFiles), requires: ["bash", "curl"] },
   {
     name: "Simulator, mixed engines",
-    command: script("sim", "--seeds 10 --time 30s --storage mixed --jobs 2"),
+    command: script("test:simulation", "--seeds 10 --time 30s --storage mixed --jobs 2"),
     isOneTest: true,
   },
   {
@@ -93,10 +93,10 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
   },
   ...["memory", "mixed"].map((storage) => ({
     name: `Simulator, ${storage}`,
-    command: script("sim", `--seeds 20 --seed ${seed} --time 30s --harsh --storage ${storage}`),
+    command: script("test:simulation", `--seeds 20 --seed ${seed} --time 30s --harsh --storage ${storage}`),
     isOneTest: true,
   })),
-  { name: "Simulator finds past defects again", command: script("sim", "--mended --sample") },
+  { name: "Simulator finds past defects again", command: script("test:simulation", "--mended --sample") },
   {
     name: "Clusters under faults, and the runbook",
     command: mocha(...clusterFiles),
@@ -108,7 +108,7 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     name: "Rolling upgrade",
     command: script("test:upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),
   },
-  { name: "Every request at every size", command: script("test:requests", `--rounds 5 --seed ${seed}`) },
+  { name: "Every request at every size", command: script("test:request-sizes", `--rounds 5 --seed ${seed}`) },
   {
     name: "etcd's robustness suite",
     command: script("test:robustness", `--runs 60 --jobs 2 --seed ${seed}`),

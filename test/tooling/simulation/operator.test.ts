@@ -9,7 +9,7 @@ import { mistakes } from "../../simulation/workload/operator.ts";
 const FIRST_SEED = 4;
 const SEEDS_MAX = 12;
 const SAFETY_MS = 30_000;
-/** Found at once; the others take many seeds (npm run sim -- --planted). */
+/** Found at once; the others take many seeds (npm run test:simulation -- --planted). */
 const canaries = [
   "start on the directory of another member",
   "run beside the member that the directory was copied from",

@@ -1,5 +1,5 @@
 /**
- * gRPC clients of five stacks against MetaStore, plain and with TLS: npm run test:stacks
+ * gRPC clients of five stacks against MetaStore, plain and with TLS: npm run test:grpc-clients
  * [-- --only go,java,js,python,rust] [--verbose]
  * [--plain HOST:PORT --tls HOST:PORT --authority FILE] for servers that run already. A stack whose tools the machine
  * lacks is a skip with its reason. Ends with "N passed, N failed, N skipped".
