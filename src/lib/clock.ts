@@ -19,7 +19,7 @@ export interface Clock {
 }
 
 /** Resolves when the I/O events that are already waiting have been served: work that takes long lets others in. */
-export function turnEnd(clock: Pick<Clock, "defer">): Promise<void> {
+export function yieldToEventLoop(clock: Pick<Clock, "defer">): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));
 }
 
@@ -27,7 +27,11 @@ export function turnEnd(clock: Pick<Clock, "defer">): Promise<void> {
  * Runs `fn` after `delayMs` in which a peer should have said something, unless it is cancelled: what has come by then is read
  * first. A process that was held up for longer would take for silent whoever has answered meanwhile.
  */
-export function afterSilence(clock: Pick<Clock, "after" | "defer">, delayMs: number, fn: () => void): Timer {
+export function afterIdleTimeout(
+  clock: Pick<Clock, "after" | "defer">,
+  delayMs: number,
+  fn: () => void,
+): Timer {
   let isCancelled = false;
   const timer = clock.after(delayMs, () =>
     clock.defer(() => {

@@ -1,4 +1,4 @@
-/** The logger the core sees. The server binds it to pino (server/logging/logger.ts); tests pass `silentLog` or a recorder. */
+/** The logger the core sees. The server binds it to pino (server/logging/logger.ts); tests pass `silentLogger` or a recorder. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Log {
@@ -10,4 +10,4 @@ export interface Log {
   error(message: string, fields?: LogFields): void;
 }
 
-export const silentLog: Log = { isDebugEnabled: false, debug() {}, info() {}, warn() {}, error() {} };
+export const silentLogger: Log = { isDebugEnabled: false, debug() {}, info() {}, warn() {}, error() {} };

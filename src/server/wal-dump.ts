@@ -13,7 +13,7 @@ import { toBytes } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs/fs.ts";
-import { silentLog } from "../lib/logger.ts";
+import { silentLogger } from "../lib/logger.ts";
 import type { AuthChange } from "./auth/index.ts";
 import { Lessor } from "./lease/index.ts";
 import { Store } from "./mvcc/index.ts";
@@ -76,12 +76,12 @@ export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
   const { identity, paths } = member;
   const { entries, hardState, snapshots } = await readWal({
     fs,
-    log: silentLog,
+    log: silentLogger,
     directory: paths.wal,
     ...identity,
   });
   const state = new SkipRecorder();
-  await replayLog({ state, entries, clock: new SystemClock(), log: silentLog });
+  await replayLog({ state, entries, clock: new SystemClock(), log: silentLogger });
   const lastIndex = Math.max(entries.at(-1)?.index ?? 0, snapshots.at(-1)?.index ?? 0);
   return {
     clusterId: identity.clusterId.toString(16),

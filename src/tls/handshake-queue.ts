@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import type { Server } from "node:tls";
-import { afterSilence, type Clock } from "../lib/clock.ts";
+import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
 
 /**
  * Has a TLS server that does not listen yet begin one handshake in each turn of the event loop, in the order in which
@@ -21,7 +21,7 @@ export function queueHandshakes<S extends Server>(server: S, clock: Clock, silen
   };
 
   server.on("connection", (socket: Socket) => {
-    const silence = afterSilence(clock, silenceMsMax, () => socket.destroy());
+    const silence = afterIdleTimeout(clock, silenceMsMax, () => socket.destroy());
     socket.on("error", () => {}); // 'close' follows
     socket.once("close", () => silence.cancel());
     socket.once("readable", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import fc from "fast-check";
-import type { Eventual } from "../../src/lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../src/lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, inRange, OPEN_END } from "../../src/lib/bytes.ts";
 import type {
   Engine,
@@ -20,10 +20,10 @@ export interface EngineUnderTest {
   /** Resolves when nothing is under way that the engine does by itself. */
   readonly settle?: () => Promise<void>;
   /** Called when the test is over. */
-  readonly close?: () => Eventual<void>;
+  readonly close?: () => MaybePromise<void>;
 }
 
-export type CreateEngine = () => Eventual<EngineUnderTest>;
+export type CreateEngine = () => MaybePromise<EngineUnderTest>;
 
 const bytes = (text: string): ByteString => text as ByteString;
 const everything: KeyInterval = { start: OPEN_END, end: OPEN_END };

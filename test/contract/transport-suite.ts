@@ -12,7 +12,7 @@ import { Pending } from "../../src/lib/async/pending.ts";
 import { SystemClock } from "../../src/lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../src/lib/errors.ts";
 import { limits } from "../../src/lib/limits.ts";
-import { silentLog } from "../../src/lib/logger.ts";
+import { silentLogger } from "../../src/lib/logger.ts";
 import type {
   CallContext,
   DuplexStream,
@@ -39,7 +39,7 @@ export const transportOptions: TransportOptions = {
   onHttp1: undefined,
   observer: undefined,
   clock: new SystemClock(),
-  log: silentLog,
+  log: silentLogger,
 };
 
 interface Fixture {
@@ -103,7 +103,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
             kind: "unary",
             handle: (request) => {
               const pending = new Pending<Buffer>();
-              setImmediate(() => pending.settle(request));
+              setImmediate(() => pending.resolve(request));
               return pending.map((bytes) => Buffer.concat([bytes, Buffer.from("?")]));
             },
           },
@@ -153,7 +153,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
             kind: "unary",
             handle: () => {
               const pending = new Pending<Buffer>();
-              setImmediate(() => pending.abandon(new RequestError("noSpace")));
+              setImmediate(() => pending.reject(new RequestError("noSpace")));
               return pending;
             },
           },

@@ -1,4 +1,4 @@
-import { silentLog } from "../../src/lib/logger.ts";
+import { silentLogger } from "../../src/lib/logger.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { asV2, confChangeOf } from "../../src/server/raft/confchange/conf-change.ts";
 import {
@@ -62,7 +62,7 @@ export class TraceNode {
       asyncStorageWrites: false,
       coalesceAppends: false,
       prng: createPrng(id),
-      log: silentLog,
+      log: silentLogger,
       logger,
       ...config,
     });

@@ -9,7 +9,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, type SecureVersion } from "node:tls";
 import { SystemClock } from "../../lib/clock.ts";
 import { limits } from "../../lib/limits.ts";
-import { silentLog } from "../../lib/logger.ts";
+import { silentLogger } from "../../lib/logger.ts";
 import {
   closeRejectedConnections,
   listeningOptions,
@@ -113,7 +113,13 @@ export class ProxyListener {
       { ...listeningOptions(source, handshakeMsMax), ALPNProtocols: ["h2", "http/1.1"] },
       (socket) => (socket.alpnProtocol === "h2" ? this.#http2 : this.#http).emit("connection", socket),
     );
-    return secure(server, { source, endpoint: "client", handshakeMsMax, clock: this.#clock, log: silentLog });
+    return secure(server, {
+      source,
+      endpoint: "client",
+      handshakeMsMax,
+      clock: this.#clock,
+      log: silentLogger,
+    });
   }
 
   #serveByFirstBytes(socket: Socket): void {

@@ -1,40 +1,39 @@
-/** Memory that many may use, but not all at once: who finds no room waits for it, in the order of asking. */
-export class ByteBudget {
+/** A counting semaphore for memory. Callers that would exceed the limit wait in first-in, first-out order. */
+export class ByteSemaphore {
   readonly #bytesMax: number;
   readonly #waiting: { readonly bytes: number; readonly begin: () => void }[] = [];
-  #takenBytes = 0;
+  #acquiredBytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  get takenBytes(): number {
-    return this.#takenBytes;
+  get acquiredBytes(): number {
+    return this.#acquiredBytes;
   }
 
-  /** Resolves when the bytes are the caller's, until they are given back. More than there can be is given to one alone. */
-  async take(bytes: number): Promise<void> {
-    if (this.#waiting.length === 0 && this.#hasRoom(bytes)) {
-      this.#takenBytes += bytes;
+  /**
+   * Resolves once `bytes` are reserved for the caller, which must release them later. A request larger than
+   * the limit is granted when nothing else is reserved.
+   */
+  async acquire(bytes: number): Promise<void> {
+    if (this.#waiting.length === 0 && this.#fits(bytes)) {
+      this.#acquiredBytes += bytes;
       return;
     }
     await new Promise<void>((begin) => this.#waiting.push({ bytes, begin }));
   }
 
-  give(bytes: number): void {
-    this.#takenBytes -= bytes;
-    for (
-      let next = this.#waiting[0];
-      next !== undefined && this.#hasRoom(next.bytes);
-      next = this.#waiting[0]
-    ) {
+  release(bytes: number): void {
+    this.#acquiredBytes -= bytes;
+    for (let next = this.#waiting[0]; next !== undefined && this.#fits(next.bytes); next = this.#waiting[0]) {
       this.#waiting.shift();
-      this.#takenBytes += next.bytes;
+      this.#acquiredBytes += next.bytes;
       next.begin();
     }
   }
 
-  #hasRoom(bytes: number): boolean {
-    return this.#takenBytes === 0 || this.#takenBytes + bytes <= this.#bytesMax;
+  #fits(bytes: number): boolean {
+    return this.#acquiredBytes === 0 || this.#acquiredBytes + bytes <= this.#bytesMax;
   }
 }

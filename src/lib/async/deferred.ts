@@ -1,4 +1,4 @@
-/** A promise with its two ends. */
+/** A promise together with the functions that resolve and reject it. */
 export interface Deferred<T> {
   readonly promise: Promise<T>;
   resolve(value: T): void;

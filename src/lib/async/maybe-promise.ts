@@ -1,49 +1,58 @@
-/** A value that is there, or will be. What is there is handed on at once: no turn passes. */
-export type Eventual<T> = T | Promise<T>;
+/**
+ * Helpers for results that are usually available synchronously. The in-memory engine returns plain values and
+ * the disk engine may return promises; these helpers avoid allocating a promise in the first case.
+ */
 
-/** Items that are there, or will be. */
-export type EventualItems<T> = Iterable<T> | AsyncIterable<T>;
+/** A value, or a promise of one. */
+export type MaybePromise<T> = T | Promise<T>;
 
-/** What `next` makes of the value: at once when that is there. */
-export function andThen<T, U>(value: Eventual<T>, next: (value: T) => Eventual<U>): Eventual<U> {
+/** A synchronous or asynchronous sequence of items. */
+export type MaybeAsyncIterable<T> = Iterable<T> | AsyncIterable<T>;
+
+/**
+ * Calls `next` with the value and returns its result. The call is synchronous unless `value` is a promise.
+ */
+export function andThen<T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> {
   return value instanceof Promise ? value.then(next) : next(value);
 }
 
-/** The value; `note` hears, before anybody else, of the error that takes its place. */
-export function noteFailure<T>(value: Eventual<T>, note: (error: unknown) => void): Eventual<T> {
+/**
+ * Returns `value`. If it is a promise that rejects, `onError` is called before the caller's own handlers run.
+ */
+export function tapError<T>(value: MaybePromise<T>, onError: (error: unknown) => void): MaybePromise<T> {
   if (!(value instanceof Promise)) return value;
   return value.catch((error: unknown) => {
-    note(error);
+    onError(error);
     throw error;
   });
 }
 
 /**
- * What `each` makes of the items, one after the other, and `rest` at their end. Iterable at once when the items are.
- * Ended early, it ends the items too.
+ * Yields the results of `each` for every item in order, followed by the results of `finish`. The returned
+ * sequence is synchronous if `items` is. Closing it early also closes `items`.
  */
 export function flatMap<T, U>(
-  items: EventualItems<T>,
+  items: MaybeAsyncIterable<T>,
   each: (item: T) => Iterable<U>,
-  rest: () => Iterable<U>,
-): EventualItems<U> {
-  return Symbol.iterator in items ? mapNow(items, each, rest) : mapLater(items, each, rest);
+  finish: () => Iterable<U>,
+): MaybeAsyncIterable<U> {
+  return Symbol.iterator in items ? flatMapSync(items, each, finish) : flatMapAsync(items, each, finish);
 }
 
-function* mapNow<T, U>(
+function* flatMapSync<T, U>(
   items: Iterable<T>,
   each: (item: T) => Iterable<U>,
-  rest: () => Iterable<U>,
+  finish: () => Iterable<U>,
 ): Generator<U> {
   for (const item of items) yield* each(item);
-  yield* rest();
+  yield* finish();
 }
 
-async function* mapLater<T, U>(
+async function* flatMapAsync<T, U>(
   items: AsyncIterable<T>,
   each: (item: T) => Iterable<U>,
-  rest: () => Iterable<U>,
+  finish: () => Iterable<U>,
 ): AsyncGenerator<U> {
   for await (const item of items) yield* each(item);
-  yield* rest();
+  yield* finish();
 }

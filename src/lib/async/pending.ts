@@ -1,15 +1,17 @@
 import { assert } from "../assert.ts";
 
-/** Who waits for a Pending. One of the two is called, once. */
+/** Receives the outcome of a `Pending`. Exactly one of the two methods is called, once. */
 export interface PendingListener<T> {
-  answer(value: T): void;
-  fail(error: Error): void;
+  onValue(value: T): void;
+  onError(error: Error): void;
 }
 
 /**
- * A value that is not there yet, for one listener: what a request has in place of a promise for each step of its way. Its
- * listener is called within settle(), where a promise's would be in a turn of its own. For all others it is as good as a
- * promise: it can be awaited.
+ * A lightweight promise with a single listener, used on the request path to avoid allocating several promises
+ * per request.
+ *
+ * The listener is called synchronously from `resolve()` or `reject()`, whereas a promise would call it in a
+ * later microtask. A `Pending` can also be awaited.
  */
 export class Pending<T> implements PromiseLike<T> {
   #listener: PendingListener<T> | undefined = undefined;
@@ -19,8 +21,9 @@ export class Pending<T> implements PromiseLike<T> {
   #isSettled = false;
 
   /**
-   * This, with what `convert` makes of the value. To be called once, before it is listened to; what was `this` before is not
-   * to be used any more. What `convert` throws is its error.
+   * Makes this object deliver `convert(value)` instead of the value, and returns it with the new type. If
+   * `convert` throws, the listener receives that error. Call this at most once, before `listen()`, and use
+   * only the returned reference afterwards.
    */
   map<U>(convert: (value: T) => U): Pending<U> {
     const mapped = this as unknown as Pending<U>;
@@ -29,30 +32,30 @@ export class Pending<T> implements PromiseLike<T> {
     return mapped;
   }
 
-  /** To be called once; then() does so too. */
+  /** Registers the listener. Only one listener is allowed, and `then()` and `promise()` each register one. */
   listen(listener: PendingListener<T>): void {
     assert(this.#listener === undefined, "a pending value has one listener");
     this.#listener = listener;
-    if (this.#isSettled) this.#tell(listener);
+    if (this.#isSettled) this.#notify(listener);
   }
 
-  /** Only the first of settle() and abandon() counts. */
-  settle(value: unknown): void {
+  /** Delivers the value to the listener. Has no effect if the value or an error has already been set. */
+  resolve(value: unknown): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#accept(value);
-    if (this.#listener !== undefined) this.#tell(this.#listener);
+    if (this.#listener !== undefined) this.#notify(this.#listener);
   }
 
-  abandon(error: Error): void {
+  reject(error: Error): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#error = error;
-    if (this.#listener !== undefined) this.#tell(this.#listener);
+    if (this.#listener !== undefined) this.#notify(this.#listener);
   }
 
   promise(): Promise<T> {
-    return new Promise((resolve, reject) => this.listen({ answer: resolve, fail: reject }));
+    return new Promise((resolve, reject) => this.listen({ onValue: resolve, onError: reject }));
   }
 
   // biome-ignore lint/suspicious/noThenProperty: it is to be awaited like a promise.
@@ -71,8 +74,8 @@ export class Pending<T> implements PromiseLike<T> {
     }
   }
 
-  #tell(listener: PendingListener<T>): void {
-    if (this.#error === undefined) listener.answer(this.#value as T);
-    else listener.fail(this.#error);
+  #notify(listener: PendingListener<T>): void {
+    if (this.#error === undefined) listener.onValue(this.#value as T);
+    else listener.onError(this.#error);
   }
 }

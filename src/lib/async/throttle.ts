@@ -1,19 +1,22 @@
 import type { Clock } from "../clock.ts";
 
-/** How work in the background leaves room for other work. */
-export interface Pace {
+/** Controls how background work pauses so that it leaves CPU and disk time for requests. */
+export interface Throttle {
   readonly clock: Clock;
-  /** Somebody waits for the end: no rests. */
-  readonly isHurried: () => boolean;
+  /** Returns true if a caller is waiting for the work to finish, in which case the work does not pause. */
+  readonly isUrgent: () => boolean;
 }
 
-/** Rests `factor` times as long as the work that began at `fromMs` (Clock.nowMs) took, `restMsMax` at most. */
-export async function rest(
-  { clock, isHurried }: Pace,
+/**
+ * Pauses for `factor` times the duration of the work that began at `fromMs` (a `Clock.nowMs()` value), but
+ * for no longer than `pauseMsMax`.
+ */
+export async function pauseAfterWork(
+  { clock, isUrgent }: Throttle,
   fromMs: number,
   factor: number,
-  restMsMax = Number.POSITIVE_INFINITY,
+  pauseMsMax = Number.POSITIVE_INFINITY,
 ): Promise<void> {
-  const restMs = Math.min(factor * (clock.nowMs() - fromMs), restMsMax);
-  if (restMs > 0 && !isHurried()) await new Promise<void>((resolve) => clock.after(restMs, resolve));
+  const pauseMs = Math.min(factor * (clock.nowMs() - fromMs), pauseMsMax);
+  if (pauseMs > 0 && !isUrgent()) await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
 }

@@ -1,12 +1,13 @@
-import type { Eventual } from "./maybe-promise.ts";
+import type { MaybePromise } from "./maybe-promise.ts";
 
 /**
- * Work in bites: between two of them, at each yield, others may have a turn of the event loop. What is yielded is for who
- * runs the steps: what the next one needs.
+ * A long computation divided into time slices. The event loop may run other work at each `yield`. The yielded
+ * value specifies which data the next slice needs.
  */
 export type Steps<T, N = undefined> = Generator<N, T, void>;
 
-export function atOnce<T>(steps: Steps<T, unknown>): T {
+/** Runs all slices synchronously and returns the result. */
+export function runSync<T>(steps: Steps<T, unknown>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -14,15 +15,20 @@ export function atOnce<T>(steps: Steps<T, unknown>): T {
 }
 
 /**
- * A promise only where there is more than one bite. What the first one throws is thrown here. `between` ends the turn and
- * brings what is needed.
+ * Runs the slices one by one and awaits `between` after each `yield`. `between` yields to the event loop and
+ * loads what the next slice needs. If there is only one slice, the result is returned synchronously. An error
+ * in the first slice is thrown synchronously.
  */
-export function overTurns<T, N>(steps: Steps<T, N>, between: (needed: N) => Promise<void>): Eventual<T> {
+export function runSliced<T, N>(steps: Steps<T, N>, between: (needed: N) => Promise<void>): MaybePromise<T> {
   const first = steps.next();
-  return first.done === true ? first.value : goOn(steps, between, first.value);
+  return first.done === true ? first.value : runRemaining(steps, between, first.value);
 }
 
-async function goOn<T, N>(steps: Steps<T, N>, between: (needed: N) => Promise<void>, first: N): Promise<T> {
+async function runRemaining<T, N>(
+  steps: Steps<T, N>,
+  between: (needed: N) => Promise<void>,
+  first: N,
+): Promise<T> {
   for (let needed = first; ; ) {
     await between(needed);
     const step = steps.next();

@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import { type Pace, rest } from "../async/throttle.ts";
+import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
 import type { Fs, FsFile } from "./fs.ts";
 
 /** Compositions of the operations of Fs. */
@@ -93,7 +93,7 @@ export async function retire(fs: Fs, path: string): Promise<string> {
  *
  * A file that has another hard link is only unlinked, because truncating it would destroy the other copy.
  */
-export async function freeInSteps(fs: Fs, path: string, pace?: Pace): Promise<void> {
+export async function freeInSteps(fs: Fs, path: string, pace?: Throttle): Promise<void> {
   const file = await fs.open(path, { access: "write" });
   try {
     for (let bytes = await file.size(); bytes > FREED_BYTES_MAX; ) {
@@ -102,7 +102,7 @@ export async function freeInSteps(fs: Fs, path: string, pace?: Pace): Promise<vo
       bytes -= FREED_BYTES_MAX;
       await file.truncate(bytes);
       await file.sync();
-      if (pace !== undefined) await rest(pace, fromMs, FREE_REST_FACTOR);
+      if (pace !== undefined) await pauseAfterWork(pace, fromMs, FREE_REST_FACTOR);
     }
   } finally {
     await file.close();

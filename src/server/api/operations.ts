@@ -16,11 +16,11 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../codec/index.ts";
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../lib/async/pending.ts";
-import { overTurns, type Steps } from "../../lib/async/time-slicing.ts";
+import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
-import { type Clock, turnEnd } from "../../lib/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Caller, KeyRange } from "../auth/index.ts";
@@ -44,13 +44,13 @@ import { Guard, type GuardOptions } from "./request-checks.ts";
 import type { CallContext } from "./transport/transport.ts";
 
 /** What the log will say. A promise where more than the log is waited for. */
-export type Answer<T> = Pending<T> | Promise<T>;
+export type ProposalResult<T> = Pending<T> | Promise<T>;
 
 /** The answer, with what `convert` makes of it. */
-export function converted<T, U>(
-  answer: Answer<T>,
-  convert: (value: T) => Eventual<U>,
-): Pending<Eventual<U>> | Promise<U> {
+export function mapResult<T, U>(
+  answer: ProposalResult<T>,
+  convert: (value: T) => MaybePromise<U>,
+): Pending<MaybePromise<U>> | Promise<U> {
   return answer instanceof Promise ? answer.then(convert) : answer.map(convert);
 }
 
@@ -82,7 +82,7 @@ export class Operations {
   }
 
   /** `read` answers from the local store, once that may be done. */
-  range<T>(request: RangeRequest, call: CallContext, read: () => Eventual<T>): Eventual<T> {
+  range<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     call.audit?.setRequest(request);
     this.guard.admit(call, request.serializable);
     assertValidRange(request);
@@ -91,41 +91,41 @@ export class Operations {
   }
 
   /** As `read`, for one part of a RangeStream. A serializable request waits for its revision, as in `range`. */
-  readPart<T>(request: RangeRequest, call: CallContext, read: () => Eventual<T>): Eventual<T> {
+  readPart<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const permitted = () => this.read(request, call, read);
     return request.serializable ? this.#readHere(permitted) : permitted();
   }
 
   /** `read`, for a caller who may read the range. */
-  read<T>(range: KeyRange, call: CallContext, read: () => Eventual<T>): Eventual<T> {
+  read<T>(range: KeyRange, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const { access } = this.node;
     return this.credentials.admit(call, (caller) => access.assertRead(range, caller), read);
   }
 
-  put(request: PutRequest, call: CallContext): Answer<PutResponse> {
+  put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
     call.audit?.setRequest(request);
     this.guard.admit(call, false);
     const command = { kind: "put", request } as const;
     const refusal = this.guard.refuseByQuota(putCost(request), () => this.#assertCommand(command, call));
     if (refusal !== undefined) return refusal;
     assertValidPut(request);
-    return this.ask<"put">(command, call);
+    return this.propose<"put">(command, call);
   }
 
-  deleteRange(request: DeleteRangeRequest, call: CallContext): Answer<DeleteRangeResponse> {
+  deleteRange(request: DeleteRangeRequest, call: CallContext): ProposalResult<DeleteRangeResponse> {
     call.audit?.setRequest(request);
     this.guard.admit(call, false);
     assertValidDeleteRange(request);
-    return this.ask<"deleteRange">({ kind: "deleteRange", request }, call);
+    return this.propose<"deleteRange">({ kind: "deleteRange", request }, call);
   }
 
   /** One that only reads is answered by `read`, as a range is; `answer` makes the same of what a write has come to. */
   txn<T>(
     request: TxnRequest,
     call: CallContext,
-    read: () => Eventual<T>,
-    answer: (response: TxnResponse) => Eventual<T>,
-  ): Pending<Eventual<T>> | Eventual<T> {
+    read: () => MaybePromise<T>,
+    answer: (response: TxnResponse) => MaybePromise<T>,
+  ): Pending<MaybePromise<T>> | MaybePromise<T> {
     call.audit?.setRequest(request);
     this.guard.admit(call, false);
     const command = { kind: "txn", request } as const;
@@ -134,7 +134,7 @@ export class Operations {
     assertValidTxn(request, this.#txnOpsMax);
     if (!isReadOnlyTxn(request)) {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
-      return converted(this.ask<"txn">(command, call, assertAffordable), answer);
+      return mapResult(this.propose<"txn">(command, call, assertAffordable), answer);
     }
     const { access } = this.node;
     const permitted = () =>
@@ -150,11 +150,11 @@ export class Operations {
   }
 
   /** The answer of the log to a command that its caller may give. `assertPossible` tells of the keys, and is asked for them alone. */
-  ask<K extends Command["kind"]>(
+  propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     call: CallContext,
     assertPossible = (): void => {},
-  ): Answer<ApplyResults[K]> {
+  ): ProposalResult<ApplyResults[K]> {
     const { access } = this.node;
     if (!access.users.isEnabled) {
       assertPossible();
@@ -165,15 +165,15 @@ export class Operations {
     return this.credentials.admit(
       call,
       (caller) => access.assertCommand(command, caller),
-      (caller): Eventual<ApplyResults[K]> => {
+      (caller): MaybePromise<ApplyResults[K]> => {
         assertPossible();
         const proposal = this.node.ask<K>(command, caller, call);
         return call.audit?.track(proposal) ?? proposal.promise();
       },
-    ) as Answer<ApplyResults[K]>;
+    ) as ProposalResult<ApplyResults[K]>;
   }
 
-  #assertCommand(command: Command, call: CallContext): Eventual<void> {
+  #assertCommand(command: Command, call: CallContext): MaybePromise<void> {
     const { access } = this.node;
     return this.credentials.admit(
       call,
@@ -198,10 +198,10 @@ export class Operations {
     return lease;
   }
 
-  leaseRevoke(request: LeaseRevokeRequest, call: CallContext): Answer<LeaseRevokeResponse> {
+  leaseRevoke(request: LeaseRevokeRequest, call: CallContext): ProposalResult<LeaseRevokeResponse> {
     call.audit?.setRequest(request);
     this.guard.admit(call, false);
-    return this.ask<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
+    return this.propose<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
   }
 
   async leaseTimeToLive(
@@ -230,7 +230,7 @@ export class Operations {
     check: (caller: Caller | undefined) => Steps<void>,
   ): Promise<void> {
     const caller = await this.credentials.callerOf(call);
-    await overTurns(check(caller), () => turnEnd(this.#clock));
+    await runSliced(check(caller), () => yieldToEventLoop(this.#clock));
   }
 
   /** KvReader.lastChange, linearizable. */
@@ -280,7 +280,7 @@ export class Operations {
   }
 
   /** For what does not go through the log, where it would be held against permissions: by what this member knows of them. */
-  asRoot<T>(call: CallContext, work: () => Eventual<T>): Eventual<T> {
+  asRoot<T>(call: CallContext, work: () => MaybePromise<T>): MaybePromise<T> {
     return this.credentials.admit(call, (caller) => this.node.access.assertRoot(caller), work);
   }
 
@@ -288,7 +288,7 @@ export class Operations {
    * A read without a quorum. A client that has its revision from another member is not wrong, this member is behind:
    * it is a future one only if a quorum says so, or none answers.
    */
-  #readHere<T>(read: () => Eventual<T>): Eventual<T> {
+  #readHere<T>(read: () => MaybePromise<T>): MaybePromise<T> {
     try {
       const answer = read();
       return answer instanceof Promise ? answer.catch((error) => this.#readBehind(error, read)) : answer;
@@ -297,7 +297,7 @@ export class Operations {
     }
   }
 
-  #readBehind<T>(error: unknown, read: () => Eventual<T>): Promise<T> {
+  #readBehind<T>(error: unknown, read: () => MaybePromise<T>): Promise<T> {
     if (!(error instanceof RequestError && error.code === "futureRevision")) throw error;
     return this.node.readBarrier().then(read, read);
   }

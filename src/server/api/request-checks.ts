@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { alarmAction, alarmType } from "../../codec/index.ts";
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
@@ -65,12 +65,12 @@ export class Guard {
    * the log, so that every member refuses from then on, and rejects with noSpace (semantics-kv-mvcc 10). First `assertPermitted` is
    * asked, and what it throws is the refusal: all writes are not to stop at the word of who may not write.
    */
-  refuseByQuota(costBytes: number, assertPermitted: () => Eventual<void>): Promise<never> | undefined {
+  refuseByQuota(costBytes: number, assertPermitted: () => MaybePromise<void>): Promise<never> | undefined {
     if (costBytes === 0 || this.#node.admits(costBytes)) return undefined;
     return this.#refuse(assertPermitted);
   }
 
-  async #refuse(assertPermitted: () => Eventual<void>): Promise<never> {
+  async #refuse(assertPermitted: () => MaybePromise<void>): Promise<never> {
     await assertPermitted();
     // One proposal at a time, whatever the number of refused writes.
     this.#raisingAlarm ??= this.#raiseNoSpace().finally(() => {

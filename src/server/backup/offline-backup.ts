@@ -1,8 +1,8 @@
-import { type Clock, SystemClock, turnEnd } from "../../lib/clock.ts";
+import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
-import { silentLog } from "../../lib/logger.ts";
+import { silentLogger } from "../../lib/logger.ts";
 import { PRODUCT_VERSION } from "../api/index.ts";
 import { encodeBackup } from "../backup-format/index.ts";
 import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
@@ -36,14 +36,14 @@ export async function* readStoppedMember(options: {
   if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
   await DataDir.assertUnlocked(fs, path);
   const { identity, engine, paths } = member;
-  const wal = await readWal({ fs, log: silentLog, directory: paths.wal, ...identity });
+  const wal = await readWal({ fs, log: silentLogger, directory: paths.wal, ...identity });
   const snapshotMark = wal.snapshots.at(-1);
   const entries = wal.entries.filter(({ index }) => index > (snapshotMark?.index ?? 0));
   const { state, durable, close } = await openState(paths.database, engine);
   try {
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
-    await recover(state, durable, snapshots, { entries, snapshotMark }, { log: silentLog });
-    await replayLog({ state, entries, clock, log: silentLog });
+    await recover(state, durable, snapshots, { entries, snapshotMark }, { log: silentLogger });
+    await replayLog({ state, entries, clock, log: silentLogger });
     if (state.appliedIndex === 0) throw noMember(path);
     const view = state.openView();
     const note = {
@@ -54,7 +54,7 @@ export async function* readStoppedMember(options: {
     };
     try {
       const header = { ...identity, metadata: state.position };
-      yield* encodeBackup({ header, state: view, note }, () => turnEnd(clock)).pieces;
+      yield* encodeBackup({ header, state: view, note }, () => yieldToEventLoop(clock)).pieces;
     } finally {
       view.close();
     }

@@ -4,7 +4,7 @@ import { SystemClock } from "../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
-import { silentLog } from "../../lib/logger.ts";
+import { silentLogger } from "../../lib/logger.ts";
 import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
@@ -204,7 +204,7 @@ async function makeDirectory(
   const existed = (await fs.stat(path)) !== undefined;
   let directory: DataDir | undefined;
   try {
-    directory = await DataDir.open(fs, path, silentLog, "restore");
+    directory = await DataDir.open(fs, path, silentLogger, "restore");
     // Under the lock: another restore may have ended meanwhile.
     await refuseUsed(fs, path);
     let backup: BackupReport | undefined;
@@ -250,7 +250,7 @@ export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: Ne
   const options = {
     fs,
     clock: new SystemClock(),
-    log: silentLog,
+    log: silentLogger,
     directory,
     ...plan.identity,
     segmentBytes: SEGMENT_BYTES,

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from "node:v8";
-import { type Clock, turnEnd } from "../../lib/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import type { Config } from "../config/index.ts";
 import { Lessor } from "../lease/index.ts";
 import { Store, type StoreObserver } from "../mvcc/index.ts";
@@ -116,7 +116,7 @@ export async function openDurableState(
       cacheSizeBytes,
       ...(changeBytesMax === undefined ? {} : { changeBytesMax }),
       readBytesMax: memoryBytesOf(options),
-      yieldTurn: () => turnEnd(clock),
+      yieldTurn: () => yieldToEventLoop(clock),
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,
     });
@@ -142,7 +142,7 @@ function stateOver(engine: Engine, options: MemberStateOptions): StateMachine {
   const store = new Store({
     engine,
     leases: lessor,
-    yieldTurn: () => turnEnd(clock),
+    yieldTurn: () => yieldToEventLoop(clock),
     pauseCompaction,
     compactionBiteRecordsMax: compactionPace?.biteRecordsMax,
     observed: { clock, observer },

@@ -9,8 +9,8 @@ import type {
   TxnResponse,
 } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
-import type { Eventual, EventualItems } from "../../lib/async/maybe-promise.ts";
-import { overTurns, type Steps } from "../../lib/async/time-slicing.ts";
+import type { MaybeAsyncIterable, MaybePromise } from "../../lib/async/maybe-promise.ts";
+import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, compare, EMPTY } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { SortedMap } from "../../lib/collections/sorted-map.ts";
@@ -84,7 +84,7 @@ export interface StoreSnapshot extends StoreState {
    * The records in ascending (modRevision, sub), to be gone through once. Throws leaderChanged when the store is restored
    * from elsewhere meanwhile.
    */
-  readonly pages: EventualItems<RecordPage>;
+  readonly pages: MaybeAsyncIterable<RecordPage>;
   /** Lets compaction go on; to be called once, whatever became of the reading. */
   close(): void;
 }
@@ -189,14 +189,14 @@ export class Store implements KvReader, KvWriter {
     return this.#engine.storedBytes();
   }
 
-  lastChange(key: ByteString): Eventual<LastChange | undefined> {
+  lastChange(key: ByteString): MaybePromise<LastChange | undefined> {
     const { loader } = this;
     return loader === undefined
       ? lastChangeIn(this.#engine, key, this)
       : this.#lastChangeLater(loader, key, this.#window());
   }
 
-  range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): Eventual<RangeResponse> {
+  range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
     if (request.revision > 0) assertReadable(request.revision, this);
     this.#operations.ranges++;
     const { loader } = this;
@@ -205,7 +205,7 @@ export class Store implements KvReader, KvWriter {
       : this.#rangeLater(loader, request, isCounted, loadedBytesMax);
   }
 
-  readTxn(request: TxnRequest, loadedBytesMax?: number): Eventual<TxnResponse> {
+  readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse> {
     this.assertAffordable(request);
     const { loader } = this;
     return loader === undefined
@@ -238,15 +238,15 @@ export class Store implements KvReader, KvWriter {
   deleteRange(
     request: DeleteRangeRequest,
     previousBytesMax = Number.POSITIVE_INFINITY,
-  ): Eventual<DeleteRangeResponse> {
+  ): MaybePromise<DeleteRangeResponse> {
     return this.#run(this.#deleteRange(request, previousBytesMax));
   }
 
-  txn(request: TxnRequest, isAwaited = true, isLoaded = true): Eventual<TxnResponse> {
+  txn(request: TxnRequest, isAwaited = true, isLoaded = true): MaybePromise<TxnResponse> {
     return this.#run(this.#txn(request, isAwaited, isLoaded));
   }
 
-  deleteKeys(keys: Iterable<ByteString>, also?: () => void): Eventual<boolean> {
+  deleteKeys(keys: Iterable<ByteString>, also?: () => void): MaybePromise<boolean> {
     return this.#run(this.#deleteKeys([...keys], also));
   }
 
@@ -423,7 +423,7 @@ export class Store implements KvReader, KvWriter {
     const revision = this.#currentRevision;
     const wants = wantsOfRange(request, this.#now, isCounted);
     const view = await loader.view(wants, loadedBytesMax !== undefined, loadedBytesMax);
-    return await overTurns(readRange(view, request, revision), this.#yieldTurn);
+    return await runSliced(readRange(view, request, revision), this.#yieldTurn);
   }
 
   async #readTxnLater(
@@ -435,7 +435,7 @@ export class Store implements KvReader, KvWriter {
     const { compactRevision } = window;
     const wants = wantsOfTxn(request, { compactRevision, now: this.#now, isView: true });
     const view = await loader.view(wants, true, loadedBytesMax);
-    return await overTurns(this.#readTxnIn(view, request, window), this.#yieldTurn);
+    return await runSliced(this.#readTxnIn(view, request, window), this.#yieldTurn);
   }
 
   *#readTxnIn(view: EngineView, request: TxnRequest, window: RevisionWindow): WriteSteps<TxnResponse> {
@@ -448,9 +448,9 @@ export class Store implements KvReader, KvWriter {
   }
 
   /** Reads the engine as it is at this moment, for as long as it takes: nothing is removed of that meanwhile. */
-  #readOverTurns<T>(steps: Steps<T, unknown>): Eventual<T> {
+  #readOverTurns<T>(steps: Steps<T, unknown>): MaybePromise<T> {
     const epoch = this.#epoch;
-    const answer = overTurns(steps, async () => {
+    const answer = runSliced(steps, async () => {
       this.#readTurn = this.#readTurn.then(this.#yieldTurn);
       await this.#readTurn;
       if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
@@ -504,14 +504,14 @@ export class Store implements KvReader, KvWriter {
     return response;
   }
 
-  #run<T>(steps: WriteSteps<T>): Eventual<T> {
+  #run<T>(steps: WriteSteps<T>): MaybePromise<T> {
     let change: EngineChange | undefined;
     const between = async (wants: readonly Want[] = []): Promise<void> => {
       change ??= this.loader?.beginChange();
       if (change === undefined || wants.length === 0) await this.#yieldTurn();
       else await change.load(wants);
     };
-    const answer = overTurns(
+    const answer = runSliced(
       this.#whole(steps, () => change),
       between,
     );
@@ -589,7 +589,7 @@ class LeaseAttachments {
 /** The loading end of a restore. */
 export interface StoreRestore {
   /** In ascending (modRevision, sub), over all calls. The next call waits for this one. */
-  append(records: RecordPage): Eventual<void>;
+  append(records: RecordPage): MaybePromise<void>;
   /** After the last append, before finish(). */
   prepare(): Promise<void>;
   /** All at once: readers see the old content or the new. To be called once. */

@@ -11,7 +11,7 @@ import type {
   WatchCreateRequest,
   WatchId,
 } from "../../codec/index.ts";
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { EngineStats, VersionedRecord } from "../storage/index.ts";
 
@@ -57,13 +57,13 @@ export interface KvReader {
    * looks at the count, for which all keys of the past would be visited. `loadedBytesMax`: rejects with answerTooLarge where
    * more would have to be brought into memory.
    */
-  range(request: RangeRequest, isCounted?: boolean, loadedBytesMax?: number): Eventual<RangeResponse>;
+  range(request: RangeRequest, isCounted?: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse>;
   /** A transaction of ranges only (isReadOnlyTxn). `loadedBytesMax` as in range(). */
-  readTxn(request: TxnRequest, loadedBytesMax?: number): Eventual<TxnResponse>;
+  readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse>;
   /** Throws txnKeysTooMany for a transaction that is certain to look at too many keys: to be asked before it is proposed. */
   assertAffordable(request: TxnRequest): void;
   /** What changed `key` last; undefined when it never was a key, or was removed before the compact revision. */
-  lastChange(key: ByteString): Eventual<LastChange | undefined>;
+  lastChange(key: ByteString): MaybePromise<LastChange | undefined>;
   /** HashKV by etcd's algorithm (semantics-kv-mvcc 9.1); revision 0 = current. In bites, yielding between them. */
   hashKv(revision: number): Promise<ContentHash>;
   stats(): EngineStats;
@@ -79,19 +79,19 @@ export interface KvReader {
 export interface KvWriter {
   put(request: PutRequest): PutResponse;
   /** Throws answerTooLarge, and deletes nothing, where the request asks for more than `previousBytesMax` of what it deletes. */
-  deleteRange(request: DeleteRangeRequest, previousBytesMax?: number): Eventual<DeleteRangeResponse>;
+  deleteRange(request: DeleteRangeRequest, previousBytesMax?: number): MaybePromise<DeleteRangeResponse>;
   /**
    * `isAwaited` false: the answer tells what was written, not what ranges have read. `isLoaded` false: what it touches did not
    * fit in memory, and is loaded as it goes on; of an answer that does not fit either, answerLost tells when all is done.
    */
-  txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): Eventual<TxnResponse>;
+  txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): MaybePromise<TxnResponse>;
   /** Whether the transaction looks at no more keys than one may: the same on every member. */
   isAffordable(request: TxnRequest): boolean;
   /**
    * Deletes the keys that exist, ascending, in one revision (a lease revoke). True when anything was deleted. `also` is done
    * in the turn in which all of it becomes visible.
    */
-  deleteKeys(keys: Iterable<ByteString>, also?: () => void): Eventual<boolean>;
+  deleteKeys(keys: Iterable<ByteString>, also?: () => void): MaybePromise<boolean>;
   /** Makes `revision` the compact revision at once; removal goes on in the background (compactStep). */
   compact(revision: number): void;
 }

@@ -1,4 +1,4 @@
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
@@ -103,7 +103,7 @@ export class Applier {
    * A promise where the state has to load what the commands touch, or one of them takes many turns; the next call waits for
    * it.
    */
-  apply(entries: readonly Entry[]): Eventual<void> {
+  apply(entries: readonly Entry[]): MaybePromise<void> {
     const { loader } = this.#state;
     return loader === undefined ? this.#applyNow(entries, undefined) : this.#applyLoaded(loader, entries);
   }
@@ -113,7 +113,7 @@ export class Applier {
     entries: readonly Entry[],
     commands: readonly (ProposedCommand | undefined)[] | undefined,
     isLoaded = true,
-  ): Eventual<void> {
+  ): MaybePromise<void> {
     let nowMs = this.#clock.nowMs();
     this.#state.lessor.observe(nowMs);
     for (const [i, entry] of entries.entries()) {
@@ -204,7 +204,7 @@ export class Applier {
     decoded: ProposedCommand | undefined,
     startMs: number,
     isLoaded: boolean,
-  ): Eventual<number> {
+  ): MaybePromise<number> {
     this.#state.enter(entry);
     if (entry.type !== entryType.normal) {
       const change = entry.type === entryType.confChange ? confChangeInLog(entry.data) : undefined;
@@ -290,7 +290,7 @@ export class Applier {
     caller: ProposedCommand["caller"],
     sequence: number,
     isLoaded: boolean,
-  ): Eventual<boolean> {
+  ): MaybePromise<boolean> {
     let answer: unknown;
     try {
       answer = this.#state.apply(command, sequence > 0, isLoaded, caller);

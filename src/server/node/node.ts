@@ -1,7 +1,7 @@
 import type { AlarmMember, LeaseGrantResponse, LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
-import { andThen, type Eventual } from "../../lib/async/maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../lib/async/pending.ts";
-import { type Clock, type Timer, turnEnd } from "../../lib/clock.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Log } from "../../lib/logger.ts";
@@ -392,7 +392,7 @@ export class MemberNode implements ServerNode {
 
   #newConsensus(stable: MemoryLog, { hardState, entries }: NodeOptions["recovered"]): Consensus {
     const { wal, catchUpEntries, beforeApply, beforeReady, memory, durable } = this.#options;
-    const applyNow = (committed: readonly Entry[]): Eventual<void> => {
+    const applyNow = (committed: readonly Entry[]): MaybePromise<void> => {
       const bytesBefore = this.usedBytes;
       return andThen(this.#applier.apply(committed), () => {
         this.#reads.applied();
@@ -400,7 +400,7 @@ export class MemberNode implements ServerNode {
         if (this.usedBytes > bytesBefore) this.onGrown();
       });
     };
-    const apply = (committed: readonly Entry[]): Eventual<void> =>
+    const apply = (committed: readonly Entry[]): MaybePromise<void> =>
       memory === undefined || durable !== undefined
         ? applyNow(committed)
         : andThen(waitForCapacity(this.#state, memory), () =>
@@ -602,7 +602,7 @@ export class MemberNode implements ServerNode {
   /** Resolves when all commands that were given to this member are answered, and their answers made; or after `msMax`. */
   async allAnswered(msMax: number): Promise<void> {
     await this.#proposals.allAnswered(msMax);
-    await turnEnd(this.#clock);
+    await yieldToEventLoop(this.#clock);
   }
 
   /** Answers all that waits with "server stopped" and takes nothing more. The log is the caller's to close. */

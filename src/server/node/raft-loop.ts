@@ -1,4 +1,4 @@
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import {
   type Entry,
@@ -33,7 +33,7 @@ export interface LogWriter {
 /** What the loop tells the member. Called synchronously from the loop. */
 export interface ConsensusSink {
   /** Committed entries in log order; each exactly once. Not called again before a promise it gave is settled. */
-  apply(entries: readonly Entry[]): Eventual<void>;
+  apply(entries: readonly Entry[]): MaybePromise<void>;
   confirmed(states: readonly ReadState[]): void;
   leaderChanged(): void;
   /** Called at the start of each turn, so that what has gathered since the last is asked in one go. */

@@ -1,4 +1,4 @@
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
@@ -60,7 +60,7 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
  * A member that replays its log applies writes much faster than the compactions between them free memory, so it could
  * otherwise run out of memory on a log that it once applied successfully. Waiting does not change any result.
  */
-export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): Eventual<void> {
+export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;
   const { sizeBytes, sizeInUseBytes } = store.stats();
   if (sizeBytes <= COMPACTION_WAIT_FACTOR * capacity.storeBytes) return;

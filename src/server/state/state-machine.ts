@@ -2,10 +2,10 @@ import { alarmType } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import {
   andThen,
-  type Eventual,
-  type EventualItems,
   flatMap,
-  noteFailure,
+  type MaybeAsyncIterable,
+  type MaybePromise,
+  tapError,
 } from "../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -62,7 +62,7 @@ export interface StateView {
   readonly meta: StateMeta;
   readonly leases: LeaseView;
   /** In ascending (modRevision, sub). */
-  readonly pages: EventualItems<readonly VersionedRecord[]>;
+  readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
   /** Of no fewer records than `pages` has, and of no smaller ones. */
   readonly stats: EngineStats;
   /** Lets compaction go on; to be called once. */
@@ -72,7 +72,7 @@ export interface StateView {
 /** The same to be written down. */
 export interface StateSnapshot {
   /** Encoded StateChunk messages, the one with `meta` first. */
-  readonly chunks: EventualItems<Buffer>;
+  readonly chunks: MaybeAsyncIterable<Buffer>;
   /** Lets compaction go on; to be called once. */
   close(): void;
 }
@@ -88,9 +88,9 @@ export interface ContinuableSnapshot extends StateSnapshot {
 /** Takes the chunks of a snapshot in their order. */
 export interface StateRestore {
   /** Throws DecodeError when the bytes are not a chunk. The next call waits for this one. */
-  load(chunk: Uint8Array): Eventual<void>;
+  load(chunk: Uint8Array): MaybePromise<void>;
   /** After the last chunk, before finish(): may take long. */
-  prepare(): Eventual<void>;
+  prepare(): MaybePromise<void>;
   /** `place`: where the snapshot stands in the log. Throws AssertionError when no chunk held the meta data. */
   finish(place?: LogPlace): void;
 }
@@ -267,7 +267,7 @@ export class StateMachine {
   apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
     try {
       this.access.assertCommand(command, caller);
-      const answer = noteFailure(this.#apply(command, isAwaited, isLoaded), this.#noteFailure);
+      const answer = tapError(this.#apply(command, isAwaited, isLoaded), this.#noteFailure);
       this.access.applied();
       return answer;
     } catch (error) {

@@ -1,5 +1,5 @@
 import { assert } from "../../lib/assert.ts";
-import { atOnce, type Steps } from "../../lib/async/time-slicing.ts";
+import { runSync, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { SortedMap, type SortedMapCursor } from "../../lib/collections/sorted-map.ts";
 import { alive } from "./disk/index.ts";
@@ -87,7 +87,7 @@ export class MemoryEngine implements Engine {
     }
     return this.#isLatest(revision)
       ? this.#latestRange(interval, limit)
-      : atOnce(this.rangeInBites(interval, revision, limit));
+      : runSync(this.rangeInBites(interval, revision, limit));
   }
 
   *rangeInBites(interval: KeyInterval, revision: number, limit: number, isCounted = true): Steps<RangeRead> {
@@ -119,7 +119,7 @@ export class MemoryEngine implements Engine {
 
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
-    return atOnce(this.countInBites(interval, revision));
+    return runSync(this.countInBites(interval, revision));
   }
 
   *countInBites(interval: KeyInterval, revision: number): Steps<number> {

@@ -1,4 +1,4 @@
-import type { Eventual } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Prng } from "../../lib/prng.ts";
 import {
   hasPrevious,
@@ -254,7 +254,7 @@ export class WatchPass {
     return false;
   }
 
-  async #arrive(page: Eventual<RecordPage>, view: Eventual<PageView | undefined>): Promise<void> {
+  async #arrive(page: MaybePromise<RecordPage>, view: MaybePromise<PageView | undefined>): Promise<void> {
     const records = await page;
     // The content may be another one by now.
     if (this.#isOver) return;
@@ -273,7 +273,7 @@ export class WatchPass {
   }
 
   /** Where to read the prev_kv of these records; undefined when nobody wants one, or the source has them at hand. */
-  #viewFor(page: RecordPage): Eventual<PageView | undefined> {
+  #viewFor(page: RecordPage): MaybePromise<PageView | undefined> {
     const { loader } = this.#source;
     if (loader === undefined || !this.#isPreviousWanted) return undefined;
     return viewOf(loader, page, (record) => {

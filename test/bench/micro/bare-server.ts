@@ -3,7 +3,7 @@
  * costs. `node --import tsx test/bench/micro/bare-server.ts <port> <wire|grpc-js>`
  */
 import { SystemClock } from "../../../src/lib/clock.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { createWireTransport, type MethodTable } from "../../../src/server/api/index.ts";
 import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
 import { Message } from "../../support/harness/index.ts";
@@ -29,6 +29,6 @@ const transport = createTransport(methods, {
   onHttp1: undefined,
   observer: undefined,
   clock: new SystemClock(),
-  log: silentLog,
+  log: silentLogger,
 });
 await transport.listen();

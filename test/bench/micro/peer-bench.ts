@@ -1,7 +1,7 @@
 // What messages between members cost: `npx tsx test/bench/micro/peer-bench.ts [seconds per case]`. Both members run in one
 // process, so a figure is for sending and receiving together.
 import { SystemClock } from "../../../src/lib/clock.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { type PeerHandler, unknownPast } from "../../../src/server/node/index.ts";
 import {
@@ -60,7 +60,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
     tls: undefined,
     clock: new SystemClock(),
     prng: createPrng(1),
-    log: silentLog,
+    log: silentLogger,
     serverVersion: "3.7.0",
     versionKnown: 1,
     status: () => ({

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Entry } from "../../../src/server/raft/index.ts";
 import {
   createWal,
@@ -64,7 +64,7 @@ try {
   const options: WalOptions = {
     fs,
     clock: new SystemClock(),
-    log: silentLog,
+    log: silentLogger,
     directory: join(directory, "wal"),
     ...identity,
     onFailure: (failure) => {

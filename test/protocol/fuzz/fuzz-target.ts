@@ -1,7 +1,7 @@
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../../src/server/api/index.ts";
 import { transportOptions } from "../../contract/transport-suite.ts";
 import { CallRecords } from "../differential/call-records.ts";
@@ -25,7 +25,7 @@ export class FuzzTarget {
       headerBytesMax: 16_384,
       concurrentStreamsMax: 100,
       clock: new HastyClock(HASTE),
-      log: silentLog,
+      log: silentLogger,
     });
   }
 

@@ -7,7 +7,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { leaveMarkingToHelpers, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 import { limits } from "../../../src/lib/limits.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";
 import { transportNamed } from "../transports.ts";
 import { HastyClock } from "./fast-clock.ts";
@@ -70,7 +70,7 @@ const transport = transportNamed(process.argv[2] ?? "grpc-js")(syntheticMethods,
     sent: () => {},
   },
   clock: new HastyClock(HASTE),
-  log: silentLog,
+  log: silentLogger,
 });
 await transport.listen();
 

@@ -1,4 +1,4 @@
-import { type Log, silentLog } from "../../../src/lib/logger.ts";
+import { type Log, silentLogger } from "../../../src/lib/logger.ts";
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../../src/server/state/index.ts";
 import type { MemberIdentity } from "../../../src/server/storage/index.ts";
@@ -335,7 +335,7 @@ export class Cluster {
     return new WorldMember({
       ...{ id, process, fs, database, random, settings, network, flags, firstMembers: this.#firstMembers },
       ...{ invariants, golden, tripwire, seams, versionKnown, onOpened, onFatal },
-      log: onTrace === undefined ? silentLog : traceLog(onTrace, () => `${time.nowMs} ${name}`),
+      log: onTrace === undefined ? silentLogger : traceLog(onTrace, () => `${time.nowMs} ${name}`),
       nowMs: () => time.nowMs,
     });
   }

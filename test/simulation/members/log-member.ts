@@ -1,4 +1,4 @@
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
 import { Store } from "../../../src/server/mvcc/index.ts";
 import { Applier } from "../../../src/server/node/applier.ts";
@@ -45,7 +45,7 @@ export class LogMember {
     this.#applier = new Applier({
       state,
       clock: new SimClock(),
-      log: silentLog,
+      log: silentLogger,
       run,
       slowMs: 1_000,
       observer: undefined,

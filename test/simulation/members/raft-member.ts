@@ -1,4 +1,4 @@
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import type { PeerHandler, PeerNetwork } from "../../../src/server/node/peer-network.ts";
 import {
   type ConfState,
@@ -137,7 +137,7 @@ export class CoreMember implements PeerHandler {
       hardState: disk.hardState,
       confState: this.#applied.confState,
       prng: random,
-      log: silentLog,
+      log: silentLogger,
     });
     if (options.isNew) {
       const context = new Uint8Array(0);

@@ -1,7 +1,7 @@
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { type MemberStorage, openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
 import {
@@ -225,7 +225,7 @@ export class ScriptedCluster {
       engine: database === undefined ? "memory" : "rocksdb",
       openState: () => memberStateOver(database, clock, onFailure),
       clock,
-      log: silentLog,
+      log: silentLogger,
       segmentBytes: 16_384,
       onSync: () => {},
       onFailure,
@@ -264,7 +264,7 @@ export class ScriptedCluster {
       isElectionTickAdvanced: false,
       catchUpEntries: 5_000,
       clock,
-      log: silentLog,
+      log: silentLogger,
       prng: createPrng(Number(id) * 100 + member.run),
       state,
       ...(durable === undefined ? {} : { durable }),

@@ -1,6 +1,6 @@
-import { type Clock, turnEnd } from "../../../src/lib/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../src/lib/clock.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { openDurableState } from "../../../src/server/bootstrap/create-state.ts";
 import { type MemberState, openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
@@ -37,7 +37,7 @@ export async function memberStateOver(
   onFailure: (failure: Error) => void,
 ): Promise<MemberState> {
   if (database === undefined) {
-    return inMemory(createState({ yieldTurn: () => turnEnd(clock), deletesPerTurnMax: 1 }));
+    return inMemory(createState({ yieldTurn: () => yieldToEventLoop(clock), deletesPerTurnMax: 1 }));
   }
   return await openDurableState({
     database,
@@ -77,7 +77,7 @@ export async function startMember(
     engine: database === undefined ? "memory" : "rocksdb",
     openState: () => memberStateOver(database, clock, (failure) => node?.fail(failure)),
     clock,
-    log: silentLog,
+    log: silentLogger,
     segmentBytes: 16_384,
     onSync: () => {},
     onFailure: (failure) => node?.fail(failure),
@@ -100,7 +100,7 @@ export async function startMember(
     catchUpEntries: 5_000,
     onRestored: () => {},
     clock,
-    log: silentLog,
+    log: silentLogger,
     prng: createPrng(seed),
     state,
     ...(durable === undefined ? {} : { durable }),

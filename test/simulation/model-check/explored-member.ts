@@ -1,5 +1,5 @@
 import type { Clock } from "../../../src/lib/clock.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { Consensus, type LogWriter } from "../../../src/server/node/raft-loop.ts";
 import {
   type ConfState,
@@ -120,7 +120,7 @@ export class ExploredMember {
       preVote: settings.isPreVote,
       checkQuorum: settings.isQuorumChecked,
       prng: { below: () => 0 },
-      log: silentLog,
+      log: silentLogger,
     });
     this.#consensus = this.#createConsensus(stable);
     invariants.started(id, { ...disk, snapshot: metadata }, this.#applied.index, {

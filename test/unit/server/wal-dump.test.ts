@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../src/lib/errors.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import { authChange } from "../../../src/server/auth/index.ts";
 import {
   type ConfChangeType,
@@ -56,12 +56,12 @@ async function memberWith(write: (wal: Wal) => Promise<void>): Promise<SimFs> {
   const options = {
     fs,
     clock: new SystemClock(),
-    log: silentLog,
+    log: silentLogger,
     segmentBytes: 16_384,
     onFailure() {},
     ...identity,
   };
-  const directory = await DataDir.open(fs, "/data", silentLog);
+  const directory = await DataDir.open(fs, "/data", silentLogger);
   await directory.initialize(identity, "memory", ({ wal }) => createWal({ ...options, directory: wal }));
   const { wal } = await openWal({ ...options, directory: directory.paths.wal });
   await write(wal);

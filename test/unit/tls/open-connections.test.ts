@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type TLSSocket } from "node:tls";
 import { SystemClock } from "../../../src/lib/clock.ts";
-import { silentLog } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import {
   type CertifiedKey,
   closeRejectedConnections,
@@ -39,7 +39,7 @@ describe("closeRejectedConnections", () => {
         const server = createServer(listeningOptions(source, 10_000), (socket) =>
           socket.on("error", () => {}).pipe(socket),
         );
-        secure(server, { source, endpoint: "peer", handshakeMsMax: 10_000, clock, log: silentLog });
+        secure(server, { source, endpoint: "peer", handshakeMsMax: 10_000, clock, log: silentLogger });
         const socket = connectTls(dialling, { host: "127.0.0.1", port: await listenOnLoopback(server) });
         try {
           assert.equal(await echoes(socket), true);

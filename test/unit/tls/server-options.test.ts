@@ -5,7 +5,7 @@ import { type AddressInfo, connect as connectTcp } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { type ConnectionOptions, connect, createServer, type Server, type TLSSocket } from "node:tls";
 import { SystemClock } from "../../../src/lib/clock.ts";
-import { type LogFields, silentLog } from "../../../src/lib/logger.ts";
+import { type LogFields, silentLogger } from "../../../src/lib/logger.ts";
 import {
   type CertifiedKey,
   listeningOptions,
@@ -47,7 +47,7 @@ describe("A listener with TLS", () => {
       assert.equal(message, "rejected connection on peer endpoint");
       refusals.push(fields);
     };
-    const log = { ...silentLog, warn };
+    const log = { ...silentLogger, warn };
     secure(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });
     open.push(server.listen(0, "127.0.0.1"));
     await once(server, "listening");

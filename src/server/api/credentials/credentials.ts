@@ -1,4 +1,4 @@
-import { andThen, type Eventual } from "../../../lib/async/maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
@@ -61,7 +61,7 @@ export class Credentials {
    */
   callerOf(
     call: Pick<CallContext, "metadata" | "commonName" | "audit" | "markAuthenticated">,
-  ): Eventual<Caller | undefined> {
+  ): MaybePromise<Caller | undefined> {
     const { audit } = call;
     return andThen(this.#identify(call), (caller) => {
       if (caller !== undefined) call.markAuthenticated?.();
@@ -70,7 +70,7 @@ export class Credentials {
     });
   }
 
-  #identify(call: Pick<CallContext, "metadata" | "commonName">): Eventual<Caller | undefined> {
+  #identify(call: Pick<CallContext, "metadata" | "commonName">): MaybePromise<Caller | undefined> {
     const { node, tokens, isCertificateUser } = this.#options;
     if (!node.access.users.isEnabled) return undefined;
     const token = tokenOf(call.metadata);
@@ -107,8 +107,8 @@ export class Credentials {
   admit<T>(
     call: CallContext,
     check: (caller: Caller | undefined) => void,
-    next: (caller: Caller | undefined) => Eventual<T>,
-  ): Eventual<T> {
+    next: (caller: Caller | undefined) => MaybePromise<T>,
+  ): MaybePromise<T> {
     if (!this.#options.node.access.users.isEnabled) return next(undefined);
     return andThen(this.callerOf(call), (caller) => {
       try {
@@ -123,7 +123,7 @@ export class Credentials {
     });
   }
 
-  async #admitLater<T>(refusal: unknown, admitted: () => Eventual<T>): Promise<T> {
+  async #admitLater<T>(refusal: unknown, admitted: () => MaybePromise<T>): Promise<T> {
     if (!(refusal instanceof RequestError)) throw refusal;
     // Without a quorum this member's word is the last.
     await this.#options.node.readBarrier().catch(() => {

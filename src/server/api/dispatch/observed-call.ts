@@ -1,5 +1,5 @@
 import { type GrpcCode, grpcCode } from "../../../lib/errors.ts";
-import { silentLog } from "../../../lib/logger.ts";
+import { silentLogger } from "../../../lib/logger.ts";
 import { toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler, ServerStream, UnaryHandler } from "../transport/transport.ts";
 
@@ -43,7 +43,7 @@ async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode)
     end(grpcCode.ok);
     return response;
   } catch (error) {
-    end(toStatus(error, silentLog).code);
+    end(toStatus(error, silentLogger).code);
     throw error;
   }
 }
@@ -60,7 +60,7 @@ function ending<T extends ServerStream>(stream: T, end: (code: GrpcCode) => void
     get(target, name) {
       if (name === "end")
         return (error?: Error) => {
-          endOnce(error === undefined ? grpcCode.ok : toStatus(error, silentLog).code);
+          endOnce(error === undefined ? grpcCode.ok : toStatus(error, silentLogger).code);
           target.end(error);
         };
       const value: unknown = Reflect.get(target, name, target);

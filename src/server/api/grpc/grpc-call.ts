@@ -1,7 +1,7 @@
 import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
 import { AssertionError } from "../../../lib/assert.ts";
-import { ByteBudget } from "../../../lib/async/byte-semaphore.ts";
+import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
@@ -15,7 +15,7 @@ import { type StreamHost, WireStream } from "./http2/stream.ts";
 import { MessageReader, type MessageSink } from "./message-reader.ts";
 
 /** Of all connections of the process. */
-const openedRequests = new ByteBudget(limits.openedRequestBytesMax);
+const openedRequests = new ByteSemaphore(limits.openedRequestBytesMax);
 
 const openers = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
 
@@ -245,7 +245,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     this.#setPause();
     const { messageBytesMax } = this.options;
     // What it opens to is not known before.
-    await openedRequests.take(messageBytesMax);
+    await openedRequests.acquire(messageBytesMax);
     let unusedBytes = messageBytesMax;
     try {
       if (this.isFinished) return;
@@ -263,7 +263,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
       );
       return;
     } finally {
-      openedRequests.give(unusedBytes);
+      openedRequests.release(unusedBytes);
     }
     if (!this.keepsRequest) this.#giveOpened();
     this.#isInflating = false;
@@ -273,7 +273,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
   /** Its request is of no more use. */
   #giveOpened(): void {
     if (this.#openedBytes === 0) return;
-    openedRequests.give(this.#openedBytes);
+    openedRequests.release(this.#openedBytes);
     this.#openedBytes = 0;
   }
 

@@ -1,4 +1,4 @@
-import type { Eventual } from "../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { Pending, type PendingListener } from "../../../lib/async/pending.ts";
 import type { TransportOptions, UnaryHandler } from "../transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
@@ -7,7 +7,7 @@ import type { RequestHead } from "./http2/request-head.ts";
 import type { StreamHost } from "./http2/stream.ts";
 
 /** One request, one answer. The handler runs as soon as the request is whole; the half-close is not waited for. */
-export class UnaryCall extends GrpcCall implements PendingListener<Eventual<Buffer>> {
+export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<Buffer>> {
   readonly #handle: UnaryHandler;
   #hasRequest = false;
   /** The handler was called, and has not answered. */
@@ -34,7 +34,7 @@ export class UnaryCall extends GrpcCall implements PendingListener<Eventual<Buff
     this.host.abandonedCalls++;
   }
 
-  override answer(message: Eventual<Buffer>): void {
+  override onValue(message: MaybePromise<Buffer>): void {
     if (message instanceof Promise) {
       this.#answerLater(message);
       return;
@@ -43,15 +43,15 @@ export class UnaryCall extends GrpcCall implements PendingListener<Eventual<Buff
     super.answer(message);
   }
 
-  override fail(error: unknown): void {
+  override onError(error: unknown): void {
     this.#settle();
     super.fail(error);
   }
 
   #answerLater(message: Promise<Buffer>): void {
     message.then(
-      (answered) => this.answer(answered),
-      (error: unknown) => this.fail(error),
+      (answered) => this.onValue(answered),
+      (error: unknown) => this.onError(error),
     );
   }
 
@@ -74,7 +74,7 @@ export class UnaryCall extends GrpcCall implements PendingListener<Eventual<Buff
     this.#isRunning = true;
     const answer = this.#handle(message, this);
     if (answer instanceof Pending) answer.listen(this);
-    else this.answer(answer);
+    else this.onValue(answer);
   }
 
   protected override halfClosed(): void {

@@ -17,7 +17,7 @@ import {
   userListResponse,
   userRevokeRoleRequest,
 } from "../../../codec/index.ts";
-import type { Eventual } from "../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
@@ -91,13 +91,13 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
 function changes(context: ServiceContext): Record<string, UnaryHandler> {
   const { node, guard, credentials, operations } = context;
   const changed =
-    (change: (bytes: Buffer, call: CallContext) => Eventual<AuthChange>): UnaryHandler =>
+    (change: (bytes: Buffer, call: CallContext) => MaybePromise<AuthChange>): UnaryHandler =>
     async (bytes, call) => {
       guard.admit(call, false);
       const command = { kind: "auth", change: await change(bytes, call) } as const;
       const { name, role, permission, hasNoPassword } = command.change;
       call.audit?.setRequest({ name, role, permission, hasNoPassword });
-      const response = await operations.ask<"auth">(command, call);
+      const response = await operations.propose<"auth">(command, call);
       return encodeHeaderOnlyResponse(completeHeader(response, node));
     };
   return {

@@ -1,7 +1,7 @@
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import { assert } from "../../../lib/assert.ts";
-import { afterSilence } from "../../../lib/clock.ts";
+import { afterIdleTimeout } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
@@ -124,7 +124,7 @@ class Listener {
 
   #sniff(socket: Socket): void {
     let seen: Buffer = Buffer.alloc(0);
-    const timer = afterSilence(this.#options.clock, limits.protocolSniffMsMax, () => socket.destroy());
+    const timer = afterIdleTimeout(this.#options.clock, limits.protocolSniffMsMax, () => socket.destroy());
     const number = ++this.#lastNumber;
     this.#undecided.set(number, socket);
     const decided = (): void => {

@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import type { Eventual } from "../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { GrpcCode } from "../../../lib/errors.ts";
@@ -43,7 +43,7 @@ export interface CallContext {
 export type UnaryHandler = (
   request: Buffer,
   context: CallContext,
-) => Pending<Eventual<Buffer>> | Promise<Buffer> | Buffer;
+) => Pending<MaybePromise<Buffer>> | Promise<Buffer> | Buffer;
 
 /** The answering side of a streaming call. */
 export interface ServerStream {

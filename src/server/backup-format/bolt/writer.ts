@@ -1,5 +1,5 @@
 import { assert } from "../../../lib/assert.ts";
-import type { EventualItems } from "../../../lib/async/maybe-promise.ts";
+import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import {
   bucketElement,
   bucketHeaderBytes,
@@ -20,7 +20,7 @@ export interface BoltBucket {
   /** What the bucket holds at most. */
   readonly sizeMax: BucketSize;
   /** In ascending order of the bytes of their keys, over all pages. */
-  readonly pages: EventualItems<Iterable<BoltEntry>>;
+  readonly pages: MaybeAsyncIterable<Iterable<BoltEntry>>;
 }
 
 export interface BucketSize {

@@ -1,5 +1,5 @@
 import { encodeAlarmMember } from "../../../codec/index.ts";
-import type { EventualItems } from "../../../lib/async/maybe-promise.ts";
+import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { createDigest, digestBytes } from "../../../lib/hash/sha256.ts";
 import type { LeaseView } from "../../lease/index.ts";
@@ -174,7 +174,7 @@ interface RecordTotals {
 }
 
 function keyBucket(
-  pages: EventualItems<readonly VersionedRecord[]>,
+  pages: MaybeAsyncIterable<readonly VersionedRecord[]>,
   currentRevision: number,
   { records, contentBytes }: RecordTotals,
 ): BoltBucket {
@@ -194,7 +194,7 @@ function keyBucket(
  * revision bump, an entry without a value is appended. etcdutl's own --bump-revision writes the same entry.
  */
 async function* entriesOf(
-  pages: EventualItems<readonly VersionedRecord[]>,
+  pages: MaybeAsyncIterable<readonly VersionedRecord[]>,
   currentRevision: number,
 ): AsyncGenerator<BoltEntry[]> {
   let lastRevision = FIRST_REVISION;

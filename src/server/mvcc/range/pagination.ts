@@ -1,5 +1,5 @@
 import { assert } from "../../../lib/assert.ts";
-import type { Eventual, EventualItems } from "../../../lib/async/maybe-promise.ts";
+import type { MaybeAsyncIterable, MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import type {
   EngineLoader,
@@ -43,7 +43,7 @@ export function viewOf(
   loader: EngineLoader,
   page: RecordPage,
   revisionAsked: (record: VersionedRecord) => number | undefined,
-): Eventual<PageView> {
+): MaybePromise<PageView> {
   const wants: KeyWant[] = [];
   const places: number[] = [];
   const asked = new Map<ByteString, number>();
@@ -69,7 +69,7 @@ export class PageReader {
   }
 
   /** RecordCursor.next. */
-  next(countMax: number): Eventual<RecordPage> {
+  next(countMax: number): MaybePromise<RecordPage> {
     assert(!this.#isClosed, "nothing is read after the end");
     const page = this.#cursor.next(countMax);
     if (page instanceof Promise) {
@@ -92,7 +92,11 @@ export class PageReader {
 }
 
 /** The pages up to the end, at once where the records are. `check` may throw before each; closed whatever happens. */
-export function pagesOf(reader: PageReader, isAtHand: boolean, check: () => void): EventualItems<RecordPage> {
+export function pagesOf(
+  reader: PageReader,
+  isAtHand: boolean,
+  check: () => void,
+): MaybeAsyncIterable<RecordPage> {
   return isAtHand ? pagesNow(reader, check) : pagesLater(reader, check);
 }
 

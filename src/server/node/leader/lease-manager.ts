@@ -1,7 +1,7 @@
 import type { LeaseGrantResponse, LeaseTimeToLiveResponse } from "../../../codec/index.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import { overTurns } from "../../../lib/async/time-slicing.ts";
-import { type Clock, type Timer, turnEnd } from "../../../lib/clock.ts";
+import { runSliced } from "../../../lib/async/time-slicing.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/logger.ts";
@@ -245,7 +245,7 @@ export class LeaseKeeper {
     if (this.#nextListing === undefined) {
       const listing = this.#listed.then(() => {
         this.#nextListing = undefined;
-        return overTurns(this.#lessor.leases(this.#clock.nowMs()), () => turnEnd(this.#clock));
+        return runSliced(this.#lessor.leases(this.#clock.nowMs()), () => yieldToEventLoop(this.#clock));
       });
       this.#nextListing = listing;
       this.#listed = listing.then(

@@ -144,7 +144,7 @@ export class Proposals {
     for (const { sequence, data } of this.#leaderless) {
       if (this.#waiters.get(sequence)?.call?.isAbandoned) {
         this.failedTotal++;
-        this.#take(sequence)?.abandon(new RequestError("timeout"));
+        this.#take(sequence)?.reject(new RequestError("timeout"));
       }
       const waiter = this.#waiters.get(sequence);
       if (waiter !== undefined && !propose(data)) break;
@@ -206,12 +206,12 @@ export class Proposals {
 
   /** The command was applied. */
   resolve(sequence: number, result: unknown): void {
-    this.#takeAnswered(sequence)?.settle(result);
+    this.#takeAnswered(sequence)?.resolve(result);
   }
 
   /** The command has come back in the log, and changed nothing. */
   reject(sequence: number, error: Error): void {
-    this.#takeAnswered(sequence)?.abandon(error);
+    this.#takeAnswered(sequence)?.reject(error);
   }
 
   /**
@@ -223,7 +223,7 @@ export class Proposals {
     for (const [sequence, waiter] of this.#waiters.entries()) {
       if (waiter.deadlineMs > now) break;
       this.failedTotal++;
-      this.#take(sequence)?.abandon(new RequestError(reason(waiter.deadlineMs - this.#limits.timeoutMs)));
+      this.#take(sequence)?.reject(new RequestError(reason(waiter.deadlineMs - this.#limits.timeoutMs)));
     }
     // There may be no leader for days.
     if (this.hasLeaderless)
@@ -243,7 +243,7 @@ export class Proposals {
   /** Gives up on all that waits. */
   abandon(error: Error): void {
     this.#leaderless = [];
-    for (const [sequence] of this.#waiters.entries()) this.#take(sequence)?.abandon(error);
+    for (const [sequence] of this.#waiters.entries()) this.#take(sequence)?.reject(error);
   }
 
   #takeAnswered(sequence: number): Waiter | undefined {

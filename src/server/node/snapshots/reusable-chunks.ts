@@ -1,4 +1,4 @@
-import type { EventualItems } from "../../../lib/async/maybe-promise.ts";
+import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 
 /** The chunks with records in an earlier snapshot, to be used once. */
 export class EarlierRecords {
@@ -14,7 +14,7 @@ export class EarlierRecords {
   }
 
   /** The chunks of a later snapshot of which these records were left out: they belong behind its first `headChunks`. */
-  async *continuedBy(chunks: EventualItems<Uint8Array>, headChunks: number): AsyncGenerator<Uint8Array> {
+  async *continuedBy(chunks: MaybeAsyncIterable<Uint8Array>, headChunks: number): AsyncGenerator<Uint8Array> {
     let passed = 0;
     for await (const chunk of chunks) {
       if (passed++ === headChunks) yield* this.#read();

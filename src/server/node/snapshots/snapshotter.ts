@@ -1,6 +1,6 @@
-import type { EventualItems } from "../../../lib/async/maybe-promise.ts";
-import { type Pace, rest } from "../../../lib/async/throttle.ts";
-import { type Clock, turnEnd } from "../../../lib/clock.ts";
+import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
+import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
+import { type Clock, yieldToEventLoop } from "../../../lib/clock.ts";
 import { isShortage } from "../../../lib/errors.ts";
 import type { Log } from "../../../lib/logger.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
@@ -21,7 +21,7 @@ export interface SnapshotStore {
   /** The chunks of a durable snapshot, each checked; rejects, and iterating rejects, with StorageFailure. */
   open(metadata: SnapshotMetadata): Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
   /** Removes the files of snapshots older than `index`, at the pace if there is one. */
-  removeBefore(index: number, pace?: Pace): Promise<void>;
+  removeBefore(index: number, pace?: Throttle): Promise<void>;
 }
 
 /** What a snapshot lets the log do. */
@@ -71,7 +71,7 @@ const RETRY_REST_FACTOR = 20;
  */
 export class Snapshotter {
   readonly #clock: Clock;
-  readonly #pace: Pace;
+  readonly #pace: Throttle;
   readonly #log: Log;
   readonly #store: SnapshotStore;
   readonly #wal: SnapshotLog;
@@ -119,7 +119,7 @@ export class Snapshotter {
     this.#clock = options.clock;
     this.#pace = {
       clock: options.clock,
-      isHurried: () => this.#isStopped || this.#isPaused || this.#logBytesSince >= this.#logBytesMax / 2,
+      isUrgent: () => this.#isStopped || this.#isPaused || this.#logBytesSince >= this.#logBytesMax / 2,
     };
     this.#log = options.log;
     this.#store = options.store;
@@ -151,7 +151,7 @@ export class Snapshotter {
     const isLong = this.#entriesSince >= this.#entriesMin || this.#logBytesSince >= this.#appliedLogBytesMax;
     if (!isLong || this.#clock.nowMs() < this.#retryAtMs) return;
     // Not within apply: the entries of this batch are answered first.
-    this.#run(() => turnEnd(this.#clock).then(() => this.#take()));
+    this.#run(() => yieldToEventLoop(this.#clock).then(() => this.#take()));
   }
 
   /** Work in the background, one after the other. */
@@ -269,11 +269,11 @@ export class Snapshotter {
   }
 
   /** After each chunk a rest, unless somebody waits for the end. */
-  async *#unhurried(chunks: EventualItems<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async *#unhurried(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#clock.nowMs();
     for await (const chunk of chunks) {
       yield chunk;
-      await rest(this.#pace, fromMs, CHUNK_REST_FACTOR, CHUNK_REST_MS_MAX);
+      await pauseAfterWork(this.#pace, fromMs, CHUNK_REST_FACTOR, CHUNK_REST_MS_MAX);
       fromMs = this.#clock.nowMs();
     }
   }

@@ -1,5 +1,5 @@
 import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
-import { type Clock, type Timer, turnEnd } from "../../../lib/clock.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { createDigest } from "../../../lib/hash/sha256.ts";
 import type { Message } from "../../raft/index.ts";
 import type { StateSnapshot } from "../../state/index.ts";
@@ -181,7 +181,7 @@ export class SnapshotSender {
   async #write(frame: Buffer): Promise<void> {
     const { clock, limits, onSent } = this.#options;
     // Yield to the event loop after every chunk, so that requests are served during the transfer.
-    await turnEnd(clock);
+    await yieldToEventLoop(clock);
     this.#throwIfOver();
     if (this.#status !== undefined) return;
     this.#isDrained = this.#request?.write(frame) ?? false;

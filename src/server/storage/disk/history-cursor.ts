@@ -1,4 +1,4 @@
-import type { Eventual } from "../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator } from "./database.ts";
@@ -38,7 +38,7 @@ export class HistoryCursor implements RecordCursor {
     this.#after = { modRevision: fromRevision, sub: -1 };
   }
 
-  next(countMax: number): Eventual<readonly VersionedRecord[]> {
+  next(countMax: number): MaybePromise<readonly VersionedRecord[]> {
     if (this.#after.modRevision > this.#toRevision) return [];
     const end = this.#history.end();
     // Whoever reads here expects promises: what is thrown at once nobody would catch.

@@ -1,6 +1,6 @@
 import { assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import type { Eventual } from "../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import {
@@ -435,7 +435,7 @@ export class DiskContent {
     { key, revision }: KeyWant,
     value: Buffer | undefined,
     isNow: boolean,
-  ): Eventual<VersionedRecord | undefined> {
+  ): MaybePromise<VersionedRecord | undefined> {
     const record = value === undefined ? undefined : decodeNewest(key, value);
     if (record !== undefined && record.modRevision <= (revision ?? moment.revision)) {
       if (isNow && revision === undefined) this.#cache.set(record);

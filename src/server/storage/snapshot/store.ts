@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import type { Pace } from "../../../lib/async/throttle.ts";
+import type { Throttle } from "../../../lib/async/throttle.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
 import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
 import { errorCode, type Fs } from "../../../lib/fs/fs.ts";
@@ -84,7 +84,7 @@ export class FileSnapshotStore {
   }
 
   /** Removes the files of snapshots older than `index`, at the pace if there is one. Rejects with StorageFailure. */
-  removeBefore(index: number, pace?: Pace): Promise<void> {
+  removeBefore(index: number, pace?: Throttle): Promise<void> {
     return this.#remove((snapshotIndex) => snapshotIndex < index, pace);
   }
 
@@ -98,7 +98,7 @@ export class FileSnapshotStore {
 
   async #remove(
     isUnwanted: (index: number, term: number, isDraft: boolean) => boolean,
-    pace?: Pace,
+    pace?: Throttle,
   ): Promise<void> {
     const { fs, directory } = this.#options;
     try {

@@ -1,6 +1,6 @@
 import { AssertionError, assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import type { Pace } from "../../../lib/async/throttle.ts";
+import type { Throttle } from "../../../lib/async/throttle.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
 import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
@@ -362,7 +362,7 @@ export class Wal {
         while (this.#marks[0] !== undefined && this.#marks[0].segmentSequence <= sequence)
           this.#marks.shift();
       }
-      const pace: Pace = { clock, isHurried: () => this.#isClosed };
+      const pace: Throttle = { clock, isUrgent: () => this.#isClosed };
       for (const path of retired) await freeInSteps(fs, path, pace);
     } catch (error) {
       this.#fail(error);

@@ -1,29 +1,29 @@
 import assert from "node:assert/strict";
-import { ByteBudget } from "../../../../src/lib/async/byte-semaphore.ts";
+import { ByteSemaphore } from "../../../../src/lib/async/byte-semaphore.ts";
 
 describe("A budget of bytes", () => {
   it("is given in the order of asking, and never more of it than there is", async () => {
-    const budget = new ByteBudget(100);
+    const budget = new ByteSemaphore(100);
     const given: string[] = [];
-    const take = (name: string, bytes: number) => void budget.take(bytes).then(() => given.push(name));
+    const take = (name: string, bytes: number) => void budget.acquire(bytes).then(() => given.push(name));
     const settled = () => new Promise((resolve) => setImmediate(resolve));
     take("a", 60);
     take("b", 60);
     take("c", 10);
     await settled();
     assert.deepEqual(given, ["a"]);
-    budget.give(30);
+    budget.release(30);
     await settled();
     assert.deepEqual(given, ["a", "b", "c"]);
-    assert.equal(budget.takenBytes, 100);
+    assert.equal(budget.acquiredBytes, 100);
   });
 
   it("lets one alone have more than all of it", async () => {
-    const budget = new ByteBudget(100);
-    await budget.take(500);
-    const next = budget.take(1);
-    budget.give(500);
+    const budget = new ByteSemaphore(100);
+    await budget.acquire(500);
+    const next = budget.acquire(1);
+    budget.release(500);
     await next;
-    assert.equal(budget.takenBytes, 1);
+    assert.equal(budget.acquiredBytes, 1);
   });
 });

@@ -4,7 +4,7 @@ import { Pending } from "../../../../src/lib/async/pending.ts";
 /** Listens, and gives what was heard. */
 function heardOf<T>(pending: Pending<T>): unknown[] {
   const heard: unknown[] = [];
-  pending.listen({ answer: (value) => heard.push(value), fail: (error) => heard.push(error) });
+  pending.listen({ onValue: (value) => heard.push(value), onError: (error) => heard.push(error) });
   return heard;
 }
 
@@ -14,8 +14,8 @@ describe("Pending", () => {
     for (const isEarly of [false, true]) {
       const [answered, failed] = [new Pending<number>(), new Pending<number>()];
       const end = (): void => {
-        answered.settle(7);
-        failed.abandon(error);
+        answered.resolve(7);
+        failed.reject(error);
       };
       if (isEarly) end();
       const heard = [heardOf(answered), heardOf(failed)];
@@ -30,9 +30,9 @@ describe("Pending", () => {
   it("counts only its first end", () => {
     const pending = new Pending<number>();
     const heard = heardOf(pending);
-    pending.settle(1);
-    pending.settle(2);
-    pending.abandon(new Error("late"));
+    pending.resolve(1);
+    pending.resolve(2);
+    pending.reject(new Error("late"));
     assert.deepEqual(heard, [1]);
   });
 
@@ -45,9 +45,9 @@ describe("Pending", () => {
   it("gives what its conversion makes of the value, before and after that is there", () => {
     for (const isEarly of [false, true]) {
       const pending = new Pending<number>();
-      if (isEarly) pending.settle(7);
+      if (isEarly) pending.resolve(7);
       const heard = heardOf(pending.map((value) => `${value}`));
-      pending.settle(7);
+      pending.resolve(7);
       assert.deepEqual(heard, ["7"]);
     }
   });
@@ -59,20 +59,20 @@ describe("Pending", () => {
     };
     const pending = new Pending<number>();
     const heard = heardOf(pending.map(refuse));
-    pending.settle(7);
+    pending.resolve(7);
     assert.deepEqual(heard, [error]);
     const other = new Error("refused");
     const abandoned = new Pending<number>();
     const alsoHeard = heardOf(abandoned.map(refuse));
-    abandoned.abandon(other);
+    abandoned.reject(other);
     assert.deepEqual(alsoHeard, [other]);
   });
 
   it("can be awaited, and an error that nobody listens to disturbs nobody", async () => {
     const [answered, failed] = [new Pending<number>(), new Pending<number>()];
-    setImmediate(() => answered.settle(7));
+    setImmediate(() => answered.resolve(7));
     assert.equal(await answered, 7);
-    failed.abandon(new Error("no"));
+    failed.reject(new Error("no"));
     await new Promise((resolve) => setImmediate(resolve));
     await assert.rejects(failed.promise(), /no/);
   });

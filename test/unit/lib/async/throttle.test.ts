@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { rest } from "../../../../src/lib/async/throttle.ts";
+import { pauseAfterWork } from "../../../../src/lib/async/throttle.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 
 /** How long the rest after 5 ms of work is, by its factor and limit. */
@@ -7,7 +7,7 @@ async function restMs(factor: number, restMsMax?: number, isHurried = false): Pr
   const clock = new SimClock();
   clock.advance(5);
   let isOver = false;
-  void rest({ clock, isHurried: () => isHurried }, 0, factor, restMsMax).then(() => {
+  void pauseAfterWork({ clock, isUrgent: () => isHurried }, 0, factor, restMsMax).then(() => {
     isOver = true;
   });
   for (let ms = 0; ; ms++) {
@@ -25,6 +25,6 @@ describe("A rest", () => {
   it("is left out when somebody waits for the end, and where the work took no time", async () => {
     assert.equal(await restMs(4, undefined, true), 0);
     const clock = new SimClock();
-    await rest({ clock, isHurried: () => false }, clock.nowMs(), 4);
+    await pauseAfterWork({ clock, isUrgent: () => false }, clock.nowMs(), 4);
   });
 });

@@ -61,7 +61,7 @@ describe("Files that nothing needs any more", () => {
       return file;
     };
     let isHurried = false;
-    const freed = freeInSteps(fs, "/a", { clock, isHurried: () => isHurried });
+    const freed = freeInSteps(fs, "/a", { clock, isUrgent: () => isHurried });
     const stepsAfter = async (ms: number): Promise<number> => {
       clock.advance(ms);
       for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { type errorTable, RequestError } from "../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import {
   type CallContext,
   createMethodTable,
@@ -27,7 +27,7 @@ export const tableOptions: MethodTableOptions & OperationsOptions = {
     isCertificateUser: false,
   },
   clock: new SystemClock(),
-  log: silentLog,
+  log: silentLogger,
 };
 
 export class FakeContext implements CallContext {

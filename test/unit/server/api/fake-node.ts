@@ -5,9 +5,9 @@ import type {
   Member,
 } from "../../../../src/codec/index.ts";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
-import type { Eventual } from "../../../../src/lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../../src/lib/async/maybe-promise.ts";
 import { Pending } from "../../../../src/lib/async/pending.ts";
-import { atOnce } from "../../../../src/lib/async/time-slicing.ts";
+import { runSync } from "../../../../src/lib/async/time-slicing.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -116,8 +116,8 @@ export class FakeNode implements ServerNode {
   ): Pending<ApplyResults[K]> {
     const pending = new Pending<ApplyResults[K]>();
     this.propose<K>(command, caller, call).then(
-      (answer) => pending.settle(answer),
-      (error) => pending.abandon(error),
+      (answer) => pending.resolve(answer),
+      (error) => pending.reject(error),
     );
     return pending;
   }
@@ -221,7 +221,7 @@ export class FakeNode implements ServerNode {
   }
 
   async leases(): Promise<bigint[]> {
-    return atOnce(this.#leases.leases(this.#clock.nowMs()));
+    return runSync(this.#leases.leases(this.#clock.nowMs()));
   }
 
   get leaseCount(): number {
@@ -261,7 +261,7 @@ export class FakeNode implements ServerNode {
     return command.kind === "txn" ? wantsOfTxn(command.request, { compactRevision }) : [];
   }
 
-  #apply(command: Command): Eventual<ApplyResults[keyof ApplyResults]> {
+  #apply(command: Command): MaybePromise<ApplyResults[keyof ApplyResults]> {
     const isFull = this.activeAlarms.some((alarm) => alarm.alarm === alarmType.noSpace);
     const header = () => ({ clusterId: 0n, memberId: 0n, revision: this.kv.currentRevision, raftTerm: 0 });
     switch (command.kind) {

@@ -13,7 +13,7 @@ import {
 } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
 import { createKeyOperations } from "../../../../src/server/api/http/keys/key-operations.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
@@ -129,7 +129,7 @@ describe("The API over a store that must read from disk", () => {
       checkRan: (_kind: string, name: string, passed: boolean) => checks.push(`${name} ${passed}`),
     };
     const answer = { setHeader() {}, end() {} } as never;
-    await createHealthChecks(node, observer, silentLog).serveRoot("readyz", new URLSearchParams(), answer);
+    await createHealthChecks(node, observer, silentLogger).serveRoot("readyz", new URLSearchParams(), answer);
     assert.deepEqual(checks, [
       "data_corruption true",
       "serializable_read true",

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { StreamLimit, streamsMaxOf, streamWeightOf } from "../../../../src/server/api/stream-limit.ts";
 import { startServer } from "../../../../src/server/server.ts";
 import { ServerWorld } from "../server-fixture.ts";
@@ -12,7 +12,7 @@ describe("StreamLimit", () => {
   let limit: StreamLimit;
   let evicted: string[];
   beforeEach(() => {
-    limit = new StreamLimit(32, new SystemClock(), silentLog);
+    limit = new StreamLimit(32, new SystemClock(), silentLogger);
     evicted = [];
   });
 

@@ -7,7 +7,7 @@ import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { readWhole } from "../../../../src/lib/fs/file-operations.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { takeOver } from "../../../../src/server/backup/index.ts";
 import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
@@ -87,10 +87,10 @@ describe("A data directory that etcdutl has restored", function () {
 
   /** As a server begins. */
   async function open(fs: SimFs) {
-    if (await DataDir.holdsEtcd(fs, path)) await takeOver({ fs, log: silentLog, path, engine: "memory" });
+    if (await DataDir.holdsEtcd(fs, path)) await takeOver({ fs, log: silentLogger, path, engine: "memory" });
     const state = createState();
     const storage = await openMemberStorage({
-      ...{ fs, path, engine: "memory", clock: new SimClock(), log: silentLog, segmentBytes: 16_384 },
+      ...{ fs, path, engine: "memory", clock: new SimClock(), log: silentLogger, segmentBytes: 16_384 },
       identify: () => Promise.reject(new Error("it would begin empty")),
       openState: async () => inMemory(state),
       onSync: () => {},
@@ -165,7 +165,7 @@ describe("A data directory that etcdutl has restored", function () {
     const files = filesOf(restore());
     for (const sizeBytes of [0, 8]) {
       const fs = await diskWith({ ...files, "member/wal/0.tmp": Buffer.alloc(sizeBytes) });
-      await takeOver({ fs, log: silentLog, path, engine: "memory" });
+      await takeOver({ fs, log: silentLogger, path, engine: "memory" });
       assert.equal(await DataDir.holdsEtcd(fs, path), false);
     }
   });
@@ -234,7 +234,7 @@ describe("A data directory that etcdutl has restored", function () {
         20_000,
         () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
       );
-      const options = { fs: new NodeFs(), log: silentLog, path: dataDir, engine: "memory" } as const;
+      const options = { fs: new NodeFs(), log: silentLogger, path: dataDir, engine: "memory" } as const;
       await assert.rejects(takeOver(options), saying(/an etcd runs on it/));
     } finally {
       await etcd.kill();

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { lstatSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { backupOfStopped, readStoppedMember } from "../../../../src/server/backup/offline-backup.ts";
 import { inspectBackup } from "../../../../src/server/backup/reader.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
@@ -39,7 +39,7 @@ describe("A backup of a member that does not run", () => {
       assert.equal(storage.opened.hardState.commit, 4);
       assert.ok(storage.state.appliedIndex <= 4, "what may not be committed is not in the database");
       await replayLog({
-        ...{ state: storage.state, clock: world.clock, log: silentLog },
+        ...{ state: storage.state, clock: world.clock, log: silentLogger },
         entries: storage.opened.entries.slice(0, 4),
       });
       assert.equal(storage.state.store.currentRevision, 2);

@@ -4,7 +4,7 @@ import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { BackupFile } from "../../../../src/server/backup/backup-file.ts";
@@ -61,7 +61,7 @@ async function opened(fs: SimFs) {
     engine: "memory",
     openState: async () => inMemory(state),
     clock: new SimClock(),
-    log: silentLog,
+    log: silentLogger,
     segmentBytes: 16_384,
     onSync: () => {},
     onFailure: () => {},
@@ -378,7 +378,7 @@ describe("A restored member", function () {
     await assert.rejects(restore(served, backup), usage(/not empty/));
     assert.equal(served.operations, before);
     const locked = new SimFs({ seed: 1 });
-    const directory = await DataDir.open(locked, path, silentLog);
+    const directory = await DataDir.open(locked, path, silentLogger);
     await assert.rejects(restore(locked, backup), usage(/in use by process/));
     assert.deepEqual(await locked.readDirectory(path), []);
     await directory.close();
@@ -496,7 +496,7 @@ describe("A restored member", function () {
           await storage.close();
           continue;
         }
-        const found = await DataDir.open(survivor, path, silentLog).catch((error: unknown) => error);
+        const found = await DataDir.open(survivor, path, silentLogger).catch((error: unknown) => error);
         if (found instanceof DataDir) assert.equal(found.identity, undefined);
         else {
           usage(/a restore into the data directory \/restored did not end/)(found);

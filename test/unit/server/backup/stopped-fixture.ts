@@ -1,6 +1,6 @@
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import type { MemberState, MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import {
@@ -48,7 +48,7 @@ export class StoppedWorld {
       engine: this.database === undefined ? "memory" : "rocksdb",
       openState: () => this.openState(),
       clock: this.clock,
-      log: silentLog,
+      log: silentLogger,
       segmentBytes: 16_384,
       onSync: () => {},
       onFailure: this.failure.resolve,

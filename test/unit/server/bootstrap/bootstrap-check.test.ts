@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SystemClock, type Timer } from "../../../../src/lib/clock.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { BootstrapCheck } from "../../../../src/server/bootstrap/bootstrap-check.ts";
 import { newClusterOf, type RemoteCluster } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { defaultClusterToken, type InitialMembers } from "../../../../src/server/config/index.ts";
@@ -33,7 +33,7 @@ describe("A member without data that finds an old cluster", () => {
       if (answer === undefined) throw new Error("connection refused");
       return answer;
     });
-    return { cluster, context: { clock, log: silentLog } };
+    return { cluster, context: { clock, log: silentLogger } };
   }
 
   it("goes on when every other one has been begun anew: silence is not enough", async () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import type { ClusterStart } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openByFlags } from "../../../../src/server/bootstrap/first-start.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
@@ -15,7 +15,7 @@ const flagged: MemberIdentity = { clusterId: 0xc2n, memberId: 0x52n };
 
 const openIn = (fs: SimFs) => (identify: () => Promise<MemberIdentity>) =>
   openMemberStorage({
-    ...{ fs, identify, path: "/data", engine: "memory", clock: new SimClock(), log: silentLog },
+    ...{ fs, identify, path: "/data", engine: "memory", clock: new SimClock(), log: silentLogger },
     openState: async () => inMemory(createState()),
     ...{ segmentBytes: 16_384, onSync: () => {}, onFailure: () => {} },
   });

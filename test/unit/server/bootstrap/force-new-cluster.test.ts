@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import type { FetchMembers } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { forceNewCluster, type RecoveredLog } from "../../../../src/server/bootstrap/force-new-cluster.ts";
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
@@ -19,7 +19,7 @@ function force(
   const { isForced = true, fetchMembers = nobody } = options;
   const { clock } = world;
   const failure = world.failure.promise;
-  return forceNewCluster({ isForced, storage, fetchMembers, failure, clock, log: silentLog });
+  return forceNewCluster({ isForced, storage, fetchMembers, failure, clock, log: silentLogger });
 }
 
 const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list().map(({ id }) => id);
@@ -62,7 +62,7 @@ describe("A member that is forced to go on alone", () => {
       const storage = await world.open();
       const { entries, hardState } = storage.opened;
       found.add(`${entries.length} ${hardState.commit}`);
-      await replayLog({ state: storage.state, entries, clock: world.clock, log: silentLog });
+      await replayLog({ state: storage.state, entries, clock: world.clock, log: silentLogger });
       assert.deepEqual(membersOf(storage), entries.length === 7 ? [self] : [self, ...others]);
       await storage.close();
     }

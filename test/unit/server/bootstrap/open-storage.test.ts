@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
-import { type Log, silentLog } from "../../../../src/lib/logger.ts";
+import { type Log, silentLogger } from "../../../../src/lib/logger.ts";
 import {
   type MemberState,
   type MemberStorage,
@@ -36,7 +36,7 @@ function open(
     engine: "memory",
     openState: options.openState ?? (async () => inMemory(options.state ?? createState())),
     clock: options.clock ?? new SimClock(),
-    log: options.log ?? silentLog,
+    log: options.log ?? silentLogger,
     segmentBytes: 16_384,
     onSync: () => {},
     onFailure: options.onFailure ?? (() => {}),
@@ -136,7 +136,7 @@ describe("The storage of a member", () => {
 
   it("says in etcd's words that it loads a snapshot, and only where it does", async () => {
     const said: string[] = [];
-    const log = { ...silentLog, info: (message: string) => void said.push(message) };
+    const log = { ...silentLogger, info: (message: string) => void said.push(message) };
     const isSaid = (): boolean => said.includes("Recovering from snapshot backend");
     const fs = new SimFs({ seed: 1 });
     await (await open(fs, { log })).close();

@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FailpointConfig } from "../../../../src/server/config/index.ts";
 import { openFailpoints } from "../../../../src/server/failpoints/open.ts";
 import { freePorts } from "../../../support/harness/index.ts";
 
-const open = (config: FailpointConfig) => openFailpoints(config, new SystemClock(), createPrng(1), silentLog);
+const open = (config: FailpointConfig) =>
+  openFailpoints(config, new SystemClock(), createPrng(1), silentLogger);
 
 describe("The port of failpoints", () => {
   it("speaks gofail's HTTP: lists, tells, sets and removes", async () => {

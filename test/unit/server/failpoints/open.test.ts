@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { type LogFields, silentLog } from "../../../../src/lib/logger.ts";
+import { type LogFields, silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FailpointConfig } from "../../../../src/server/config/index.ts";
 import { openFailpoints } from "../../../../src/server/failpoints/open.ts";
 
 const warnings: unknown[] = [];
-const log = { ...silentLog, warn: (_message: string, fields?: LogFields) => void warnings.push(fields) };
+const log = { ...silentLogger, warn: (_message: string, fields?: LogFields) => void warnings.push(fields) };
 const open = (config: FailpointConfig) => openFailpoints(config, new SystemClock(), createPrng(1), log);
 
 describe("Failpoints without a port", () => {

@@ -1,6 +1,6 @@
 import { strict as assert } from "node:assert";
 import fc from "fast-check";
-import { atOnce } from "../../../../src/lib/async/time-slicing.ts";
+import { runSync } from "../../../../src/lib/async/time-slicing.ts";
 import { idsInOrder } from "../../../../src/server/lease/lease-order.ts";
 
 const remainingMs = ({ leftMs }: { readonly leftMs: number }): number => leftMs;
@@ -14,7 +14,7 @@ describe("Leases in the order of what they have left", () => {
           leftMs: (i * step) % 1_000,
         }));
         const expected = [...leases].sort((left, right) => left.leftMs - right.leftMs).map(({ id }) => id);
-        assert.deepEqual(atOnce(idsInOrder(leases, remainingMs)), expected);
+        assert.deepEqual(runSync(idsInOrder(leases, remainingMs)), expected);
       }),
       { numRuns: 20 },
     );

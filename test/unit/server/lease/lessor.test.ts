@@ -1,5 +1,5 @@
 import { strict as assert } from "node:assert";
-import { atOnce } from "../../../../src/lib/async/time-slicing.ts";
+import { runSync } from "../../../../src/lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
@@ -61,7 +61,7 @@ describe("Lessor: replicated state", () => {
     const ids = [-1n, -(2n ** 63n), 2n ** 63n - 1n];
     for (const id of ids) lessor.grant(id, 5, 0);
     lessor.attach(ids[1]!, key("a"));
-    assert.deepEqual(atOnce(lessor.leases(0)), ids);
+    assert.deepEqual(runSync(lessor.leases(0)), ids);
     assert.deepEqual([...lessor.keysOf(ids[1]!)!], ["a"]);
     lessor.revoke(ids[1]!);
     assert.equal(lessor.has(ids[1]!), false);
@@ -108,7 +108,7 @@ describe("Lessor: replicated state", () => {
     assert.deepEqual(follower.timeToLive(1n, 0, false), { ttlSeconds: 5, grantedTtlSeconds: 10, keys: [] });
     assert.equal(follower.timeToLive(2n, 0, false)?.ttlSeconds, 5);
     assert.equal(follower.timeToLive(3n, 0, false), undefined);
-    assert.deepEqual(atOnce(follower.leases(0)), [2n, 1n]);
+    assert.deepEqual(runSync(follower.leases(0)), [2n, 1n]);
     assert.equal(follower.nextWakeMs(), undefined);
     assert.equal(follower.isPrimary, false);
   });
@@ -159,7 +159,7 @@ describe("Lessor: expiry on the leader", () => {
     const lessor = new Lessor();
     promote(lessor, 0);
     for (let i = 1; i <= 5; i++) lessor.grant(BigInt(i), 6 - i, 0);
-    assert.deepEqual(atOnce(lessor.leases(0)), [5n, 4n, 3n, 2n, 1n]);
+    assert.deepEqual(runSync(lessor.leases(0)), [5n, 4n, 3n, 2n, 1n]);
     assert.deepEqual(lessor.dueForRevoke(10_000, 2), [5n, 4n]);
     assert.deepEqual(lessor.dueForRevoke(10_000, 9), [3n, 2n, 1n]);
   });

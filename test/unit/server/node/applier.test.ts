@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { Applier } from "../../../../src/server/node/applier.ts";
 import {
   type ConfChange,
@@ -33,7 +33,7 @@ function setUp() {
   const applier = new Applier({
     state,
     clock: new SimClock(),
-    log: silentLog,
+    log: silentLogger,
     run,
     slowMs: 1_000,
     observer: undefined,

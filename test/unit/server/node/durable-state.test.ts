@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { DurableState } from "../../../../src/server/node/durable-state.ts";
@@ -189,7 +189,7 @@ describe("A member that was alone", () => {
       if (/starting a new election/.test(message)) electionsMs.push(clock.nowMs());
     };
     // Two voters, of which one never begins: this start does not end.
-    const options = { log: { ...silentLog, info }, isPreVote: false, isElectionTickAdvanced: false };
+    const options = { log: { ...silentLogger, info }, isPreVote: false, isElectionTickAdvanced: false };
     const starting = startMember(fs, clock, 3, options, database);
     let hasStarted = false;
     const started = (): void => {

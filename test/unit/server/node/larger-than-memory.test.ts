@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { TxnRequest, TxnResponse } from "../../../../src/codec/index.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { Lessor } from "../../../../src/server/lease/index.ts";
 import { Store } from "../../../../src/server/mvcc/index.ts";
 import { Applier } from "../../../../src/server/node/applier.ts";
@@ -41,7 +41,7 @@ async function setUp() {
   const applier = new Applier({
     state,
     clock: new SimClock(),
-    log: silentLog,
+    log: silentLogger,
     run,
     slowMs: 1_000,
     observer: undefined,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { type Entry, entryType } from "../../../../src/server/raft/index.ts";
 import { encodeCommand } from "../../../../src/server/state/index.ts";
@@ -16,7 +16,7 @@ const entries = Array.from({ length: 2_500 }, (_, i): Entry => {
 describe("A log that is replayed without a member", () => {
   it("brings the state from where it stands to its end, each entry once", async () => {
     const state = createState();
-    const options = { state, clock: new SimClock(), log: silentLog };
+    const options = { state, clock: new SimClock(), log: silentLogger };
     await replayLog({ ...options, entries: entries.slice(0, 10) });
     assert.deepEqual([state.appliedIndex, state.store.currentRevision], [10, 11]);
     await replayLog({ ...options, entries });

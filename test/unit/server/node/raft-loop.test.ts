@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { Consensus, type LogWriter } from "../../../../src/server/node/raft-loop.ts";
 import {
@@ -65,7 +65,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
       applyBytesMax: 1_000_000,
       uncommittedBytesMax: 1_000_000,
       prng: createPrng(1),
-      log: silentLog,
+      log: silentLogger,
     });
   const applied: Entry[] = [];
   const reads: ReadState[] = [];

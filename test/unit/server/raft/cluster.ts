@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { asV2, confChangeOf } from "../../../../src/server/raft/confchange/conf-change.ts";
 import {
@@ -81,7 +81,7 @@ export class TestMember {
       applyBytesMax: 1_000_000,
       uncommittedBytesMax: 1_000_000,
       prng: createPrng(Number(this.id) * 1_000 + entries.length),
-      log: silentLog,
+      log: silentLogger,
       ...this.#config,
     });
   }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
   createRaftLogger,
@@ -22,7 +22,7 @@ function start(config: Partial<RaftConfig>): RawNode {
     applyBytesMax: 1_000,
     uncommittedBytesMax: 1_000,
     prng: createPrng(1),
-    log: silentLog,
+    log: silentLogger,
     ...config,
   });
 }

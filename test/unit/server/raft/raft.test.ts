@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
   confChangeType,
@@ -36,7 +36,7 @@ function setUp(config: Partial<RaftConfig> = {}) {
     applyBytesMax: 1_000_000,
     uncommittedBytesMax: 1_000_000,
     prng: createPrng(1),
-    log: silentLog,
+    log: silentLogger,
     logger: { debug: note, detail: note, info: note, warn: note, error: note },
     ...config,
   });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
   confChangeType,
@@ -47,7 +47,7 @@ class Caller {
       applyBytesMax: options.applyBytesMax ?? 1_000_000,
       uncommittedBytesMax: options.uncommittedBytesMax ?? 1_000_000,
       prng: createPrng(1),
-      log: silentLog,
+      log: silentLogger,
     });
   }
 

@@ -13,7 +13,7 @@ import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { rpcTable } from "../../../../src/server/api/index.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
@@ -46,11 +46,11 @@ describe("The listeners of a server", () => {
         node,
         config,
         metrics,
-        tls: (await openMemberTls(config, fs, clock, silentLog)).client,
+        tls: (await openMemberTls(config, fs, clock, silentLogger)).client,
         tracer: undefined,
         fs,
         clock,
-        log: silentLog,
+        log: silentLogger,
       });
       open.push({ listeners, metrics, node });
       return listeners;

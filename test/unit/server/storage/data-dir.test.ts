@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { silentLog } from "../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import {
   createWal,
   DataDir,
@@ -19,7 +19,7 @@ import { identity, logWorld, salt } from "./wal/wal-fixture.ts";
 const path = "/var/store";
 
 async function initialized(fs = new SimFs({ seed: 1 })): Promise<SimFs> {
-  const directory = await DataDir.open(fs, path, silentLog);
+  const directory = await DataDir.open(fs, path, silentLogger);
   await directory.initialize(identity, "memory", populate(fs));
   await directory.close();
   return fs;
@@ -32,13 +32,13 @@ function populate(fs: SimFs): (paths: MemberPaths) => Promise<void> {
 describe("The data directory", () => {
   it("is nobody's when new, then the member's for good", async () => {
     const fs = new SimFs({ seed: 1 });
-    const fresh = await DataDir.open(fs, path, silentLog);
+    const fresh = await DataDir.open(fs, path, silentLogger);
     assert.equal(fresh.identity, undefined);
     await fresh.initialize(identity, "memory", populate(fs));
     assert.deepEqual(fresh.identity, identity);
     await assert.rejects(fresh.initialize(identity, "memory", populate(fs)), /belongs to a member already/);
     await fresh.close();
-    const again = await DataDir.open(fs.reboot("dropped", { seed: 2 }), path, silentLog);
+    const again = await DataDir.open(fs.reboot("dropped", { seed: 2 }), path, silentLogger);
     assert.deepEqual(again.identity, identity);
     assert.deepEqual(again.paths, {
       wal: `${path}/member/wal`,
@@ -55,18 +55,18 @@ describe("The data directory", () => {
     const draft = `${path}/member/snap/0000000000000009-f000000000000000.snap.tmp`;
     const whole = `${path}/member/snap/0000000000000007-0000000000000001.snap`;
     for (const each of [draft, whole]) fs.place(each, Buffer.alloc(1_000));
-    const holder = await DataDir.open(fs, path, silentLog);
+    const holder = await DataDir.open(fs, path, silentLogger);
     fs.capacityBytes = 0;
     fs.capacityBytes = -(await fs.freeBytes());
-    await assert.rejects(DataDir.open(fs, path, silentLog), /in use by process/);
+    await assert.rejects(DataDir.open(fs, path, silentLogger), /in use by process/);
     assert.ok((await fs.stat(draft)) !== undefined, "a server is writing it");
     await holder.close();
-    await (await DataDir.open(fs, path, silentLog)).close();
+    await (await DataDir.open(fs, path, silentLogger)).close();
     assert.equal(await fs.stat(draft), undefined);
     assert.ok((await fs.stat(whole)) !== undefined);
     fs.capacityBytes -= 1_000;
     await assert.rejects(
-      DataDir.open(fs, path, silentLog),
+      DataDir.open(fs, path, silentLogger),
       (error) => error instanceof StorageFailure && /^The disk is full.*Free space/.test(error.hint),
     );
   });
@@ -75,7 +75,7 @@ describe("The data directory", () => {
     const fs = new SimFs({ seed: 1 });
     assert.equal(await DataDir.holdsMember(fs, path), false);
     assert.equal(await fs.stat(path), undefined);
-    const directory = await DataDir.open(fs, path, silentLog);
+    const directory = await DataDir.open(fs, path, silentLogger);
     assert.equal(await DataDir.holdsMember(fs, path), false);
     await directory.initialize(identity, "memory", populate(fs));
     assert.equal(await DataDir.holdsMember(fs, path), true);
@@ -100,10 +100,10 @@ describe("The data directory", () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member.restore/wal`);
     await assert.rejects(
-      DataDir.open(fs, path, silentLog),
+      DataDir.open(fs, path, silentLogger),
       (error) => error instanceof UsageError && /did not end/.test(error.message) && /again/.test(error.hint),
     );
-    const directory = await DataDir.open(fs, path, silentLog, "restore");
+    const directory = await DataDir.open(fs, path, silentLogger, "restore");
     assert.equal(await fs.stat(`${path}/member.restore`), undefined);
     const failing = directory.initialize(identity, "memory", () => Promise.reject(new Error("no more")));
     await assert.rejects(failing, /no more/);
@@ -113,23 +113,23 @@ describe("The data directory", () => {
     await directory.initialize(identity, "memory", populate(fs));
     await assert.rejects(directory.discard(), /belongs to a member/);
     await directory.close();
-    assert.deepEqual((await DataDir.open(fs, path, silentLog)).identity, identity);
+    assert.deepEqual((await DataDir.open(fs, path, silentLogger)).identity, identity);
   });
 
   it("is as new again once it is emptied, for another member too", async () => {
     const fs = new SimFs({ seed: 1 });
-    const directory = await DataDir.open(fs, path, silentLog);
+    const directory = await DataDir.open(fs, path, silentLogger);
     await directory.initialize(identity, "memory", populate(fs));
     await directory.empty();
     assert.deepEqual(await fs.readDirectory(path), []);
     await directory.close();
-    const again = await DataDir.open(fs, path, silentLog);
+    const again = await DataDir.open(fs, path, silentLogger);
     await again.initialize({ ...identity, memberId: 77n }, "memory", populate(fs));
     assert.equal(again.identity?.memberId, 77n);
   });
 
   it("has lost a member's name for good before any of its files goes, so that a power cut never leaves half of one", async () => {
-    const emptied = async (fs: SimFs): Promise<void> => (await DataDir.open(fs, path, silentLog)).empty();
+    const emptied = async (fs: SimFs): Promise<void> => (await DataDir.open(fs, path, silentLogger)).empty();
     const counted = (await initialized()).reboot("clean", { seed: 1 });
     await emptied(counted);
     const fs = (await initialized()).reboot("clean", { seed: 1, crashAt: counted.operations });
@@ -139,7 +139,7 @@ describe("The data directory", () => {
 
   it("is not emptied once another process has taken it", async () => {
     const fs = await initialized();
-    const directory = await DataDir.open(fs, path, silentLog);
+    const directory = await DataDir.open(fs, path, silentLogger);
     fs.takeLock(`${path}/lock`);
     await assert.rejects(directory.empty(), /another process has taken/);
     assert.ok(await DataDir.holdsMember(fs, path));
@@ -149,7 +149,7 @@ describe("The data directory", () => {
     for (const name of ["notes.txt", "snap/backup.snap", "wal/mine"]) {
       const fs = await initialized();
       fs.place(`${path}/member/${name}`, Buffer.from("x"));
-      const directory = await DataDir.open(fs, path, silentLog);
+      const directory = await DataDir.open(fs, path, silentLogger);
       await directory.empty();
       assert.deepEqual(fs.contentOf(`${path}/member/${name}`), Buffer.from("x"));
     }
@@ -163,13 +163,17 @@ describe("The data directory", () => {
         const fs = new SimFs({ seed: crashAt, crashAt });
         await Promise.race([initialized(fs), fs.crashed]);
         const survivor = fs.reboot(mode, { seed: crashAt });
-        const found = await DataDir.open(survivor, path, silentLog);
+        const found = await DataDir.open(survivor, path, silentLogger);
         if (found.identity === undefined) await found.initialize(identity, "memory", populate(survivor));
         assert.deepEqual(found.identity, identity);
         const { wal } = await openWal({ ...logWorld(survivor).options, directory: found.paths.wal });
         await wal.close();
         assert.deepEqual(await survivor.readDirectory(path), ["member"]);
-        const afterPowerLoss = await DataDir.open(survivor.reboot("dropped", { seed: 1 }), path, silentLog);
+        const afterPowerLoss = await DataDir.open(
+          survivor.reboot("dropped", { seed: 1 }),
+          path,
+          silentLogger,
+        );
         assert.deepEqual(afterPowerLoss.identity, identity, `crash at ${crashAt}, ${mode}`);
       }
     }
@@ -186,32 +190,32 @@ describe("The data directory", () => {
 
   it("serves one process at a time", async () => {
     const fs = new SimFs({ seed: 1 });
-    const first = await DataDir.open(fs, path, silentLog);
-    await assert.rejects(DataDir.open(fs, path, silentLog), (error) => {
+    const first = await DataDir.open(fs, path, silentLogger);
+    await assert.rejects(DataDir.open(fs, path, silentLogger), (error) => {
       assert.ok(error instanceof UsageError);
       assert.match(error.message, /in use by process \d+/);
       return error.hint !== "";
     });
     await first.close();
-    await (await DataDir.open(fs, path, silentLog)).close();
+    await (await DataDir.open(fs, path, silentLogger)).close();
   });
 
   it("of etcd is recognised and refused", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member/snap`);
     fs.place(`${path}/member/snap/db`, Buffer.alloc(10));
-    await assert.rejects(DataDir.open(fs, path, silentLog), (error) => {
+    await assert.rejects(DataDir.open(fs, path, silentLogger), (error) => {
       assert.ok(error instanceof UsageError);
       return /is a data directory of etcd/.test(error.message);
     });
     fs.place(`${path}/other`, Buffer.alloc(1));
-    await assert.rejects(DataDir.open(fs, path, silentLog), UsageError, "the lock was given back");
+    await assert.rejects(DataDir.open(fs, path, silentLogger), UsageError, "the lock was given back");
   });
 
   it("of a newer MetaStore is refused", async () => {
     const fs = await initialized();
     fs.place(`${path}/member/metadata`, Buffer.from('{"format":99,"shape":"unknown"}'));
-    await assert.rejects(DataDir.open(fs, path, silentLog), /format 99, this MetaStore reads up to \d/);
+    await assert.rejects(DataDir.open(fs, path, silentLogger), /format 99, this MetaStore reads up to \d/);
   });
 
   it("of a development build is rejected with instructions, and no file changes", async () => {
@@ -223,7 +227,7 @@ describe("The data directory", () => {
       );
       fs.place(`${path}/member/metadata.tmp`, Buffer.from("left by a crash"));
       fs.lock = () => assert.fail("taking the lock would modify the directory");
-      await assert.rejects(DataDir.open(fs, path, silentLog), {
+      await assert.rejects(DataDir.open(fs, path, silentLogger), {
         message: new RegExp(`has format ${format}, which only development builds`),
         hint: new RegExp(`snapshot save FILE --data-dir ${path}\\..*snapshot restore FILE`),
       });
@@ -233,7 +237,7 @@ describe("The data directory", () => {
 
   it("takes a newer format, in one step wherever a crash comes, and none that is older", async () => {
     const raised = async (fs: SimFs): Promise<SimFs> => {
-      const directory = await DataDir.open(fs, path, silentLog);
+      const directory = await DataDir.open(fs, path, silentLogger);
       await directory.raiseFormat(dataDirFormats.last + 1);
       await directory.raiseFormat(dataDirFormats.first);
       await directory.close();
@@ -248,7 +252,7 @@ describe("The data directory", () => {
       await Promise.race([raised(fs), fs.crashed]);
       const survivor = fs.reboot("dropped", { seed: crashAt });
       if (crashAt > operations) assert.equal(formatOf(survivor), dataDirFormats.last + 1);
-      const opening = DataDir.open(survivor, path, silentLog);
+      const opening = DataDir.open(survivor, path, silentLogger);
       if (formatOf(survivor) > dataDirFormats.last)
         await assert.rejects(opening, /this MetaStore reads up to/);
       else assert.deepEqual((await opening).identity, identity, `at ${crashAt}`);
@@ -262,24 +266,24 @@ describe("The data directory", () => {
       const copy = Buffer.from(metadata);
       copy[bit >> 3]! ^= 1 << (bit & 7);
       fs.place(`${path}/member/metadata`, copy);
-      await assert.rejects(DataDir.open(fs, path, silentLog), StorageFailure, `bit ${bit}: ${copy}`);
+      await assert.rejects(DataDir.open(fs, path, silentLogger), StorageFailure, `bit ${bit}: ${copy}`);
     }
     for (let length = 0; length < metadata.length - 1; length++) {
       fs.place(`${path}/member/metadata`, metadata.subarray(0, length));
-      await assert.rejects(DataDir.open(fs, path, silentLog), StorageFailure, `${length} bytes`);
+      await assert.rejects(DataDir.open(fs, path, silentLogger), StorageFailure, `${length} bytes`);
     }
     for (const text of ["null", "7", '{"format":4}', '{"format":4,"clusterId":"c1","memberId":"xyz"}']) {
       fs.place(`${path}/member/metadata`, Buffer.from(text));
-      await assert.rejects(DataDir.open(fs, path, silentLog), /is damaged/);
+      await assert.rejects(DataDir.open(fs, path, silentLogger), /is damaged/);
     }
     await fs.unlink(`${path}/member/metadata`);
-    await assert.rejects(DataDir.open(fs, path, silentLog), /metadata is missing/);
+    await assert.rejects(DataDir.open(fs, path, silentLogger), /metadata is missing/);
   });
 
   it("that is a file, or cannot be written, is refused with the cause", async () => {
     const fs = new SimFs({ seed: 1 });
     fs.place("/file", Buffer.alloc(1));
-    await assert.rejects(DataDir.open(fs, "/file/store", silentLog), StorageFailure);
+    await assert.rejects(DataDir.open(fs, "/file/store", silentLogger), StorageFailure);
   });
 
   it("is for its owner only, on the real file system too (CVE-2020-15113, etcd PR 11798)", async function () {
@@ -288,7 +292,7 @@ describe("The data directory", () => {
     try {
       const store = join(parent, "a", "b");
       const fs = new NodeFs();
-      const directory = await DataDir.open(fs, store, silentLog);
+      const directory = await DataDir.open(fs, store, silentLogger);
       const options = { ...logWorld(fs).options, ...identity };
       await directory.initialize(identity, "memory", ({ wal }) =>
         createWal({ ...options, directory: wal }, salt),
@@ -300,7 +304,7 @@ describe("The data directory", () => {
       chmodSync(member, 0o755);
       writeFileSync(join(member, "metadata.tmp"), "left behind");
       const warnings: string[] = [];
-      const again = await DataDir.open(fs, store, { ...silentLog, warn: (text) => warnings.push(text) });
+      const again = await DataDir.open(fs, store, { ...silentLogger, warn: (text) => warnings.push(text) });
       assert.equal(statSync(member).mode & 0o777, 0o700);
       assert.equal(warnings.length, 1);
       assert.equal(await fs.stat(join(member, "metadata.tmp")), undefined);

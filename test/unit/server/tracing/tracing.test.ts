@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
-import { type LogFields, silentLog } from "../../../../src/lib/logger.ts";
+import { type LogFields, silentLogger } from "../../../../src/lib/logger.ts";
 import { openTracing, tracingPackages } from "../../../../src/server/tracing/tracing.ts";
 import { startFakeServer, stopFakeServers } from "../../client/fake-server.ts";
 
@@ -27,7 +27,7 @@ async function exported(
     },
   });
   const config = { address, serviceName: "store", instanceId: "n1", samplesPerMillion };
-  const tracing = await openTracing(config, new SystemClock(), silentLog);
+  const tracing = await openTracing(config, new SystemClock(), silentLogger);
   const metadata = new Map(traceparent === undefined ? [] : [["traceparent", traceparent]]);
   const context = {
     metadata,
@@ -74,7 +74,7 @@ describe("Tracing", () => {
       const warnings: LogFields[] = [];
       const warn = (message: string, fields: LogFields = {}): void =>
         void warnings.push({ message, ...fields });
-      const tracing = await openTracing(config, new SystemClock(), { ...silentLog, warn });
+      const tracing = await openTracing(config, new SystemClock(), { ...silentLogger, warn });
       const unknown = { metadata: new Map(), timeoutMs: undefined, peer: "" };
       const context = { ...unknown, onCancel: () => {}, isCancelled: false, isAbandoned: false };
       tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(grpcCode.ok);

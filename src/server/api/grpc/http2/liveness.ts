@@ -1,4 +1,4 @@
-import { afterSilence, type Clock, type Timer } from "../../../../lib/clock.ts";
+import { afterIdleTimeout, type Clock, type Timer } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /** Whether the peer of a connection is there, and takes what waits for it; asked at every sweep of the connections. */
@@ -34,7 +34,7 @@ export class PeerLiveness {
     const wasSilent = !this.#hasRead;
     this.#hasRead = false;
     if (!wasSilent || this.#answerTimer !== undefined) return false;
-    this.#answerTimer = afterSilence(this.#clock, this.#answerMsMax, this.#onSilent);
+    this.#answerTimer = afterIdleTimeout(this.#clock, this.#answerMsMax, this.#onSilent);
     return true;
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, turnEnd } from "../../../../lib/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 
 /** For what takes a millisecond or several: each piece has a turn of the event loop in which there is no other of its kind. */
 export class OwnTurns {
@@ -6,7 +6,7 @@ export class OwnTurns {
 
   /** Resolves in the turn. */
   next(clock: Clock): Promise<void> {
-    this.#last = this.#last.then(() => turnEnd(clock));
+    this.#last = this.#last.then(() => yieldToEventLoop(clock));
     return this.#last;
   }
 }

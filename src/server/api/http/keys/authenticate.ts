@@ -1,5 +1,5 @@
 import type { IncomingMessage } from "node:http";
-import { andThen, type Eventual } from "../../../../lib/async/maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import type { AuditEntry } from "../../dispatch/audit-entry.ts";
 import type { Operations } from "../../operations.ts";
@@ -9,7 +9,7 @@ import { markAuthenticated } from "../request-limit.ts";
 import { createKeyOperations, type KeyOperations } from "./key-operations.ts";
 
 /** The operations for who sends the request. Rejects as Credentials.authenticate for a wrong password. */
-export type KeyOperationsOf = (request: IncomingMessage, audit?: AuditEntry) => Eventual<KeyOperations>;
+export type KeyOperationsOf = (request: IncomingMessage, audit?: AuditEntry) => MaybePromise<KeyOperations>;
 
 /** Tells callers by their Authorization: a token of the etcd API, or the name and password of a user (Basic). */
 export function keyOperationsOf(operations: Operations, clock: Clock): KeyOperationsOf {

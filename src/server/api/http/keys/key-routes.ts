@@ -12,7 +12,7 @@ import {
 } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
-import { silentLog } from "../../../../lib/logger.ts";
+import { silentLogger } from "../../../../lib/logger.ts";
 import type { AuditEntry } from "../../dispatch/audit-entry.ts";
 import { acceptsJson, badRequest, HttpError, sendBody, sendPlainError, toHttpError } from "../errors.ts";
 import { readBody } from "../io/body.ts";
@@ -97,7 +97,7 @@ export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Ro
       await serve(await options.operations(req, audit), req, res);
       audit?.finish({ status: res.statusCode });
     } catch (error) {
-      audit?.finish({ status: toHttpError(error, silentLog).status });
+      audit?.finish({ status: toHttpError(error, silentLogger).status });
       throw error;
     }
   });

@@ -181,7 +181,7 @@ export class Claims {
   async withdraw(claim: Claim, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     return completeHeader(
-      await operations.ask<"txn">({ kind: "txn", request: removalOf(claim) }, call),
+      await operations.propose<"txn">({ kind: "txn", request: removalOf(claim) }, call),
       node,
     );
   }

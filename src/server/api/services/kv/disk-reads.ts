@@ -1,6 +1,6 @@
 import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
-import { ByteBudget } from "../../../../lib/async/byte-semaphore.ts";
-import type { Eventual } from "../../../../lib/async/maybe-promise.ts";
+import { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
+import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
@@ -12,8 +12,8 @@ const LIST_KEYS_UNSEEN = 16;
 
 /** Of all requests of the process. Whoever asks for one key does not wait for lists. */
 const room = {
-  forKey: new ByteBudget(limits.loadedAnswerBytesMax),
-  forLists: new ByteBudget(limits.loadedAnswerBytesMax),
+  forKey: new ByteSemaphore(limits.loadedAnswerBytesMax),
+  forLists: new ByteSemaphore(limits.loadedAnswerBytesMax),
 };
 
 interface DiskRead<T> {
@@ -22,11 +22,11 @@ interface DiskRead<T> {
   /** The largest value that there may be. */
   readonly valueBytesMax: number;
   /** Reads so much at most, or throws answerTooLarge. */
-  read(loadedBytesMax: number): Eventual<T>;
+  read(loadedBytesMax: number): MaybePromise<T>;
 }
 
 interface DiskAnswer<T> extends DiskRead<T> {
-  encode(response: T): Eventual<Buffer>;
+  encode(response: T): MaybePromise<Buffer>;
   /** Reads it again when it is its turn, one such answer at a time. */
   readAlone(): Promise<Buffer>;
 }
@@ -52,7 +52,7 @@ export async function readFromDisk<T>({
   const isOneKey = keyCount === 1;
   const budget = isOneKey ? room.forKey : room.forLists;
   const roomBytes = keyCount * valueBytesMax;
-  await budget.take(roomBytes);
+  await budget.acquire(roomBytes);
   try {
     // What is large would be kept until clients have read what others were answered.
     const bytesMax = unreadAnswers.isFull ? LARGE_BYTES : isOneKey ? Number.POSITIVE_INFINITY : BITE_BYTES;
@@ -61,7 +61,7 @@ export async function readFromDisk<T>({
     if (error instanceof RequestError && error.code === "answerTooLarge") return undefined;
     throw error;
   } finally {
-    budget.give(roomBytes);
+    budget.release(roomBytes);
   }
 }
 

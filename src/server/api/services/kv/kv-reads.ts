@@ -1,5 +1,5 @@
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../../../../codec/index.ts";
-import { andThen, type Eventual } from "../../../../lib/async/maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import { completeHeader } from "../../response-header.ts";
@@ -25,7 +25,7 @@ export class KvReads {
     this.#rangeAnswers = rangeAnswers;
   }
 
-  range(request: RangeRequest, call: CallContext): Eventual<Buffer> {
+  range(request: RangeRequest, call: CallContext): MaybePromise<Buffer> {
     const rangeAnswers = this.#rangeAnswers;
     const { limit, countOnly, rangeEnd } = request;
     if (countOnly) return andThen(this.#read(request), (counted) => rangeAnswers.encode(counted, call));
@@ -33,14 +33,14 @@ export class KvReads {
     const beginning = mayBeLong ? { ...request, limit: LIST_KEYS_AT_ONCE } : request;
     const read = (loadedBytesMax?: number) => this.#read(beginning, !mayBeLong, loadedBytesMax);
     const readAlone = () => rangeAnswers.readAndEncode(() => this.#read(request), call);
-    const encode = (response: RangeResponse): Eventual<Buffer> =>
+    const encode = (response: RangeResponse): MaybePromise<Buffer> =>
       mayBeLong && response.more ? readAlone() : rangeAnswers.encode(response, call);
     if (this.#node.kv.isAtHand) return andThen(read(), encode);
     const valueBytesMax = this.#valueBytesMax;
     return answerFromDisk({ keyCount: unseenKeys(request), valueBytesMax, read, encode, readAlone });
   }
 
-  txn(request: TxnRequest, call: CallContext): Eventual<Buffer> {
+  txn(request: TxnRequest, call: CallContext): MaybePromise<Buffer> {
     const rangeAnswers = this.#rangeAnswers;
     const { kv } = this.#node;
     const read = (loadedBytesMax?: number) => andThen(kv.readTxn(request, loadedBytesMax), this.#complete);
@@ -51,7 +51,7 @@ export class KvReads {
     return answerFromDisk({ keyCount: unseenKeysOfTxn(request), valueBytesMax, read, encode, readAlone });
   }
 
-  #read(request: RangeRequest, isCounted = true, loadedBytesMax?: number): Eventual<RangeResponse> {
+  #read(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
     return andThen(this.#node.kv.range(request, isCounted, loadedBytesMax), this.#complete);
   }
 }

@@ -9,7 +9,7 @@ import {
   type PutResponse,
 } from "../../../../codec/index.ts";
 import { recorded } from "../../dispatch/audit.ts";
-import { converted } from "../../operations.ts";
+import { mapResult } from "../../operations.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
@@ -33,10 +33,10 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
 
   const answerPut = (response: PutResponse): Buffer => encodePutResponse(completeHeader(response, node));
   const put: UnaryHandler = (bytes, call) =>
-    converted(operations.put(decodePutRequest(bytes), call), answerPut);
+    mapResult(operations.put(decodePutRequest(bytes), call), answerPut);
 
   const deleteRange: UnaryHandler = (bytes, call) =>
-    converted(operations.deleteRange(decodeDeleteRangeRequest(bytes), call), (response) =>
+    mapResult(operations.deleteRange(decodeDeleteRangeRequest(bytes), call), (response) =>
       rangeAnswers.encodeDeleteRange(completeHeader(response, node), call),
     );
 
@@ -54,7 +54,7 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
     const request = recorded(decodeCompactionRequest(bytes), call);
     guard.admit(call, false);
     try {
-      const response = await operations.ask<"compaction">({ kind: "compaction", request }, call);
+      const response = await operations.propose<"compaction">({ kind: "compaction", request }, call);
       return encodeCompactionResponse(completeHeader(response, node));
     } finally {
       if (request.physical) await node.compactionFinished();

@@ -7,7 +7,7 @@ import {
   type RangeResponse,
   type TxnResponse,
 } from "../../../../codec/index.ts";
-import type { Eventual } from "../../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { unreadAnswers } from "../../transport/response-budget.ts";
 import {
@@ -33,40 +33,40 @@ export class RangeAnswers {
     this.#long = new LongAnswers(clock);
   }
 
-  encode(response: RangeResponse, call: Call): Eventual<Buffer> {
+  encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(unreadAnswers.isFull && isLarge(kvs))) return encodeRangeResponse(response);
     return this.#long.make(() => partsOfRange(response), call);
   }
 
   /** The same as one message of KV.RangeStream. */
-  encodeChunk(response: RangeResponse, call: Call): Eventual<Buffer> {
+  encodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(unreadAnswers.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
     return this.#long.make(() => partsOfChunk(response), call);
   }
 
-  encodeDeleteRange(response: DeleteRangeResponse, call: Call): Eventual<Buffer> {
+  encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
     if (!isLong(prevKvs) && !(unreadAnswers.isFull && isLarge(prevKvs)))
       return encodeDeleteRangeResponse(response);
     return this.#long.make(() => partsOfDeleteRange(response), call);
   }
 
-  encodeTxn(response: TxnResponse, call: Call): Eventual<Buffer> {
+  encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
     if (!isLongTxn(response) && !(unreadAnswers.isFull && isLargeTxn(response)))
       return encodeTxnResponse(response);
     return this.#long.make(() => partsOfTxn(response), call);
   }
 
   /** Reads a long list when it is its turn: hundreds that wait, each with all its keys, would fill the memory. */
-  readAndEncode(read: () => Eventual<RangeResponse>, call: Call): Promise<Buffer> {
+  readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
     return this.#long.make(async () => partsOfRange(await read()), call);
   }
 
   /** The same for a transaction of ranges. */
-  readAndEncodeTxn(read: () => Eventual<TxnResponse>, call: Call): Promise<Buffer> {
+  readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
     return this.#long.make(async () => partsOfTxn(await read()), call);
   }
 }

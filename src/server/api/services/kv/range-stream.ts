@@ -5,7 +5,7 @@ import {
   type RangeResponse,
 } from "../../../../codec/index.ts";
 import { assert } from "../../../../lib/assert.ts";
-import type { Eventual } from "../../../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
 import { recorded } from "../../dispatch/audit.ts";
@@ -111,7 +111,7 @@ function readChunk(
   request: RangeRequest,
   isCounted: boolean,
   { node, requestBytesMax }: ServiceContext,
-): Eventual<RangeResponse | undefined> {
+): MaybePromise<RangeResponse | undefined> {
   if (node.kv.isAtHand) return node.kv.range(request, isCounted);
   return readFromDisk({
     keyCount: unseenKeys(request),

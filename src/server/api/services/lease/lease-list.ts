@@ -1,5 +1,5 @@
 import { encodeLeaseLeasesResponse, type ResponseHeader } from "../../../../codec/index.ts";
-import { type Clock, turnEnd } from "../../../../lib/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { AnswerParts } from "../shared/chunked-encoder.ts";
 import type { Call, LongAnswers } from "../shared/large-response-queue.ts";
 
@@ -33,7 +33,7 @@ export class LeaseListings {
   async #encodeInBites(ids: readonly bigint[]): Promise<Buffer> {
     const parts: Buffer[] = [];
     for (let from = 0; from < ids.length; from += BITE_IDS) {
-      if (from > 0) await turnEnd(this.#clock);
+      if (from > 0) await yieldToEventLoop(this.#clock);
       const leases = ids.slice(from, from + BITE_IDS).map((id) => ({ id }));
       parts.push(encodeLeaseLeasesResponse({ header: undefined, leases }));
     }

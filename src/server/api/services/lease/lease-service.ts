@@ -6,7 +6,7 @@ import {
   encodeLeaseRevokeResponse,
   encodeLeaseTimeToLiveResponse,
 } from "../../../../codec/index.ts";
-import { converted } from "../../operations.ts";
+import { mapResult } from "../../operations.ts";
 import { completeHeader, headerAt } from "../../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import { areLongKeys, partsOfTimeToLive } from "../shared/chunked-encoder.ts";
@@ -30,7 +30,7 @@ export function createLeaseService(context: ServiceContext): Record<string, Meth
   };
 
   const revoke: UnaryHandler = (bytes, call) =>
-    converted(operations.leaseRevoke(decodeLeaseRevokeRequest(bytes), call), (response) =>
+    mapResult(operations.leaseRevoke(decodeLeaseRevokeRequest(bytes), call), (response) =>
       encodeLeaseRevokeResponse(completeHeader(response, node)),
     );
 

@@ -1,5 +1,5 @@
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
-import { rest } from "../../../../lib/async/throttle.ts";
+import { pauseAfterWork } from "../../../../lib/async/throttle.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { writeFully } from "../../../../lib/fs/file-operations.ts";
 import type { FsFile } from "../../../../lib/fs/fs.ts";
@@ -52,8 +52,8 @@ export class BackupBuffer {
         if (this.#file === undefined) this.#change();
         else if (this.#piecesBytes >= WRITE_BYTES) {
           await this.#write(this.#file);
-          await rest(
-            { clock: this.#clock, isHurried: () => this.#isClosed },
+          await pauseAfterWork(
+            { clock: this.#clock, isUrgent: () => this.#isClosed },
             fromMs,
             REST_FACTOR,
             REST_MS_MAX,

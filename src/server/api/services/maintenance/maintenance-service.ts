@@ -23,7 +23,7 @@ import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../
 import type { ServerNode } from "../../../node/index.ts";
 import { clusterVersionText } from "../../../state/index.ts";
 import { recorded } from "../../dispatch/audit.ts";
-import { converted } from "../../operations.ts";
+import { mapResult } from "../../operations.ts";
 import { headerAt } from "../../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import { ETCD_API_VERSION } from "../../version.ts";
@@ -44,8 +44,9 @@ export function createMaintenanceService(context: ServiceContext): Record<string
     const assertPossible = (): void => {
       if (request.action === alarmAction.activate) assertRaisable(request, node);
     };
-    return converted(operations.ask<"alarm">({ kind: "alarm", request }, call, assertPossible), (alarms) =>
-      encodeAlarmResponse({ header: currentHeader(), alarms }),
+    return mapResult(
+      operations.propose<"alarm">({ kind: "alarm", request }, call, assertPossible),
+      (alarms) => encodeAlarmResponse({ header: currentHeader(), alarms }),
     );
   };
 

@@ -1,5 +1,5 @@
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";
-import { turnEnd } from "../../../../lib/clock.ts";
+import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { digestBytes } from "../../../../lib/hash/sha256.ts";
 import { limits } from "../../../../lib/limits.ts";
@@ -67,7 +67,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   let sentBytes = 0;
   const header = { clusterId, memberId, metadata };
   // The size of the whole is known before anything is read.
-  const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () => turnEnd(clock));
+  const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () => yieldToEventLoop(clock));
   const buffer = new BackupBuffer(async () => backupSpace?.open(sizeBytes), clock);
   const filled = buffer.fill(pieces).finally(() => state.close());
   stream.context.onCancel(() => buffer.close());

@@ -1,5 +1,5 @@
-import type { Eventual } from "../../../../lib/async/maybe-promise.ts";
-import { type Clock, turnEnd } from "../../../../lib/clock.ts";
+import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
+import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { unreadAnswers } from "../../transport/response-budget.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { type AnswerParts, joined } from "./chunked-encoder.ts";
@@ -22,7 +22,7 @@ export class LongAnswers {
   }
 
   /** What comes of a call that is cancelled meanwhile is of no use to anybody, and empty. */
-  make(begin: () => Eventual<AnswerParts>, call: Call): Promise<Buffer> {
+  make(begin: () => MaybePromise<AnswerParts>, call: Call): Promise<Buffer> {
     const answer = this.#made.then(() => this.#make(begin, call));
     // Not the answer: it would stay in memory until the next one.
     this.#made = answer.then(
@@ -32,7 +32,7 @@ export class LongAnswers {
     return answer;
   }
 
-  async #make(begin: () => Eventual<AnswerParts>, call: Call): Promise<Buffer> {
+  async #make(begin: () => MaybePromise<AnswerParts>, call: Call): Promise<Buffer> {
     if (call.isCancelled) return NOTHING;
     if (unreadAnswers.isFull) await unreadAnswers.room();
     if (call.isCancelled) return NOTHING;
@@ -40,7 +40,7 @@ export class LongAnswers {
     for (;;) {
       const step = answer.next();
       if (step.done === true) return step.value;
-      await turnEnd(this.#clock);
+      await yieldToEventLoop(this.#clock);
       if (call.isCancelled) return NOTHING;
     }
   }

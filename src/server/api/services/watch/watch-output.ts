@@ -1,5 +1,5 @@
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
-import { type Clock, turnEnd } from "../../../../lib/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WatchDelivery } from "../../../mvcc/index.ts";
 import { unreadAnswers } from "../../transport/response-budget.ts";
@@ -25,12 +25,12 @@ export class LongWatchResponses {
   /** Resolves when all messages were given to `send`, or `isWanted` has said no. */
   make(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#made = this.#made.then(async () => {
-      await turnEnd(this.#clock);
+      await yieldToEventLoop(this.#clock);
       if (isWanted() && unreadAnswers.isFull) await unreadAnswers.room();
       if (!isWanted()) return;
       for (const message of this.#encoder.encodeInBites(delivery)) {
         if (message !== undefined) send(message);
-        await turnEnd(this.#clock);
+        await yieldToEventLoop(this.#clock);
         if (!isWanted()) return;
       }
     });

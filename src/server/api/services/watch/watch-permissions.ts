@@ -1,4 +1,4 @@
-import { type Clock, type Timer, turnEnd } from "../../../../lib/clock.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { AuthStore } from "../../../auth/index.ts";
 
 /** Changes that come together are looked at together. */
@@ -44,7 +44,7 @@ export class WatchPermissions {
     const calls = [...this.#calls];
     for (let from = 0; from < calls.length; from += CALLS_PER_TURN) {
       await Promise.all(calls.slice(from, from + CALLS_PER_TURN).map((call) => call.review()));
-      await turnEnd(this.#clock);
+      await yieldToEventLoop(this.#clock);
     }
   }
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { grpcCode } from "../../../../../src/lib/errors.ts";
-import { type LogFields, silentLog } from "../../../../../src/lib/logger.ts";
+import { type LogFields, silentLogger } from "../../../../../src/lib/logger.ts";
 import { tellingSlowRequests } from "../../../../../src/server/api/dispatch/slow-requests.ts";
 import { ManualClock } from "../../watch/watch-fixture.ts";
 
@@ -16,7 +16,7 @@ describe("Slow requests", () => {
         isUnary: (path) => path !== "/Watch",
         clock,
         log: {
-          ...silentLog,
+          ...silentLogger,
           warn(message, fields = {}) {
             assert.equal(message, "request stats");
             told.push(fields);

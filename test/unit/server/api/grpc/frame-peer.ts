@@ -1,6 +1,6 @@
 import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { WireTransport } from "../../../../../src/server/api/grpc/grpc-server.ts";
 import { HpackDecoder } from "../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import {
@@ -65,7 +65,7 @@ export const defaults: TransportOptions = {
   onHttp1: undefined,
   observer: undefined,
   clock: new SimClock(),
-  log: silentLog,
+  log: silentLogger,
 };
 
 /**

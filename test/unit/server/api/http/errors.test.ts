@@ -8,7 +8,7 @@ import {
   RequestError,
   StatusError,
 } from "../../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { badRequest, sendError, toHttpError } from "../../../../../src/server/api/http/errors.ts";
 
 describe("An error within an answer", () => {
@@ -27,7 +27,7 @@ describe("An error within an answer", () => {
 describe("HTTP statuses", () => {
   it("exist for every error a client can see, with etcd's text", () => {
     for (const name of Object.keys(errorTable) as ErrorName[]) {
-      const error = toHttpError(new RequestError(name), silentLog);
+      const error = toHttpError(new RequestError(name), silentLogger);
       assert.ok(error.status >= 400 && error.status < 600, name);
       assert.equal(error.message, errorTable[name].text);
       assert.notEqual(error.hint, "");
@@ -56,12 +56,12 @@ describe("HTTP statuses", () => {
     };
     for (const code of Object.values(grpcCode)) {
       if (code === grpcCode.ok) continue;
-      assert.equal(toHttpError(new StatusError(code, "text"), silentLog).status, expected[code]);
+      assert.equal(toHttpError(new StatusError(code, "text"), silentLogger).status, expected[code]);
     }
   });
 
   it("name the code in the words of gRPC", () => {
-    assert.equal(toHttpError(new RequestError("noSpace"), silentLog).code, "RESOURCE_EXHAUSTED");
-    assert.equal(toHttpError(new RequestError("tooManyRequests"), silentLog).code, "UNAVAILABLE");
+    assert.equal(toHttpError(new RequestError("noSpace"), silentLogger).code, "RESOURCE_EXHAUSTED");
+    assert.equal(toHttpError(new RequestError("tooManyRequests"), silentLogger).code, "UNAVAILABLE");
   });
 });

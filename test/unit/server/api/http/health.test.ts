@@ -3,7 +3,7 @@ import { alarmType } from "../../../../../src/codec/index.ts";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
 import { FakeNode } from "../fake-node.ts";
 import { HealthRecorder, HttpWorld } from "./http-fixture.ts";
@@ -150,7 +150,7 @@ describe("Health checks", () => {
   it("let a broken invariant through instead of reporting it", async () => {
     const node = new FakeNode();
     node.readBarrier = () => Promise.reject(new AssertionError("impossible"));
-    const checks = createHealthChecks(node, new HealthRecorder(), silentLog);
+    const checks = createHealthChecks(node, new HealthRecorder(), silentLogger);
     const response = {} as Parameters<typeof checks.serveHealth>[1];
     await assert.rejects(checks.serveHealth(new URLSearchParams(), response), AssertionError);
   });

@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpEndpoint, type HttpEndpointOptions } from "../../../../../src/server/api/http/index.ts";
 import type { ConnectionRoom } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import { HttpWorld } from "./http-fixture.ts";
@@ -261,7 +261,7 @@ describe("An HTTPS endpoint", () => {
         rules: { isClientCertRequired: false },
         material: { cert: fixture("localhost.cert.pem"), key: fixture("localhost.key.pem") },
       },
-      log: { ...silentLog, warn: (message) => warnings.push(message) },
+      log: { ...silentLogger, warn: (message) => warnings.push(message) },
     });
     const port = await endpoint.listen();
     try {
@@ -323,7 +323,7 @@ function bare(): HttpEndpointOptions {
     tls: undefined,
     bodyBytesMax: 1_000,
     clock: new SystemClock(),
-    log: silentLog,
+    log: silentLogger,
   };
 }
 

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpEndpoint } from "../../../../../src/server/api/http/http-server.ts";
 import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
 import { until } from "../fake-call.ts";
@@ -17,8 +17,14 @@ describe("HTTP requests under a stream limit that has room for two", () => {
     waiting = [];
     endpoint = new HttpEndpoint({
       listener: (req, res) => void (req.url === "/wait" ? waiting.push(res) : res.end()),
-      ...{ address: { host: "127.0.0.1", port: 0 }, tls: undefined, bodyBytesMax: 0, clock, log: silentLog },
-      streamLimit: new StreamLimit(8, clock, silentLog),
+      ...{
+        address: { host: "127.0.0.1", port: 0 },
+        tls: undefined,
+        bodyBytesMax: 0,
+        clock,
+        log: silentLogger,
+      },
+      streamLimit: new StreamLimit(8, clock, silentLogger),
     });
     port = await endpoint.listen();
   });

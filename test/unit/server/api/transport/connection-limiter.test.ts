@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
 import {
   ConnectionRoom,
@@ -17,7 +17,7 @@ import { transportOptions } from "../../../../contract/transport-suite.ts";
 
 describe("The room for connections of clients", () => {
   const warnings: string[] = [];
-  const log = { ...silentLog, warn: (text: string) => void warnings.push(text) };
+  const log = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
   let room: ConnectionRoom;
   let server: Server;
   let served: Socket[];

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect as dialTls } from "node:tls";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { ConnectionRoom, EarlyPort } from "../../../../../src/server/api/index.ts";
 import { startServer } from "../../../../../src/server/server.ts";
 import { freePorts } from "../../../../support/harness/ports.ts";
@@ -107,7 +107,7 @@ describe("Clients that come before a member can serve", () => {
     })();
     const early = await EarlyPort.open(
       { host: "127.0.0.1", port },
-      new ConnectionRoom(10, clock, silentLog),
+      new ConnectionRoom(10, clock, silentLogger),
       clock,
     );
     await once(await reach(port), "close");

@@ -9,31 +9,31 @@ import {
   StatusError,
   StorageFailure,
 } from "../../../../../src/lib/errors.ts";
-import { type Log, silentLog } from "../../../../../src/lib/logger.ts";
+import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
 import { toStatus } from "../../../../../src/server/api/transport/status.ts";
 
 describe("toStatus", () => {
   it("gives each row of the error table its code and text", () => {
     for (const name of Object.keys(errorTable) as ErrorName[]) {
-      const { code, text } = toStatus(new RequestError(name), silentLog);
+      const { code, text } = toStatus(new RequestError(name), silentLogger);
       assert.deepEqual({ code, text }, { code: errorTable[name].grpc, text: errorTable[name].text });
     }
   });
 
   it("says that nothing was changed where an alarm has refused it, which the code leaves open", () => {
     const unapplied = (Object.keys(errorTable) as ErrorName[]).filter(
-      (name) => toStatus(new RequestError(name), silentLog).isUnapplied,
+      (name) => toStatus(new RequestError(name), silentLogger).isUnapplied,
     );
     assert.deepEqual(unapplied.sort(), ["corrupt", "noSpace"]);
   });
 
   it("keeps the code and text of a StatusError", () => {
     const error = new StatusError(grpcCode.unimplemented, "not here");
-    assert.deepEqual(toStatus(error, silentLog), { code: grpcCode.unimplemented, text: "not here" });
+    assert.deepEqual(toStatus(error, silentLogger), { code: grpcCode.unimplemented, text: "not here" });
   });
 
   it("words undecodable requests as grpc-go does", () => {
-    assert.deepEqual(toStatus(new DecodeError("a varint is cut short"), silentLog), {
+    assert.deepEqual(toStatus(new DecodeError("a varint is cut short"), silentLogger), {
       code: grpcCode.internal,
       text: "grpc: error unmarshalling request: a varint is cut short",
     });
@@ -41,7 +41,7 @@ describe("toStatus", () => {
 
   it("answers 'server stopped' when the disk fails, without its details", () => {
     const error = new StorageFailure("fsync of wal 7 failed", "replace the disk");
-    assert.deepEqual(toStatus(error, silentLog), {
+    assert.deepEqual(toStatus(error, silentLogger), {
       code: grpcCode.unavailable,
       text: "etcdserver: server stopped",
     });
@@ -49,7 +49,7 @@ describe("toStatus", () => {
 
   it("gives the first line of anything else, well-formed, and the whole to the log", () => {
     const logged: unknown[] = [];
-    const log: Log = { ...silentLog, error: (_message, fields) => logged.push(fields?.["error"]) };
+    const log: Log = { ...silentLogger, error: (_message, fields) => logged.push(fields?.["error"]) };
     const error = new TypeError("odd \ud800 thing\n    at secret.ts:1");
     const status = toStatus(error, log);
     assert.deepEqual(status, { code: grpcCode.unknown, text: "odd \ufffd thing" });
@@ -59,6 +59,6 @@ describe("toStatus", () => {
   });
 
   it("does not make an answer of a broken invariant", () => {
-    assert.throws(() => toStatus(new AssertionError("W2"), silentLog), AssertionError);
+    assert.throws(() => toStatus(new AssertionError("W2"), silentLogger), AssertionError);
   });
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { atOnce } from "../../../../../src/lib/async/time-slicing.ts";
+import { runSync } from "../../../../../src/lib/async/time-slicing.ts";
 import { assertPuttable, WriteTransaction } from "../../../../../src/server/mvcc/txn/write-transaction.ts";
 import { MemoryEngine } from "../../../../../src/server/storage/index.ts";
 import { bytes, codeOf, deleteOf, putOf, RecordingLeases, recordsOf } from "../store-fixture.ts";
@@ -23,7 +23,7 @@ describe("WriteTransaction", () => {
     assert.equal(writes.revision, 4);
     writes.put(putOf("a"));
     writes.put(putOf("b"));
-    atOnce(writes.deleteRange(deleteOf("a", "\0")));
+    runSync(writes.deleteRange(deleteOf("a", "\0")));
     assert.equal(writes.revision, 5);
     assert.deepEqual(
       writes.records?.map((record) => [record.key, record.modRevision, record.sub, record.tombstone]),
@@ -42,7 +42,7 @@ describe("WriteTransaction", () => {
     for (const [revision, isPut] of [true, true, false, true].entries()) {
       const writes = at(revision + 1);
       if (isPut) writes.put(putOf("a"));
-      else atOnce(writes.deleteRange(deleteOf("a")));
+      else runSync(writes.deleteRange(deleteOf("a")));
       const latest = engine.latest(bytes("a"));
       versions.push(latest && [latest.createRevision, latest.modRevision, latest.version]);
     }
@@ -76,7 +76,7 @@ describe("WriteTransaction", () => {
     const writes = at(1);
     writes.put(putOf("a", "", { lease: 1n }));
     writes.put(putOf("b", "", { lease: 1n }));
-    atOnce(at(2).deleteRange(deleteOf("a")));
+    runSync(at(2).deleteRange(deleteOf("a")));
     assert.deepEqual(leases.keysOf(1n), ["b"]);
     at(3).deleteKey(bytes("b"));
     assert.deepEqual(leases.keysOf(1n), []);

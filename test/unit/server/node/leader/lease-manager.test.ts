@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import type { Lessor } from "../../../../../src/server/lease/index.ts";
 import { LeaseKeeper } from "../../../../../src/server/node/leader/lease-manager.ts";
 import type { Command } from "../../../../../src/server/state/index.ts";
@@ -34,7 +34,7 @@ function setUp() {
   const keeper: LeaseKeeper = new LeaseKeeper({
     lessor,
     clock,
-    log: silentLog,
+    log: silentLogger,
     propose,
     proposeAsLeader: propose,
     readBarrier: async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { QuorumNotice } from "../../../../../src/server/node/leader/no-quorum-warning.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
@@ -16,7 +16,7 @@ describe("A member that waits without a quorum", () => {
   const notice = new QuorumNotice({
     memberId: 1n,
     clock,
-    log: { ...silentLog, warn: (text, facts) => said.push({ text, missing: facts?.["missing"] }) },
+    log: { ...silentLogger, warn: (text, facts) => said.push({ text, missing: facts?.["missing"] }) },
     members: () => members,
     hasLeader: () => hasLeader,
     isConnected: (id) => connected.has(id),

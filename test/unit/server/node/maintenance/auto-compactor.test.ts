@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { RequestError } from "../../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import {
   type AutoCompactionPolicy,
   AutoCompactor,
@@ -25,7 +25,7 @@ function setUp(policy: AutoCompactionPolicy) {
       compacted.push(world.kv.compactRevision);
     },
   });
-  const compactor = new AutoCompactor(node as never, policy, clock, silentLog);
+  const compactor = new AutoCompactor(node as never, policy, clock, silentLogger);
   compactor.start();
   /** One write a minute. */
   const pass = async (minutes: number) => {

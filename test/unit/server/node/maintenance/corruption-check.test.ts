@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { alarmType } from "../../../../../src/codec/index.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { CorruptionCheck } from "../../../../../src/server/node/maintenance/corruption-check.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
@@ -38,7 +38,7 @@ function setUp(others: Record<string, Answer | undefined>) {
       raised.push(request.memberId);
     },
   };
-  const check = new CorruptionCheck(world as never, clock, silentLog);
+  const check = new CorruptionCheck(world as never, clock, silentLogger);
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms);
     for (let i = 0; i < 50; i++) await Promise.resolve();

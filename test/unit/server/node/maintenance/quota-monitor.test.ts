@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { alarmAction, alarmType } from "../../../../../src/codec/index.ts";
-import { type Log, silentLog } from "../../../../../src/lib/logger.ts";
+import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
 import { QuotaKeeper } from "../../../../../src/server/node/maintenance/quota-monitor.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
@@ -10,7 +10,7 @@ function setUp(isClearing = true, wasSet = false) {
   const clock = new SimClock();
   const warnings: string[] = [];
   const log = {
-    ...silentLog,
+    ...silentLogger,
     warn: (message: string) => warnings.push(message),
     info: () => {},
   } as unknown as Log;

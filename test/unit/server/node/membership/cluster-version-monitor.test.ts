@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { VersionKeeper } from "../../../../../src/server/node/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
@@ -11,7 +11,7 @@ describe("The keeper of the cluster version", () => {
     const warnings: string[] = [];
     const keeper = new VersionKeeper(node, {
       clock,
-      log: { ...silentLog, warn: (text) => void warnings.push(text) },
+      log: { ...silentLogger, warn: (text) => void warnings.push(text) },
       markData: async (version) => {
         marks.push(version);
         if (version === 2) throw new Error("the disk is full");

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { VotersToBe } from "../../../../../src/server/node/membership/learner-auto-promotion.ts";
 import { confChangeType, type RaftStatus } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls, encodeProposedChange } from "../../../../../src/server/state/index.ts";
@@ -29,7 +29,7 @@ function setUp() {
       const context = encodeProposedChange(promotion);
       membership.applyConfChange({ type: addNode, nodeId: 2n, context });
     },
-    log: silentLog,
+    log: silentLogger,
   });
   const looks = async (): Promise<number> => {
     for (let i = 0; i < 3; i++) {

@@ -147,7 +147,7 @@ describe("Proposals", () => {
     const clock = new SimClock();
     const proposals = new Proposals(clock, limits);
     for (const sequence of [1, 2]) {
-      proposals.wait(sequence, Buffer.alloc(1), { term: 0 }).listen({ answer: () => {}, fail: () => {} });
+      proposals.wait(sequence, Buffer.alloc(1), { term: 0 }).listen({ onValue: () => {}, onError: () => {} });
       proposals.keep(sequence, Buffer.from(String(sequence)));
       assert.equal(proposals.hasLeaderless, true);
       clock.advance(limits.timeoutMs);
@@ -209,7 +209,7 @@ describe("Proposals", () => {
       const options = { term: 1, repeatable };
       proposals
         .wait(proposals.nextSequence, Buffer.alloc(1), options)
-        .listen({ answer: () => {}, fail: () => {} });
+        .listen({ onValue: () => {}, onError: () => {} });
     }
     clock.advance(500);
     proposals.repeatLost(1);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { noPeers } from "../../../../../src/server/node/peer-network.ts";
 import { SnapshotExchange } from "../../../../../src/server/node/snapshots/snapshot-transfer.ts";
 import type { Snapshotter } from "../../../../../src/server/node/snapshots/snapshotter.ts";
@@ -37,7 +37,7 @@ function setUp() {
     objection: undefined as string | undefined,
   };
   const exchange = new SnapshotExchange({
-    log: { ...silentLog, info: (text) => void said.push(`${text} at ${state.appliedIndex}`) },
+    log: { ...silentLogger, info: (text) => void said.push(`${text} at ${state.appliedIndex}`) },
     network: {
       ...noPeers,
       sendSnapshot: (each, _state, contentBytes) => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { Snapshotter } from "../../../../../src/server/node/snapshots/snapshotter.ts";
 import {
   type Entry,
@@ -46,7 +46,7 @@ function setUp(
   const metadata: SnapshotMetadata = { index: 42, term: 3, confState: emptyConfState };
   const snapshotter = new Snapshotter({
     clock,
-    log: { ...silentLog, warn: (text) => warnings.push(text) },
+    log: { ...silentLogger, warn: (text) => warnings.push(text) },
     entriesMin: 10,
     logBytesMin: 10_000,
     logBytesMax: options.logBytesMax,
@@ -336,7 +336,7 @@ async function setUpFiles() {
   const metadata = (): SnapshotMetadata => ({ index, term: 3, confState: emptyConfState });
   const snapshotter = new Snapshotter({
     clock,
-    log: { ...silentLog, error: (text) => errors.push(text) },
+    log: { ...silentLogger, error: (text) => errors.push(text) },
     entriesMin: 1,
     logBytesMin: 1,
     appliedLogBytesMax: limits.appliedLogBytesMax,

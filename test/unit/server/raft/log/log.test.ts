@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import {
   createRaftLogger,
   type Entry,
@@ -31,7 +31,7 @@ function indexes(list: readonly Entry[]): number[] {
 function setUp(durable: number, tail: number, applyBytesMax = 1_000_000) {
   const stable = new MemoryLog();
   stable.append(entries(1, durable, 1));
-  const log = new RaftLog(stable, applyBytesMax, createRaftLogger(silentLog));
+  const log = new RaftLog(stable, applyBytesMax, createRaftLogger(silentLogger));
   log.append(entries(durable + 1, durable + tail, 2));
   /** What the caller does once a write is durable. */
   const persist = (to: number): void => {
@@ -46,7 +46,7 @@ describe("RaftLog", () => {
     const stable = new MemoryLog();
     stable.reset(10, 3);
     stable.append(entries(11, 12, 4));
-    const log = new RaftLog(stable, 100, createRaftLogger(silentLog));
+    const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
     assert.deepEqual([log.committed, log.applying, log.applied], [10, 10, 10]);
     assert.deepEqual([log.lastIndex(), log.lastTerm(), log.term(10), log.term(9)], [12, 4, 3, undefined]);
     assert.equal(log.unstable.length > 0, false);
@@ -199,7 +199,7 @@ describe("RaftLog", () => {
   it("finds where another log may match by its terms", () => {
     const stable = new MemoryLog();
     stable.reset(10, 1);
-    const log = new RaftLog(stable, 100, createRaftLogger(silentLog));
+    const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
     log.append([...entries(11, 12, 2), ...entries(13, 14, 4)]);
     const find = (index: number, term: number) => {
       const found = log.findConflictByTerm(index, term);
@@ -253,7 +253,7 @@ describe("RaftLog", () => {
     const stable = new MemoryLog();
     stable.append(entries(1, 30, 1, 100_000));
     stable.append([{ term: 1, index: 31, type: entryType.confChange, data: new Uint8Array(9) }]);
-    const log = new RaftLog(stable, 100, createRaftLogger(silentLog));
+    const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
     assert.deepEqual(
       [log.hasConfChange(1, 31), log.hasConfChange(1, 32), log.hasConfChange(32, 32)],
       [false, true, false],

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Log, silentLog } from "../../../../../src/lib/logger.ts";
+import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
 import { SegmentPreparer } from "../../../../../src/server/storage/wal/segment-preparer.ts";
 import { SimFs } from "../../../../simulation/environment/disk.ts";
 
@@ -11,7 +11,7 @@ async function setUp(options: { failAtOperation?: number; log?: Log } = {}) {
     at === undefined ? { seed: 1 } : { seed: 1, failAt: { operation: at + 1, code: "ENOSPC" } },
   );
   await fs.createDirectory("/wal");
-  return { fs, preparer: new SegmentPreparer(fs, options.log ?? silentLog, "/wal", SIZE_BYTES) };
+  return { fs, preparer: new SegmentPreparer(fs, options.log ?? silentLogger, "/wal", SIZE_BYTES) };
 }
 
 describe("SegmentPreparer", () => {
@@ -38,7 +38,7 @@ describe("SegmentPreparer", () => {
   it("tries again on a new file when the first could not be made, and leaves nothing of that one", async () => {
     for (const failAtOperation of [1, 2, 3]) {
       const warnings: string[] = [];
-      const log = { ...silentLog, warn: (message: string) => warnings.push(message) };
+      const log = { ...silentLogger, warn: (message: string) => warnings.push(message) };
       const { fs, preparer } = await setUp({ failAtOperation, log });
       preparer.begin();
       const { path } = await preparer.take(SIZE_BYTES);

@@ -1,7 +1,7 @@
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import type { Fs } from "../../../../../src/lib/fs/fs.ts";
-import { silentLog } from "../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import {
   type ConfState,
@@ -53,7 +53,7 @@ export function logWorld(fs: Fs, overrides: Partial<WalOptions> = {}): LogWorld 
   const options: WalOptions = {
     fs,
     clock,
-    log: silentLog,
+    log: silentLogger,
     directory: walDirectory,
     ...identity,
     segmentBytes: 16_384,

@@ -8,7 +8,7 @@ import { runInNewContext } from "node:vm";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { SystemClock, type Timer } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { silentLog } from "../../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { HttpEndpoint } from "../../../../../../src/server/api/http/index.ts";
 
 const GRACE_MS = 20;
@@ -39,7 +39,7 @@ describe("An HTTP server", () => {
       tls: undefined,
       bodyBytesMax: 1_000,
       clock,
-      log: silentLog,
+      log: silentLogger,
     });
     const client = connect(await endpoint.listen(), address.host);
     client.on("error", () => {});

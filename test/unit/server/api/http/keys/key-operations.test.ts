@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { compareResult, compareTarget } from "../../../../../../src/codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { silentLog } from "../../../../../../src/lib/logger.ts";
+import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import {
   createKeyOperations,
   type KeyOperations,
@@ -44,7 +44,7 @@ describe("Key operations", () => {
     const options = {
       electionTimeoutMs: 1_000,
       clock: new SystemClock(),
-      log: silentLog,
+      log: silentLogger,
       requestBytesMax: 1_000_000,
       txnOpsMax: 128,
       authentication: tableOptions.authentication,
