@@ -189,7 +189,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     this.#reader?.stop();
   }
 
-  fail(error: unknown): void {
+  onError(error: unknown): void {
     this.finish(toStatus(error, this.options.log));
   }
 
@@ -207,7 +207,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
   }
 
   /** The one answer of a call that went well. */
-  answer(message: Buffer): void {
+  onValue(message: Buffer): void {
     if (this.isFinished) return;
     this.options.observer?.sent(this.path, message.length);
     this.isFinished = true;
@@ -223,7 +223,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     try {
       this.receive(message);
     } catch (error) {
-      this.fail(error);
+      this.onError(error);
     }
   }
 
@@ -325,7 +325,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     try {
       this.halfClosed();
     } catch (error) {
-      this.fail(error);
+      this.onError(error);
     }
   }
 

@@ -89,7 +89,7 @@ export class StreamCall extends GrpcCall implements DuplexStream {
   end(error?: Error): void {
     if (this.isFinished) return;
     if (error === undefined) this.finish(okStatus);
-    else this.fail(error);
+    else this.onError(error);
   }
 
   protected override start(): void {
@@ -97,7 +97,7 @@ export class StreamCall extends GrpcCall implements DuplexStream {
     try {
       this.#handler.handle(this);
     } catch (error) {
-      this.fail(error);
+      this.onError(error);
     }
   }
 

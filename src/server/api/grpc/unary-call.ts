@@ -40,12 +40,12 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
       return;
     }
     this.#settle();
-    super.answer(message);
+    super.onValue(message);
   }
 
   override onError(error: unknown): void {
     this.#settle();
-    super.fail(error);
+    super.onError(error);
   }
 
   #answerLater(message: Promise<Buffer>): void {

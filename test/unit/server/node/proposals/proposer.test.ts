@@ -160,8 +160,8 @@ describe("Proposer", () => {
     const { raw, taken, proposals, proposer, state } = setUp();
     const heard: unknown[] = [];
     const listener = {
-      answer: (value: unknown) => heard.push(value),
-      fail: (error: Error) => heard.push(error),
+      onValue: (value: unknown) => heard.push(value),
+      onError: (error: Error) => heard.push(error),
     };
     proposer.ask(revoke, false).listen(listener);
     proposals.resolve(decodeCommand(taken[0]!).id.sequence, "answer");
