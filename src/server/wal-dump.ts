@@ -111,7 +111,7 @@ class SkipRecorder extends StateMachine {
 
   constructor() {
     const lessor = new Lessor();
-    super(new Store({ engine: new MemoryEngine(), leases: lessor, yieldTurn: async () => {} }), lessor);
+    super(new Store({ engine: new MemoryEngine(), leases: lessor, yieldControl: async () => {} }), lessor);
   }
 
   override admit(id: CommandId): Novelty {

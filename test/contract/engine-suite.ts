@@ -8,10 +8,10 @@ import type {
   EngineStats,
   EngineView,
   KeyInterval,
+  PrefetchRequest,
   RangeRead,
   RecordCursor,
   VersionedRecord,
-  Want,
 } from "../../src/server/storage/engine.ts";
 
 /** An engine for one test, empty. */
@@ -120,7 +120,7 @@ class Subject {
   }
 
   async range(interval: KeyInterval, revision: number, limit: number): Promise<RangeRead> {
-    const want: Want =
+    const want: PrefetchRequest =
       interval.end === EMPTY
         ? keyWant(interval.start, revision)
         : { kind: "range", interval, revision, limit };
@@ -128,7 +128,7 @@ class Subject {
   }
 
   async count(interval: KeyInterval, revision: number): Promise<number> {
-    const want: Want =
+    const want: PrefetchRequest =
       interval.end === EMPTY ? keyWant(interval.start, revision) : { kind: "count", interval, revision };
     return await this.#read(want, (view) => view.count(interval, revision));
   }
@@ -153,7 +153,7 @@ class Subject {
   }
 
   /** A view answers what the engine itself answers when the same is loaded. */
-  async #read<T>(want: Want, read: (view: EngineView) => T): Promise<T> {
+  async #read<T>(want: PrefetchRequest, read: (view: EngineView) => T): Promise<T> {
     const { loader } = this.engine;
     if (loader === undefined) return read(this.engine);
     const answer = read(await loader.view([want]));
@@ -163,7 +163,7 @@ class Subject {
   }
 }
 
-function keyWant(key: ByteString, revision?: number): Want {
+function keyWant(key: ByteString, revision?: number): PrefetchRequest {
   return { kind: "key", key, revision };
 }
 
@@ -453,7 +453,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       const subject = await create();
       const { loader } = subject.engine;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
-      const want: Want = { kind: "range", interval: everything, revision: undefined, limit: 0 };
+      const want: PrefetchRequest = { kind: "range", interval: everything, revision: undefined, limit: 0 };
       const asked = loader?.view([want, keyWant(bytes("a"))]);
       await subject.append([put("a", 3, 0), tombstone("b", 3, 1)]);
       await subject.compactWhole(3, 100);

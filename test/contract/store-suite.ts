@@ -15,7 +15,7 @@ import {
   putOf,
   rangeOf,
   StoreDriver,
-  yieldTurn,
+  yieldControl,
 } from "../unit/server/mvcc/store-fixture.ts";
 import type { CreateEngine } from "./engine-suite.ts";
 
@@ -202,7 +202,7 @@ export function storeSuite(
       await fc.assert(
         fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
           const under = await createEngine();
-          const driver = new StoreDriver(under.engine, { deletesPerTurnMax: 1, isTxnLoaded });
+          const driver = new StoreDriver(under.engine, { deletesPerSliceMax: 1, isTxnLoaded });
           const { store, leases } = driver;
           const naive = new NaiveStore();
           for (const id of [1n, 2n]) {
@@ -285,7 +285,7 @@ export function storeSuite(
                 break;
               }
               case "turn":
-                await yieldTurn();
+                await yieldControl();
                 break;
             }
             assert.equal(store.currentRevision, naive.currentRevision);
@@ -360,7 +360,7 @@ export function storeSuite(
             original.leases.grant(1n);
             await play(original, before);
             const snapshot = original.store.openSnapshot();
-            const copy = new StoreDriver(under[1].engine, { deletesPerTurnMax: 1 });
+            const copy = new StoreDriver(under[1].engine, { deletesPerSliceMax: 1 });
             await copy.put(putOf("to be dropped"));
             copy.leases.grant(1n);
             await copy.restore(snapshot);

@@ -4,7 +4,7 @@ import type { WatchCreateRequest, WatchId } from "../../src/codec/index.ts";
 import { inRange } from "../../src/lib/bytes.ts";
 import type { WatchDelivery, WatchStream } from "../../src/server/mvcc/index.ts";
 import type { VersionedRecord } from "../../src/server/storage/index.ts";
-import { yieldTurn } from "../unit/server/mvcc/store-fixture.ts";
+import { yieldControl } from "../unit/server/mvcc/store-fixture.ts";
 import {
   bytes,
   createRequest,
@@ -274,7 +274,7 @@ async function perform(world: WatchWorld<EngineSource>, checkers: Checker[], ste
       hub.storeReplaced();
       return;
     case "disk":
-      for (let i = 0; i < step.turns; i++) await yieldTurn();
+      for (let i = 0; i < step.turns; i++) await yieldControl();
       return;
     case "turn":
       clock.runNext();

@@ -262,7 +262,7 @@ export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: Ne
   const { wal } = await openWal(options);
   const { metadata } = plan;
   try {
-    await wal.appendSnapshotMark(metadata);
+    await wal.appendSnapshotRecord(metadata);
     const hardState = { term: metadata.term, vote: 0n, commit: metadata.index };
     wal.append({ hardState, entries: [], isCommitAwaited: true }, () => {});
   } finally {

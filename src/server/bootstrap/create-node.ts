@@ -83,7 +83,7 @@ export function createNode(
           ...{ beforeApply: failing.beforeApply, beforeDefragment: failing.beforeDefragment },
           ...{ beforeReady: failing.beforeReady, beforeRenewal: failing.beforeRenewal },
         }),
-    recovered: { hardState, entries, snapshot: opened.snapshotMark },
+    recovered: { hardState, entries, snapshot: opened.snapshotRecord },
     bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
     initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
     newMemberId: (urls) => runtimeMemberIdOf(urls, Math.floor(clock.wallMs() / 1e3)),

@@ -36,8 +36,8 @@ export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
   readonly compactionPace?: Config["compactionPace"];
-  /** StoreOptions.deletesPerTurnMax. */
-  readonly deletesPerTurnMax?: number;
+  /** StoreOptions.deletesPerSliceMax. */
+  readonly deletesPerSliceMax?: number;
   /** See DiskEngineOptions.onRewriteSkipped. */
   readonly onRewriteSkipped?: (error: Error) => void;
   /** Memory for stored data, which bounds the reads and write buffers of an engine on disk. Defaults to a share of the heap. */
@@ -105,18 +105,18 @@ export async function openDurableState(
   options: MemberStateOptions & {
     readonly database: DiskDatabase;
     readonly cacheSizeBytes: number;
-    readonly changeBytesMax?: number;
+    readonly partBytesMax?: number;
     readonly onFailure: (failure: Error) => void;
   },
 ): Promise<MemberState> {
-  const { database, cacheSizeBytes, changeBytesMax, clock, onFailure } = options;
+  const { database, cacheSizeBytes, partBytesMax, clock, onFailure } = options;
   try {
     const engine = await DiskEngine.open({
       database,
       cacheSizeBytes,
-      ...(changeBytesMax === undefined ? {} : { changeBytesMax }),
+      ...(partBytesMax === undefined ? {} : { partBytesMax }),
       readBytesMax: memoryBytesOf(options),
-      yieldTurn: () => yieldToEventLoop(clock),
+      yieldControl: () => yieldToEventLoop(clock),
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,
     });
@@ -131,7 +131,7 @@ export async function openDurableState(
 }
 
 function stateOver(engine: Engine, options: MemberStateOptions): StateMachine {
-  const { clock, observer, compactionPace, deletesPerTurnMax } = options;
+  const { clock, observer, compactionPace, deletesPerSliceMax } = options;
   const restMsMin = Math.max(REST_MS_MIN, compactionPace?.restMsMin ?? 0);
   const lessor = new Lessor();
   const rest = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
@@ -142,11 +142,11 @@ function stateOver(engine: Engine, options: MemberStateOptions): StateMachine {
   const store = new Store({
     engine,
     leases: lessor,
-    yieldTurn: () => yieldToEventLoop(clock),
+    yieldControl: () => yieldToEventLoop(clock),
     pauseCompaction,
-    compactionBiteRecordsMax: compactionPace?.biteRecordsMax,
+    compactionBatchRecordsMax: compactionPace?.batchRecordsMax,
     observed: { clock, observer },
-    ...(deletesPerTurnMax === undefined ? {} : { deletesPerTurnMax }),
+    ...(deletesPerSliceMax === undefined ? {} : { deletesPerSliceMax }),
   });
   return new StateMachine(store, lessor);
 }

@@ -7,8 +7,8 @@ import type { MemberPaths } from "../storage/index.ts";
  * service manager could restart the member while the others are down, and it would serve an empty cluster. A marked directory
  * starts only with --force-new-cluster.
  */
-export async function markForgottenPast(fs: Fs, { member, forgottenMark }: MemberPaths): Promise<void> {
-  await (await fs.open(forgottenMark, { access: "create" })).close();
+export async function markForgottenPast(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
+  await (await fs.open(dataLossMarker, { access: "create" })).close();
   await fs.syncDirectory(member);
 }
 
@@ -18,12 +18,12 @@ export async function markForgottenPast(fs: Fs, { member, forgottenMark }: Membe
  */
 export async function refuseForgottenPast(
   fs: Fs,
-  { member, forgottenMark }: MemberPaths,
+  { member, dataLossMarker }: MemberPaths,
   self: Parameters<typeof pastForgotten>[0],
   isForced: boolean,
 ): Promise<void> {
-  if ((await fs.stat(forgottenMark)) === undefined) return;
+  if ((await fs.stat(dataLossMarker)) === undefined) return;
   if (!isForced) throw pastForgotten(self);
-  await fs.removeTree(forgottenMark);
+  await fs.removeTree(dataLossMarker);
   await fs.syncDirectory(member);
 }

@@ -23,7 +23,7 @@ export async function openByFlags(
   };
   const storage = await open(identify);
   const { opened, identity, hasPromisedNothing } = storage;
-  const isEmpty = opened.snapshotMark === undefined && opened.entries.length === 0;
+  const isEmpty = opened.snapshotRecord === undefined && opened.entries.length === 0;
   if (begin !== undefined || !(isEmpty || hasPromisedNothing)) return { storage, begin };
   try {
     begin = await decide();

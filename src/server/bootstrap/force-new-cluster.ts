@@ -97,8 +97,8 @@ async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,
   changes: readonly ConfChange[],
 ): Promise<RecoveredLog> {
-  const { wal, hardState, entries, snapshotMark } = opened;
-  const last = entries.at(-1)?.index ?? snapshotMark?.index ?? 0;
+  const { wal, hardState, entries, snapshotRecord } = opened;
+  const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
   const term = hardState.term + 1;
   const added = changes.map(
     (change, i): Entry => ({

@@ -39,7 +39,7 @@ export async function openMember(
   }
   const observer: StoreObserver = {
     ...metrics.timings,
-    compactionBiteBegun: () => failing?.compactionBiteBegun(),
+    compactionBatchStarted: () => failing?.compactionBatchStarted(),
     compactionFinished(durationMs, recordsRemoved, compactRevision) {
       failing?.compactionFinished();
       metrics.timings.compactionFinished(durationMs, recordsRemoved, compactRevision);
@@ -121,6 +121,6 @@ function nothingToForce(path: string): UsageError {
 
 /** It begins with a snapshot and has told nobody its name. */
 function isFirstStartOfRestored({ opened, identity, state }: MemberStorage): boolean {
-  const isAtSnapshot = opened.snapshotMark !== undefined && opened.entries.length === 0;
+  const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
   return isAtSnapshot && state.membership.get(identity.memberId)?.name === "";
 }

@@ -113,7 +113,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
     return {
       ...{ identity, opened, snapshots, paths, state, durable, close },
-      hasPromisedNothing: isWithoutPromise(opened.snapshotMark !== undefined, term),
+      hasPromisedNothing: isWithoutPromise(opened.snapshotRecord !== undefined, term),
       markVersion: (clusterVersion) => directory.raiseFormat(dataFormatOf(clusterVersion)),
       giveUp: () => {
         isGivenUp = true;
@@ -129,11 +129,11 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
 /** What stays for want of a file descriptor goes with the next snapshot. */
 async function removeOthers(
   snapshots: FileSnapshotStore,
-  { snapshotMark }: OpenedWal,
+  { snapshotRecord }: OpenedWal,
   log: Log,
 ): Promise<void> {
   try {
-    await snapshots.removeOthers(snapshotMark);
+    await snapshots.removeOthers(snapshotRecord);
   } catch (error) {
     if (!isShortage(error)) throw error;
     log.warn("older snapshots stay for now", { reason: String(error) });
@@ -200,7 +200,7 @@ export async function recover(
   { log, capacity }: Pick<MemberStorageOptions, "log" | "capacity">,
 ): Promise<void> {
   assertNotAhead(state, opened);
-  const mark = opened.snapshotMark;
+  const mark = opened.snapshotRecord;
   if (mark !== undefined && mark.index > state.appliedIndex) {
     log.info("Recovering from snapshot backend", { index: mark.index, appliedIndex: state.appliedIndex });
     await load(state, snapshots, mark, durable === undefined ? capacity : undefined);
@@ -247,7 +247,7 @@ function assertNotAhead(
   { appliedIndex: index }: StateMachine,
   opened: Pick<OpenedWal, "entries" | "snapshotMark">,
 ): void {
-  const lastIndex = opened.entries.at(-1)?.index ?? opened.snapshotMark?.index ?? 0;
+  const lastIndex = opened.entries.at(-1)?.index ?? opened.snapshotRecord?.index ?? 0;
   if (index <= lastIndex) return;
   throw new StorageFailure(
     `the database is at log index ${index}, and the log ends at ${lastIndex}`,

@@ -49,7 +49,7 @@ export interface Config extends Topology {
   readonly isQuotaAlarmClearing: boolean;
   readonly autoCompaction: AutoCompaction;
   /** Makes compactions gentler than they are by themselves. */
-  readonly compactionPace: { readonly biteRecordsMax: number | undefined; readonly restMsMin: number };
+  readonly compactionPace: { readonly batchRecordsMax: number | undefined; readonly restMsMin: number };
   readonly corruptionChecks: CorruptionChecks;
   readonly txnOpsMax: number;
   readonly requestSizeBytesMax: number;
@@ -231,7 +231,7 @@ function webAccessOf(
 function compactionPaceOf(settings: Settings): Config["compactionPace"] {
   const records = settings.integer("compaction-batch-limit", { min: 0, max: Number.MAX_SAFE_INTEGER });
   return {
-    biteRecordsMax: records === 0 ? undefined : records,
+    batchRecordsMax: records === 0 ? undefined : records,
     restMsMin: settings.durationMs("compaction-sleep-interval"),
   };
 }

@@ -38,7 +38,7 @@ export class FailingParts {
     this.#failpoints.passInTurn("beforeWritebackBuf");
   }
 
-  compactionBiteBegun(): void {
+  compactionBatchStarted(): void {
     this.#failpoints.passInTurn("compactAfterAcquiredBatchTxLock");
   }
 
@@ -81,7 +81,7 @@ function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
   };
   return {
     append: (batch, done) => log.append(batch, () => tell(done)),
-    appendSnapshotMark: (metadata) => log.appendSnapshotMark(metadata),
+    appendSnapshotRecord: (metadata) => log.appendSnapshotRecord(metadata),
     release: (index) => log.release(index),
   };
 }

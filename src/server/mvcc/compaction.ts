@@ -28,7 +28,7 @@ export interface CompactionHash {
 /** What a compactor reports of its work, for metrics and the log. Durations in milliseconds. */
 export interface CompactionObserver {
   /** A bite of removal begins: the time that this takes is part of it. */
-  compactionBiteBegun?(): void;
+  compactionBatchStarted?(): void;
   /** One bite of removal, as long as nothing else could interrupt it. */
   compactionPaused(durationMs: number): void;
   /** One whole compaction up to `revision`, its hash and the rests between bites included, and how many records it removed. */
@@ -40,14 +40,14 @@ export interface CompactorOptions {
   /** How many records have been appended since some time: what is written meanwhile does not count against what is removed. */
   readonly recordsWritten: () => number;
   /** Ends this turn. */
-  readonly yieldTurn: () => Promise<void>;
+  readonly yieldControl: () => Promise<void>;
   /**
    * The rest after a bite of removal that took so long (0 where nobody observes). `isBehind`: half as much as this
    * compaction removes is waiting for the next one already. With long rests it would be more each time.
    */
   readonly pause: (biteMs: number, isBehind: boolean) => Promise<void>;
   /** Makes bites smaller than they are by themselves. */
-  readonly biteRecordsMax?: number | undefined;
+  readonly batchRecordsMax?: number | undefined;
   readonly observed?:
     | { readonly clock: Pick<Clock, "nowMs">; readonly observer: CompactionObserver }
     | undefined;
@@ -168,10 +168,16 @@ export class Compactor {
   }
 
   async #compact(): Promise<void> {
-    const { engine, yieldTurn, pause, observed, biteRecordsMax = Number.POSITIVE_INFINITY } = this.#options;
+    const {
+      engine,
+      yieldControl,
+      pause,
+      observed,
+      batchRecordsMax = Number.POSITIVE_INFINITY,
+    } = this.#options;
     const epoch = this.#epoch;
     // Never within the turn of the request: its answer does not wait for the first bite.
-    await yieldTurn();
+    await yieldControl();
     const revision = this.#scheduledRevision;
     await this.#waitForPins(revision);
     if (epoch !== this.#epoch) return;
@@ -180,10 +186,10 @@ export class Compactor {
     const compactRevision = this.#finishedRevision;
     const isHashed = this.#isHistoryWhole && engine.stats().records <= HASHED_RECORDS_MAX;
     const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
-    const hash = isHashed ? await hashRecords(engine, scope, yieldTurn) : undefined;
+    const hash = isHashed ? await hashRecords(engine, scope, yieldControl) : undefined;
     const unremoved = this.#unremoved;
     const biteRecords = Math.min(
-      biteRecordsMax,
+      batchRecordsMax,
       engine.loader === undefined ? BITE_RECORDS : DISK_BITE_RECORDS,
     );
     while (epoch === this.#epoch) {
@@ -191,7 +197,7 @@ export class Compactor {
       if (epoch !== this.#epoch) return;
       const biteStartMs = observed?.clock.nowMs() ?? 0;
       const biteMs = (): number => (observed?.clock.nowMs() ?? 0) - biteStartMs;
-      observed?.observer.compactionBiteBegun?.();
+      observed?.observer.compactionBatchStarted?.();
       const step = engine.compactStep(revision, biteRecords);
       let tookMs = biteMs();
       observed?.observer.compactionPaused(tookMs);

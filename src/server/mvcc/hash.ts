@@ -54,15 +54,15 @@ class RecordHash {
 
 /**
  * CRC-32C over the records of the scope as etcd would store them, in bites of about a millisecond with
- * `yieldTurn` between them. The answer does not depend on how far the removal up to scope.compactRevision has
+ * `yieldControl` between them. The answer does not depend on how far the removal up to scope.compactRevision has
  * come; no removal beyond that may begin meanwhile (Compactor.pin).
  */
 export async function hashRecords(
   engine: Engine,
   scope: HashScope,
-  yieldTurn: () => Promise<void>,
+  yieldControl: () => Promise<void>,
 ): Promise<number> {
-  const bite = new Bite(yieldTurn);
+  const bite = new Bite(yieldControl);
   const keepsAny = await holdsKept(engine, scope, bite);
   const hash = new RecordHash();
   const revisionAsked = (record: VersionedRecord): number | undefined => {
@@ -80,12 +80,12 @@ export async function hashRecords(
 
 /** Counts work, so that it can stop for others in time. */
 class Bite {
-  readonly #yieldTurn: () => Promise<void>;
+  readonly #yieldControl: () => Promise<void>;
   #records = 0;
   #bytes = 0;
 
-  constructor(yieldTurn: () => Promise<void>) {
-    this.#yieldTurn = yieldTurn;
+  constructor(yieldControl: () => Promise<void>) {
+    this.#yieldControl = yieldControl;
   }
 
   isFullWith(record: VersionedRecord): boolean {
@@ -97,7 +97,7 @@ class Bite {
   async end(): Promise<void> {
     this.#records = 0;
     this.#bytes = 0;
-    await this.#yieldTurn();
+    await this.#yieldControl();
   }
 }
 

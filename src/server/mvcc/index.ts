@@ -2,7 +2,13 @@
 
 export type { CompactionHash, CompactionObserver } from "./compaction.ts";
 export type { OperationCounts } from "./operation-counts.ts";
-export { areKeysNow, wantsOfDeleteRange, wantsOfKeys, wantsOfPut, wantsOfTxn } from "./prefetch.ts";
+export {
+  hasOnlyCurrentKeys,
+  readSetOfDeleteRange,
+  readSetOfKeys,
+  readSetOfPut,
+  readSetOfTxn,
+} from "./prefetch.ts";
 export * from "./quota-cost.ts";
 export { PageReader, type PageView, type RecordPage, viewOf } from "./range/pagination.ts";
 export { putRecord, tombstoneRecord } from "./record.ts";

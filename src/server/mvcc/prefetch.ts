@@ -8,7 +8,7 @@ import {
   type TxnRequest,
 } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
-import type { KeyInterval, Want } from "../storage/index.ts";
+import type { KeyInterval, PrefetchRequest } from "../storage/index.ts";
 import { fetchLimit } from "./range/range-read.ts";
 
 /**
@@ -18,30 +18,30 @@ import { fetchLimit } from "./range/range-read.ts";
  * may be going while they are loaded.
  */
 
-export function wantsOfPut(request: Pick<PutRequest, "key">): Want[] {
+export function readSetOfPut(request: Pick<PutRequest, "key">): PrefetchRequest[] {
   return [keyWant(request.key, undefined)];
 }
 
 /** The newest record of the key at that revision, also where it is a removal: of what is wanted as it is now, that is not told. */
-export function wantOfHistory(key: ByteString, revision: number): Want {
+export function prefetchAtRevision(key: ByteString, revision: number): PrefetchRequest {
   return keyWant(key, revision);
 }
 
 /** Of a range its first page, of `keysMax` at most: the delete asks for the others as it goes on. */
-export function wantsOfDeleteRange(
+export function readSetOfDeleteRange(
   { key: start, rangeEnd: end }: Pick<DeleteRangeRequest, "key" | "rangeEnd">,
   keysMax: number,
-): Want[] {
-  return wantsOfPage({ start, end }, keysMax);
+): PrefetchRequest[] {
+  return readSetOfPage({ start, end }, keysMax);
 }
 
-export function wantsOfPage(interval: KeyInterval, keysMax: number): Want[] {
+export function readSetOfPage(interval: KeyInterval, keysMax: number): PrefetchRequest[] {
   if (interval.end === EMPTY) return [keyWant(interval.start, undefined)];
   return [{ kind: "page", interval, revision: undefined, limit: keysMax }];
 }
 
 /** Of keys that are deleted one by one. */
-export function wantsOfKeys(keys: Iterable<ByteString>): Want[] {
+export function readSetOfKeys(keys: Iterable<ByteString>): PrefetchRequest[] {
   return Array.from(keys, (key) => keyWant(key, undefined));
 }
 
@@ -49,7 +49,7 @@ export function wantsOfKeys(keys: Iterable<ByteString>): Want[] {
  * `now`: the revision that is newest to who asks; undefined where nothing is being written. For a view, or to be read before
  * anything is changed.
  */
-export function wantsOfRange(request: RangeRequest, now?: number, isCounted = true): Want[] {
+export function readSetOfRange(request: RangeRequest, now?: number, isCounted = true): PrefetchRequest[] {
   const want = rangeWant(request, now, true);
   return [want.kind === "range" ? { ...want, isCounted } : want];
 }
@@ -62,26 +62,26 @@ interface TxnWantOptions {
   readonly isAwaited?: boolean;
   /** With what KvWriter.isAffordable asks for. */
   readonly isCounted?: boolean;
-  /** As for wantsOfRange. */
+  /** As for readSetOfRange. */
   readonly now?: number | undefined;
   /** For a view: where only keys are looked at, values may be missing. */
   readonly isView?: boolean;
 }
 
 /** Also of a transaction that is put through no log. Depth is bounded by validation. */
-export function wantsOfTxn(request: TxnRequest, options: TxnWantOptions): Want[] {
+export function readSetOfTxn(request: TxnRequest, options: TxnWantOptions): PrefetchRequest[] {
   const wants = new TxnWants(options);
   wants.addTxn(request);
   return wants.all;
 }
 
 /** Whether the wants are keys as they are now, and nothing else: any number of such can be loaded together. */
-export function areKeysNow(wants: readonly Want[]): boolean {
+export function hasOnlyCurrentKeys(wants: readonly PrefetchRequest[]): boolean {
   return wants.every((want) => want.kind === "key" && want.revision === undefined);
 }
 
 class TxnWants {
-  readonly all: Want[] = [];
+  readonly all: PrefetchRequest[] = [];
   readonly #compactRevision: number;
   readonly #isAwaited: boolean;
   readonly #isCounted: boolean;
@@ -131,7 +131,7 @@ class TxnWants {
     else this.#count(request.key, request.rangeEnd);
   }
 
-  #add(want: Want): void {
+  #add(want: PrefetchRequest): void {
     if (want.kind === "key") {
       this.all.push(want);
       return;
@@ -146,7 +146,7 @@ class TxnWants {
       this.#addOnce({ kind: "count", interval: { start, end }, revision: undefined });
   }
 
-  #addOnce(want: Exclude<Want, { kind: "key" }>): void {
+  #addOnce(want: Exclude<PrefetchRequest, { kind: "key" }>): void {
     const { kind, revision, interval } = want;
     const shape = kind === "range" ? `${want.limit} ${want.isKeysOnly}` : "";
     const name = `${kind} ${revision} ${shape} ${interval.start.length} ${interval.start}${interval.end}`;
@@ -156,18 +156,23 @@ class TxnWants {
   }
 }
 
-function keyWant(key: ByteString, revision: number | undefined): Want {
+function keyWant(key: ByteString, revision: number | undefined): PrefetchRequest {
   return { kind: "key", key, revision };
 }
 
 /** Every key of the interval, as it is now. */
-function wholeWant(start: ByteString, end: ByteString, now: number | undefined, isKeysOnly: boolean): Want {
+function wholeWant(
+  start: ByteString,
+  end: ByteString,
+  now: number | undefined,
+  isKeysOnly: boolean,
+): PrefetchRequest {
   if (end === EMPTY) return keyWant(start, now);
   return { kind: "range", interval: { start, end }, revision: now, limit: 0, isKeysOnly };
 }
 
 /** As readRange reads. */
-function rangeWant(request: RangeRequest, now: number | undefined, mayLackValues: boolean): Want {
+function rangeWant(request: RangeRequest, now: number | undefined, mayLackValues: boolean): PrefetchRequest {
   const { key: start, rangeEnd: end } = request;
   const revision = request.revision <= 0 ? now : request.revision;
   if (end === EMPTY) return keyWant(start, revision);

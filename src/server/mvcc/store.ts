@@ -18,12 +18,12 @@ import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import {
   type Engine,
-  type EngineChange,
   type EngineLoader,
   type EngineStats,
   type EngineView,
+  type IncrementalWrite,
   keysLoadedMin,
-  type Want,
+  type PrefetchRequest,
 } from "../storage/index.ts";
 import {
   type CompactionHash,
@@ -33,13 +33,13 @@ import {
 } from "./compaction.ts";
 import { type HashScope, hashRecords } from "./hash.ts";
 import { OperationCounts } from "./operation-counts.ts";
-import { wantOfHistory, wantsOfRange, wantsOfTxn } from "./prefetch.ts";
+import { prefetchAtRevision, readSetOfRange, readSetOfTxn } from "./prefetch.ts";
 import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./range/pagination.ts";
 import { readRange } from "./range/range-read.ts";
 import { assertReadable, FIRST_REVISION, NEVER_COMPACTED, type RevisionWindow } from "./revision.ts";
-import { assertRunnable, chooseTxn, runReadTxn, runTxn, TxnPace } from "./txn/txn.ts";
+import { assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTimeSlice } from "./txn/txn.ts";
 import { isAffordable } from "./txn/txn-budget.ts";
-import { TxnLoading } from "./txn/txn-prefetch.ts";
+import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
 import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
@@ -57,15 +57,15 @@ export interface StoreOptions {
   readonly engine: Engine;
   readonly leases: LeaseDirectory;
   /** Resolves in a later turn of the event loop: between bites of long work. */
-  readonly yieldTurn: () => Promise<void>;
+  readonly yieldControl: () => Promise<void>;
   /** So many keys are deleted in one turn of the event loop: 1,000 when left out, some milliseconds of work. */
-  readonly deletesPerTurnMax?: number;
+  readonly deletesPerSliceMax?: number;
   /** A transaction that looks at more keys is refused: limits.txnKeysMax when left out. All members must have the same. */
   readonly txnKeysMax?: number;
-  /** The rest after a bite of a compaction (CompactorOptions.pause); yieldTurn when left out. */
+  /** The rest after a bite of a compaction (CompactorOptions.pause); yieldControl when left out. */
   readonly pauseCompaction?: CompactorOptions["pause"];
-  /** CompactorOptions.biteRecordsMax. */
-  readonly compactionBiteRecordsMax?: number | undefined;
+  /** CompactorOptions.batchRecordsMax. */
+  readonly compactionBatchRecordsMax?: number | undefined;
   /** Who is told of long work, and the clock that times it; nothing but rests is decided by it. */
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
@@ -107,9 +107,9 @@ export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
-  readonly #yieldTurn: () => Promise<void>;
+  readonly #yieldControl: () => Promise<void>;
   /** Keys that are deleted in one turn. */
-  readonly deletesPerTurnMax: number;
+  readonly deletesPerSliceMax: number;
   readonly #txnKeysMax: number;
   readonly #observed: StoreOptions["observed"];
   readonly #compactor: Compactor;
@@ -128,18 +128,18 @@ export class Store implements KvReader, KvWriter {
   #hashing: HashUnderWay | undefined;
 
   constructor(options: StoreOptions) {
-    const { engine, leases, yieldTurn, observed } = options;
-    const { pauseCompaction: pause = yieldTurn, compactionBiteRecordsMax: biteRecordsMax } = options;
+    const { engine, leases, yieldControl, observed } = options;
+    const { pauseCompaction: pause = yieldControl, compactionBatchRecordsMax: batchRecordsMax } = options;
     this.loader = engine.loader;
     this.#engine = engine;
     this.#leases = leases;
-    this.#yieldTurn = yieldTurn;
-    this.deletesPerTurnMax = options.deletesPerTurnMax ?? DELETES_PER_TURN_MAX;
+    this.#yieldControl = yieldControl;
+    this.deletesPerSliceMax = options.deletesPerSliceMax ?? DELETES_PER_TURN_MAX;
     this.#txnKeysMax = options.txnKeysMax ?? limits.txnKeysMax;
     this.#observed = observed;
     const recordsWritten = (): number => this.#recordsWritten;
     this.#compactor = new Compactor(
-      { engine, recordsWritten, yieldTurn, pause, biteRecordsMax, observed },
+      { engine, recordsWritten, yieldControl, pause, batchRecordsMax, observed },
       NEVER_COMPACTED,
     );
   }
@@ -148,7 +148,7 @@ export class Store implements KvReader, KvWriter {
     return this.#currentRevision;
   }
 
-  get isAtHand(): boolean {
+  get isInMemory(): boolean {
     return this.loader === undefined;
   }
 
@@ -215,7 +215,9 @@ export class Store implements KvReader, KvWriter {
 
   assertAffordable(request: TxnRequest): void {
     if (
-      !isAffordable(request, this.#txnKeysMax, (interval, isPast) => this.#engine.visited(interval, isPast))
+      !isAffordable(request, this.#txnKeysMax, (interval, isPast) =>
+        this.#engine.countVisitedKeys(interval, isPast),
+      )
     )
       throw new RequestError("txnKeysTooMany");
   }
@@ -301,7 +303,7 @@ export class Store implements KvReader, KvWriter {
   #beginHash(scope: HashScope): HashUnderWay {
     const unpin = this.#compactor.pin(scope.compactRevision);
     const startMs = this.#observed?.clock.nowMs() ?? 0;
-    const hash = hashRecords(this.#engine, scope, this.#yieldTurn);
+    const hash = hashRecords(this.#engine, scope, this.#yieldControl);
     const end = (): void => {
       unpin();
       this.#hashing = undefined;
@@ -335,7 +337,7 @@ export class Store implements KvReader, KvWriter {
     const hold = isAtHand ? undefined : this.#compactor.hold();
     const release = hold?.release ?? this.#compactor.pin(compactRevision);
     if (kept !== undefined) {
-      const pages = pagesKept(kept, check, this.#yieldTurn);
+      const pages = pagesKept(kept, check, this.#yieldControl);
       return { ...state, finishedCompactRevision: compactRevision, pages, close: release };
     }
     const cursor = this.#engine.records(from, currentRevision);
@@ -367,7 +369,7 @@ export class Store implements KvReader, KvWriter {
         attachments.follow(records);
         return replacement.append(records);
       },
-      prepare: () => replacement.prepare(this.#yieldTurn),
+      prepare: () => replacement.prepare(this.#yieldControl),
       finish: () => {
         this.#epoch++;
         this.#compactor.reset(state.finishedCompactRevision);
@@ -411,7 +413,7 @@ export class Store implements KvReader, KvWriter {
     key: ByteString,
     window: RevisionWindow,
   ): Promise<LastChange | undefined> {
-    return lastChangeIn(await loader.view([wantOfHistory(key, window.currentRevision)]), key, window);
+    return lastChangeIn(await loader.view([prefetchAtRevision(key, window.currentRevision)]), key, window);
   }
 
   async #rangeLater(
@@ -421,9 +423,9 @@ export class Store implements KvReader, KvWriter {
     loadedBytesMax: number | undefined,
   ): Promise<RangeResponse> {
     const revision = this.#currentRevision;
-    const wants = wantsOfRange(request, this.#now, isCounted);
+    const wants = readSetOfRange(request, this.#now, isCounted);
     const view = await loader.view(wants, loadedBytesMax !== undefined, loadedBytesMax);
-    return await runSliced(readRange(view, request, revision), this.#yieldTurn);
+    return await runSliced(readRange(view, request, revision), this.#yieldControl);
   }
 
   async #readTxnLater(
@@ -433,14 +435,14 @@ export class Store implements KvReader, KvWriter {
     loadedBytesMax: number | undefined,
   ): Promise<TxnResponse> {
     const { compactRevision } = window;
-    const wants = wantsOfTxn(request, { compactRevision, now: this.#now, isView: true });
+    const wants = readSetOfTxn(request, { compactRevision, now: this.#now, isView: true });
     const view = await loader.view(wants, true, loadedBytesMax);
-    return await runSliced(this.#readTxnIn(view, request, window), this.#yieldTurn);
+    return await runSliced(this.#readTxnIn(view, request, window), this.#yieldControl);
   }
 
   *#readTxnIn(view: EngineView, request: TxnRequest, window: RevisionWindow): WriteSteps<TxnResponse> {
     const { currentRevision } = window;
-    const pace = new TxnPace(view.keysPerTurn);
+    const pace = new TxnTimeSlice(view.keysPerSlice);
     const chosen = yield* chooseTxn(request, view, currentRevision, pace);
     yield* assertRunnable(chosen, view, this.#leases, window);
     this.#operations.txn(chosen);
@@ -451,7 +453,7 @@ export class Store implements KvReader, KvWriter {
   #readOverTurns<T>(steps: Steps<T, unknown>): MaybePromise<T> {
     const epoch = this.#epoch;
     const answer = runSliced(steps, async () => {
-      this.#readTurn = this.#readTurn.then(this.#yieldTurn);
+      this.#readTurn = this.#readTurn.then(this.#yieldControl);
       await this.#readTurn;
       if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
     });
@@ -472,7 +474,7 @@ export class Store implements KvReader, KvWriter {
     const perBite = this.#keysPerBite;
     const writes = this.#begin();
     if (keys.length <= perBite) for (const key of [...keys].sort(compare)) writes.deleteKey(key);
-    else yield* writes.deleteKeys(yield* ascending(keys, this.deletesPerTurnMax), perBite);
+    else yield* writes.deleteKeys(yield* ascending(keys, this.deletesPerSliceMax), perBite);
     this.#operations.deleteKeys(keys.length);
     also?.();
     this.#commit(writes);
@@ -482,19 +484,19 @@ export class Store implements KvReader, KvWriter {
   /** How many keys that are named one by one are deleted in one turn. */
   get #keysPerBite(): number {
     return this.loader === undefined
-      ? this.deletesPerTurnMax
-      : Math.min(keysLoadedMin, this.deletesPerTurnMax);
+      ? this.deletesPerSliceMax
+      : Math.min(keysLoadedMin, this.deletesPerSliceMax);
   }
 
   *#txn(request: TxnRequest, isAwaited: boolean, isLoaded: boolean): WriteSteps<TxnResponse> {
-    const { loader, deletesPerTurnMax: keysPerPageMax } = this;
+    const { loader, deletesPerSliceMax: keysPerPageMax } = this;
     // Before the first turn may end.
     const writes = this.#begin(loader === undefined || !isLoaded ? keysPerPageMax : 0);
-    const answerBytesMax = isAwaited && loader !== undefined ? loader.answerBytesMax : 0;
+    const answerBytesMax = isAwaited && loader !== undefined ? loader.responseBytesMax : 0;
     const loading = isLoaded
       ? undefined
-      : new TxnLoading({ engine: this.#engine, writes, keysPerPageMax, answerBytesMax });
-    const pace = new TxnPace(this.#engine.keysPerTurn);
+      : new TxnPrefetcher({ engine: this.#engine, writes, keysPerPageMax, answerBytesMax });
+    const pace = new TxnTimeSlice(this.#engine.keysPerSlice);
     const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, pace, loading);
     yield* assertRunnable(chosen, this.#engine, this.#leases, this, loading);
     const response = yield* runTxn(chosen, writes, pace, isAwaited, loading);
@@ -505,10 +507,10 @@ export class Store implements KvReader, KvWriter {
   }
 
   #run<T>(steps: WriteSteps<T>): MaybePromise<T> {
-    let change: EngineChange | undefined;
-    const between = async (wants: readonly Want[] = []): Promise<void> => {
-      change ??= this.loader?.beginChange();
-      if (change === undefined || wants.length === 0) await this.#yieldTurn();
+    let change: IncrementalWrite | undefined;
+    const between = async (wants: readonly PrefetchRequest[] = []): Promise<void> => {
+      change ??= this.loader?.beginIncrementalWrite();
+      if (change === undefined || wants.length === 0) await this.#yieldControl();
       else await change.load(wants);
     };
     const answer = runSliced(
@@ -520,7 +522,7 @@ export class Store implements KvReader, KvWriter {
   }
 
   /** In the turn in which the last change is made the write is over: nobody sees the one without the other. */
-  *#whole<T>(steps: WriteSteps<T>, changeOf: () => EngineChange | undefined): WriteSteps<T> {
+  *#whole<T>(steps: WriteSteps<T>, changeOf: () => IncrementalWrite | undefined): WriteSteps<T> {
     try {
       const result = yield* steps;
       changeOf()?.end();
@@ -535,9 +537,9 @@ export class Store implements KvReader, KvWriter {
     }
   }
 
-  #begin(deletesPerTurnMax = this.deletesPerTurnMax): WriteTransaction {
+  #begin(deletesPerSliceMax = this.deletesPerSliceMax): WriteTransaction {
     assert(!this.#isWriting, "writes come one after the other");
-    return new WriteTransaction(this.#engine, this.#leases, this.#currentRevision, deletesPerTurnMax);
+    return new WriteTransaction(this.#engine, this.#leases, this.#currentRevision, deletesPerSliceMax);
   }
 
   #commit(writes: WriteTransaction): void {

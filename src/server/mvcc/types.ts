@@ -51,7 +51,7 @@ export interface KvReader {
   /** -1 when never compacted. */
   readonly compactRevision: number;
   /** Whether all records are in memory: a read brings nothing into it that is not there. */
-  readonly isAtHand: boolean;
+  readonly isInMemory: boolean;
   /**
    * Validated shape assumed (services/validate); header holds the revision only. `isCounted` false: where there is more, nobody
    * looks at the count, for which all keys of the past would be visited. `loadedBytesMax`: rejects with answerTooLarge where

@@ -2,7 +2,7 @@ import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
-import { areKeysNow } from "../mvcc/index.ts";
+import { hasOnlyCurrentKeys } from "../mvcc/index.ts";
 import { type ConfChange, type Entry, entryType } from "../raft/index.ts";
 import {
   type Command,
@@ -15,7 +15,7 @@ import {
   type StateMachine,
   sequenceReader,
 } from "../state/index.ts";
-import type { EngineLoader, Want } from "../storage/index.ts";
+import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /** Commands are gathered until they name so many keys: what does not fit in memory would be gathered again and again. */
@@ -25,7 +25,7 @@ const BATCH_WANTS_MAX = 512;
 interface Batch {
   /** In step with the entries from which they come. */
   readonly commands: readonly (ProposedCommand | undefined)[];
-  readonly wants: readonly Want[];
+  readonly wants: readonly PrefetchRequest[];
   /** In step with the commands: how many of the wants are theirs and of those before them. */
   readonly wantsUpTo: readonly number[];
 }
@@ -155,14 +155,14 @@ export class Applier {
 
   #batchFrom(entries: readonly Entry[], from: number): Batch {
     const commands: (ProposedCommand | undefined)[] = [];
-    const wants: Want[] = [];
+    const wants: PrefetchRequest[] = [];
     const wantsUpTo: number[] = [];
     for (let at = from; at < entries.length && wants.length < BATCH_WANTS_MAX; at++) {
       const proposed = this.#proposedIn(entries[at] as Entry);
       const touched =
         proposed === undefined ? [] : this.#state.wants(proposed.command, this.#isOurs(proposed.id));
       const isAlone =
-        !areKeysNow(touched) || (proposed !== undefined && this.#state.takesTurns(proposed.command));
+        !hasOnlyCurrentKeys(touched) || (proposed !== undefined && this.#state.takesTurns(proposed.command));
       if (isAlone && at > from) break;
       commands.push(proposed);
       for (const want of touched) wants.push(want);

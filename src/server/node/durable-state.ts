@@ -4,7 +4,7 @@ import { DecodeError, StorageFailure } from "../../lib/errors.ts";
 import type { LeaseRecord } from "../lease/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
 import { decodeStateChunk, encodeStateChunk, type StateMachine, type StateMeta } from "../state/index.ts";
-import type { DiskEngine, EngineSeal, SideChange } from "../storage/index.ts";
+import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.ts";
 
 /** Of the users beside the records, where each lease has a name of eight bytes. */
 const usersName = Buffer.from("users");
@@ -36,7 +36,7 @@ export class DurableState {
       this.#state.recover(found.position, whole, leases, attachments);
     }
     this.#state.lessor.trackChanges();
-    this.#engine.describeBy(() => this.#describe());
+    this.#engine.setCheckpointSource(() => this.#describe());
   }
 
   /**
@@ -63,7 +63,7 @@ export class DurableState {
     return this.#engine.defragment();
   }
 
-  #describe(): EngineSeal {
+  #describe(): EngineCheckpoint {
     assert(!this.#state.isTorn, "half of a command is not to be kept");
     if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [] };
     const changes: SideChange[] = this.#state.lessor.takeChanges().map(({ id, record }) => ({

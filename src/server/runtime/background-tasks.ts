@@ -17,7 +17,7 @@ export async function startHousekeeping(
   const { autoCompaction, startDefragBytesMin } = config;
   if (startDefragBytesMin !== undefined) await defragmentAtStart(node, startDefragBytesMin, log);
   const quotaLog = log.forModule("quota");
-  const memory = await QuotaMark.open(fs, paths.quotaMark, quotaLog);
+  const memory = await QuotaMark.open(fs, paths.quotaMarker, quotaLog);
   const compactor =
     autoCompaction.kind === "off"
       ? undefined

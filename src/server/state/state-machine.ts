@@ -15,20 +15,20 @@ import type { LeaseRecord, LeaseView, Lessor } from "../lease/index.ts";
 import {
   alarmCostBytes,
   leaseCostBytes,
+  readSetOfDeleteRange,
+  readSetOfKeys,
+  readSetOfPut,
+  readSetOfTxn,
   type Store,
   txnCost,
-  wantsOfDeleteRange,
-  wantsOfKeys,
-  wantsOfPut,
-  wantsOfTxn,
 } from "../mvcc/index.ts";
 import { type ConfChange, confChangeType, type SnapshotMetadata } from "../raft/index.ts";
 import {
   contentBytesOf,
   type EngineLoader,
   type EngineStats,
+  type PrefetchRequest,
   type VersionedRecord,
-  type Want,
 } from "../storage/index.ts";
 import { Alarms } from "./alarms.ts";
 import { Access } from "./authorizer.ts";
@@ -194,22 +194,22 @@ export class StateMachine {
    * attaches no other key than it wants itself. `isAwaited`: as for apply. Where there are counts among them, isAffordable is
    * to be asked as soon as these are loaded: what it says no to needs nothing more.
    */
-  wants(command: Command, isAwaited = true): readonly Want[] {
+  wants(command: Command, isAwaited = true): readonly PrefetchRequest[] {
     switch (command.kind) {
       case "put":
-        return wantsOfPut(command.request);
+        return readSetOfPut(command.request);
       case "deleteRange":
-        return wantsOfDeleteRange(command.request, this.store.deletesPerTurnMax);
+        return readSetOfDeleteRange(command.request, this.store.deletesPerSliceMax);
       case "txn": {
         const { compactRevision } = this.store;
-        return wantsOfTxn(command.request, {
+        return readSetOfTxn(command.request, {
           compactRevision,
           isAwaited,
           isCounted: true,
         });
       }
       case "leaseRevoke":
-        return this.takesTurns(command) ? [] : wantsOfKeys(this.lessor.keysOf(command.request.id) ?? []);
+        return this.takesTurns(command) ? [] : readSetOfKeys(this.lessor.keysOf(command.request.id) ?? []);
       default:
         return [];
     }

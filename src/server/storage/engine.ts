@@ -40,12 +40,12 @@ export function isBeforeEnd(key: ByteString, end: ByteString): boolean {
 }
 
 /** So many keys are read, copied or sorted in one turn of the event loop: some milliseconds. */
-export const keysPerTurnMax = 10_000;
+export const keysPerSliceMax = 10_000;
 
 /** Reads that are answered at once. */
 export interface EngineView {
   /** Whoever goes through more of its keys lets others have a turn after so many. */
-  readonly keysPerTurn: number;
+  readonly keysPerSlice: number;
   /** The newest record of `key` when it is alive. */
   latest(key: ByteString): VersionedRecord | undefined;
   /** The record of `key` alive at `revision`. */
@@ -64,20 +64,15 @@ export interface EngineView {
    * whoever reads keeps compactions above `revision` away. There in an engine without a loader, and only there: what was
    * loaded is no more than an answer may be. `isCounted` as in Want.
    */
-  rangeInBites?(
-    interval: KeyInterval,
-    revision: number,
-    limit: number,
-    isCounted?: boolean,
-  ): Steps<RangeRead>;
-  countInBites?(interval: KeyInterval, revision: number): Steps<number>;
+  rangeSliced?(interval: KeyInterval, revision: number, limit: number, isCounted?: boolean): Steps<RangeRead>;
+  countSliced?(interval: KeyInterval, revision: number): Steps<number>;
 }
 
 /**
  * A read that will be made. `revision` undefined: at the newest one, whatever that is by then; of a key that was removed
  * newest() may tell nothing then. `limit` as in EngineView.range; a count has neither.
  */
-export type Want =
+export type PrefetchRequest =
   | { readonly kind: "key"; readonly key: ByteString; readonly revision: number | undefined }
   | {
       readonly kind: "range";
@@ -98,7 +93,7 @@ export type Want =
       readonly limit: number;
     };
 
-export type KeyWant = Want & { readonly kind: "key" };
+export type KeyPrefetchRequest = PrefetchRequest & { readonly kind: "key" };
 
 /** So many keys that are named one by one are loaded at once, however large: each may have a value of a megabyte and more. */
 export const keysLoadedMin = 32;
@@ -112,30 +107,32 @@ export interface EngineLoader {
    * Answers how many of them are, from the first on. What would not fit in memory is left out: of keys alone those behind the
    * first keysLoadedMin, where they are large; of a mixture all.
    */
-  load(wants: readonly Want[]): Promise<number>;
+  load(readSet: readonly PrefetchRequest[]): Promise<number>;
   /** One command goes on over many turns. To be called within the turn of its first append. */
-  beginChange(): EngineChange;
+  beginIncrementalWrite(): IncrementalWrite;
   /** What one answer may bring into memory, in bytes. */
-  readonly answerBytesMax: number;
+  readonly responseBytesMax: number;
   /**
    * The content as it is at this moment, for the wants and for no other reads. Ranges of more than `bytesMax`, which is
-   * answerBytesMax at most and when left out, are refused (answerTooLarge); for an answer keys that are named one by one too.
+   * responseBytesMax at most and when left out, are refused (answerTooLarge); for an answer keys that are named one by one too.
    */
-  view(wants: readonly Want[], isForAnswer?: boolean, bytesMax?: number): Promise<EngineView>;
+  view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;
   /**
    * view() for who goes through history page by page: of the first keys, of which `count` tells how many they are, and as
    * many as load() would bring.
    */
-  viewKeys(wants: readonly KeyWant[]): Promise<{ readonly view: EngineView; readonly count: number }>;
+  viewKeys(
+    readSet: readonly KeyPrefetchRequest[],
+  ): Promise<{ readonly view: EngineView; readonly count: number }>;
 }
 
 /** What one command appends over many loads, of any size: a crash before its end leaves nothing of it. */
-export interface EngineChange {
+export interface IncrementalWrite {
   /**
    * EngineLoader.load, for what it goes on with: a page, no more than keysLoadedMin keys, or a range. To read one that is
    * larger than an answer may be throws answerTooLarge.
    */
-  load(wants: readonly Want[]): Promise<void>;
+  load(readSet: readonly PrefetchRequest[]): Promise<void>;
   /** To be called when it is whole and all who stand beside the engine know that it has been applied. */
   end(): void;
   /** It stays half done: the engine is of no use any more. */
@@ -155,8 +152,8 @@ export interface RecordCursor {
 
 /** Reads what is kept of history, in bites. */
 export interface KeptCursor {
-  /** What is kept of the next `lookedAtMax` records. To be called until the last. */
-  next(lookedAtMax: number): { readonly records: readonly VersionedRecord[]; readonly isLast: boolean };
+  /** What is kept of the next `scannedMax` records. To be called until the last. */
+  next(scannedMax: number): { readonly records: readonly VersionedRecord[]; readonly isLast: boolean };
 }
 
 /**
@@ -178,7 +175,7 @@ export interface Engine extends EngineView {
    * How many keys a read of the interval, or one of its past, would visit: told at once, without loading, and where there
    * is a loader at least so many. Members may differ in it.
    */
-  visited(interval: KeyInterval, isPast: boolean): number;
+  countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number;
   /** What a write that changes key after key goes on with. `limit`: at least 1. */
   page(interval: KeyInterval, limit: number): KeyPage;
   /** Appends the records of one write transaction. */
@@ -211,8 +208,8 @@ export interface Engine extends EngineView {
 export interface EngineReplacement {
   /** In ascending (modRevision, sub), over all calls. A promise when the next call must wait for it. */
   append(records: readonly VersionedRecord[]): void | Promise<void>;
-  /** After the last append, before commit(): may take long, and ends turns with `yieldTurn` then. */
-  prepare(yieldTurn: () => Promise<void>): Promise<void>;
+  /** After the last append, before commit(): may take long, and ends turns with `yieldControl` then. */
+  prepare(yieldControl: () => Promise<void>): Promise<void>;
   /** Takes the place of the engine's content, at once. To be called once. */
   commit(): void;
 }

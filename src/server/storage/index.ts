@@ -16,7 +16,7 @@ export {
   type DiskOperation,
   type DiskPair,
   type DiskRange,
-  type EngineSeal,
+  type EngineCheckpoint,
   makeScratchCopy,
   openRocksDatabase,
   type SideChange,

@@ -37,7 +37,7 @@ export class KeyOrder {
   }
 
   /** To be called once; histories must not change until it resolves. */
-  async order(yieldTurn: () => Promise<void>): Promise<OrderedHistories> {
+  async order(yieldControl: () => Promise<void>): Promise<OrderedHistories> {
     if (this.#gathered.length > 0) this.#endRun();
     const live = new SortedMapBuilder<KeyHistory>();
     const dead = new SortedMapBuilder<KeyHistory>();
@@ -52,7 +52,7 @@ export class KeyOrder {
         history.push(next.latest);
         this.#onJoined(next.latest, history);
         next = merge.take();
-        if (++merged % RUN_HISTORIES === 0) await yieldTurn();
+        if (++merged % RUN_HISTORIES === 0) await yieldControl();
       }
       const { latest } = history;
       if (latest.tombstone) dead.add(key, history);
@@ -61,7 +61,7 @@ export class KeyOrder {
         latestBytes += costOf(latest);
       }
       history = next;
-      if (++merged % RUN_HISTORIES === 0) await yieldTurn();
+      if (++merged % RUN_HISTORIES === 0) await yieldControl();
     }
     return { live: live.finish(), dead: dead.finish(), latestBytes };
   }

@@ -10,9 +10,9 @@ export interface MemberPaths {
   /** Of the engine on disk, if that is what the member has. */
   readonly database: string;
   /** There while the storage quota counts as full (server/runtime/quota-marker.ts). */
-  readonly quotaMark: string;
+  readonly quotaMarker: string;
   /** There when the member has begun anew after its disk was lost, and was told so (server/bootstrap/data-loss-marker.ts). */
-  readonly forgottenMark: string;
+  readonly dataLossMarker: string;
 }
 
 export function pathsIn(member: string): MemberPaths {
@@ -21,8 +21,8 @@ export function pathsIn(member: string): MemberPaths {
     wal: join(member, "wal"),
     snapshots: join(member, "snap"),
     database: join(member, "db"),
-    quotaMark: join(member, "quota-full"),
-    forgottenMark: join(member, "past-forgotten"),
+    quotaMarker: join(member, "quota-full"),
+    dataLossMarker: join(member, "past-forgotten"),
   };
 }
 

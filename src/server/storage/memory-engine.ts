@@ -11,7 +11,7 @@ import {
   type KeptCursor,
   type KeyInterval,
   type KeyPage,
-  keysPerTurnMax,
+  keysPerSliceMax,
   type RangeRead,
   type RecordCursor,
   type VersionedRecord,
@@ -44,7 +44,7 @@ interface Learning {
  */
 export class MemoryEngine implements Engine {
   readonly loader = undefined;
-  readonly keysPerTurn: number;
+  readonly keysPerSlice: number;
   #table = new KeyTable();
   #live = new SortedMap<KeyHistory>();
   #dead = new SortedMap<KeyHistory>();
@@ -59,8 +59,8 @@ export class MemoryEngine implements Engine {
   /** Of the last compaction that has removed all it can; what is older than this has one record of a key at most. */
   #compactedRevision = -1;
 
-  constructor(keysPerTurn = keysPerTurnMax) {
-    this.keysPerTurn = keysPerTurn;
+  constructor(keysPerSlice = keysPerSliceMax) {
+    this.keysPerSlice = keysPerSlice;
   }
 
   append(records: readonly VersionedRecord[]): void {
@@ -87,15 +87,15 @@ export class MemoryEngine implements Engine {
     }
     return this.#isLatest(revision)
       ? this.#latestRange(interval, limit)
-      : runSync(this.rangeInBites(interval, revision, limit));
+      : runSync(this.rangeSliced(interval, revision, limit));
   }
 
-  *rangeInBites(interval: KeyInterval, revision: number, limit: number, isCounted = true): Steps<RangeRead> {
+  *rangeSliced(interval: KeyInterval, revision: number, limit: number, isCounted = true): Steps<RangeRead> {
     const isLatest = this.#isLatest(revision);
-    const isShort = isLatest && limit > 0 && limit <= this.keysPerTurn;
+    const isShort = isLatest && limit > 0 && limit <= this.keysPerSlice;
     if (interval.end === EMPTY || isShort) return this.range(interval, revision, limit);
     const { records, count } = isLatest
-      ? this.#latestRange(interval, this.keysPerTurn)
+      ? this.#latestRange(interval, this.keysPerSlice)
       : { records: [], count: 0 };
     const last = records.at(-1);
     if (isLatest && (last === undefined || records.length === count)) return { records, count };
@@ -119,10 +119,10 @@ export class MemoryEngine implements Engine {
 
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
-    return runSync(this.countInBites(interval, revision));
+    return runSync(this.countSliced(interval, revision));
   }
 
-  *countInBites(interval: KeyInterval, revision: number): Steps<number> {
+  *countSliced(interval: KeyInterval, revision: number): Steps<number> {
     if (interval.end === EMPTY) return this.count(interval, revision);
     if (this.#isLatest(revision)) return countIn(this.#live, interval);
     let count = 0;
@@ -133,7 +133,7 @@ export class MemoryEngine implements Engine {
     return count;
   }
 
-  visited(interval: KeyInterval, isPast: boolean): number {
+  countVisitedKeys(interval: KeyInterval, isPast: boolean): number {
     if (interval.end === EMPTY) return 1;
     return countIn(this.#live, interval) + (isPast ? countIn(this.#dead, interval) : 0);
   }
@@ -203,8 +203,8 @@ export class MemoryEngine implements Engine {
       append: (records) => {
         for (const record of records) next.#load(record, order);
       },
-      prepare: async (yieldTurn) => {
-        const { live, dead, latestBytes } = await order.order(yieldTurn);
+      prepare: async (yieldControl) => {
+        const { live, dead, latestBytes } = await order.order(yieldControl);
         [next.#live, next.#dead, next.#sizeInUseBytes] = [live, dead, latestBytes];
         isPrepared = true;
       },
@@ -338,7 +338,7 @@ export class MemoryEngine implements Engine {
       const isLive = dead === undefined || dead.isDone || (!live.isDone && live.key < dead.key);
       const cursor = isLive ? live : dead;
       if (cursor.isDone || !isBeforeEnd(cursor.key, end)) return undefined;
-      if (keys === this.keysPerTurn) return cursor.key;
+      if (keys === this.keysPerSlice) return cursor.key;
       const record = alive(cursor.value.newest(revision));
       if (record !== undefined && !visit(record)) return undefined;
       cursor.advance();

@@ -14,7 +14,7 @@ const OPERATIONS = 100_000;
 const bytes = (text: string): ByteString => Buffer.from(text, "latin1").toString("latin1") as ByteString;
 const keyOf = (i: number): ByteString =>
   bytes(`/registry/pods/default/pod-${String((i * 7919) % 10_000_019).padStart(8, "0")}`);
-const yieldTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 const open = bytes("\0");
 const put = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -51,7 +51,7 @@ async function bench(keyCount: number): Promise<Record<string, number>> {
   const heapBefore = heapBytes();
   const engine = new MemoryEngine();
   const leases = { has: () => true, attach: () => {}, detach: () => {} };
-  const store = new Store({ engine, leases, yieldTurn });
+  const store = new Store({ engine, leases, yieldControl });
   let insertNs = 0;
   // The keys are made in slices, outside the clock.
   for (let from = 0; from < keyCount; from += 10_000) {

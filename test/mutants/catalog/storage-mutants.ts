@@ -287,7 +287,7 @@ export const storageMutants: readonly Mutant[] = [
     number: 248,
     rule: "a range of many keys is read over many turns",
     file: "memory-engine.ts",
-    from: "const isShort = isLatest && limit > 0 && limit <= this.keysPerTurn;",
+    from: "const isShort = isLatest && limit > 0 && limit <= this.keysPerSlice;",
     to: "const isShort = isLatest;",
   },
   {

@@ -175,8 +175,8 @@ class HastyLog implements MemberLog {
     queueMicrotask(done);
   }
 
-  appendSnapshotMark(metadata: Parameters<MemberLog["appendSnapshotMark"]>[0]): Promise<void> {
-    return this.#inner.appendSnapshotMark(metadata);
+  appendSnapshotRecord(metadata: Parameters<MemberLog["appendSnapshotRecord"]>[0]): Promise<void> {
+    return this.#inner.appendSnapshotRecord(metadata);
   }
 
   release(index: number): void {

@@ -5,7 +5,13 @@ import type { CommandId } from "../../../src/server/state/index.ts";
 import { SimDiskDatabase } from "../environment/disk-database.ts";
 import type { Random } from "../random.ts";
 import type { RandomLog } from "../workload/random-log.ts";
-import { type LogAnswer, LogMember, type LogMemberSizes, type LogSnapshot, yieldTurn } from "./log-member.ts";
+import {
+  type LogAnswer,
+  LogMember,
+  type LogMemberSizes,
+  type LogSnapshot,
+  yieldControl,
+} from "./log-member.ts";
 
 /** Disks on which a member crashes do so within so many operations. */
 const CRASH_OPERATIONS_MAX = 60;
@@ -117,7 +123,7 @@ export class CrashingMember {
     const random = this.#random;
     const request = this.#log.range();
     const isSnapshot = random.chance(0.1);
-    for (let turns = random.below(10); turns > 0; turns--) await yieldTurn();
+    for (let turns = random.below(10); turns > 0; turns--) await yieldControl();
     if (isSnapshot) this.#snapshots.push(await member.snapshot());
     const { store } = member.state;
     const revision = store.currentRevision;

@@ -33,8 +33,8 @@ import {
   type KeyPage,
   type MemberIdentity,
   MemoryEngine,
+  type PrefetchRequest,
   type VersionedRecord,
-  type Want,
 } from "../../../src/server/storage/index.ts";
 import { pathsIn } from "../../../src/server/storage/member-paths.ts";
 import { WatchHub, watchCatchUpLimits } from "../../../src/server/watch/index.ts";
@@ -136,19 +136,19 @@ export class WorldMember {
     this.fs = options.fs;
     this.database = options.database;
     this.connections = new ClientConnections(options.fs, options.process.clock, options.log);
-    this.turns = new TurnMeter(this.#deletesPerTurnMax, options.tripwire);
+    this.turns = new TurnMeter(this.#deletesPerSliceMax, options.tripwire);
   }
 
   get #isAskedTooMuch(): boolean {
     return this.#options.settings.faults.includes("greedy client");
   }
 
-  get #deletesPerTurnMax(): number {
+  get #deletesPerSliceMax(): number {
     return this.database !== undefined && this.#isAskedTooMuch ? KEYS_PER_PAGE : 1;
   }
 
   /** Undefined: more than it ever has. */
-  get keysPerTurn(): number | undefined {
+  get keysPerSlice(): number | undefined {
     return this.database === undefined && this.#isAskedTooMuch ? KEYS_PER_TURN : undefined;
   }
 
@@ -196,7 +196,7 @@ export class WorldMember {
     const state = storage.state as ObservedState;
     state.observers = this.#observers;
     const { store } = state;
-    const found = { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotMark };
+    const found = { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord };
     // As in the server: what it is told of its beginning counts until its log has begun.
     const isEmpty = found.snapshot === undefined && found.entries.length === 0;
     if (isEmpty) begin ??= await decide();
@@ -320,7 +320,7 @@ export class WorldMember {
     const { id, process, seams } = this.#options;
     const { database } = this;
     const lessor = seams.lessor?.(new Lessor()) ?? new Lessor();
-    const yieldTurn = (): Promise<void> => {
+    const yieldControl = (): Promise<void> => {
       this.turns.turnEnds();
       return new Promise((resolve) => process.clock.defer(resolve));
     };
@@ -331,11 +331,11 @@ export class WorldMember {
             database,
             cacheSizeBytes: DISK_CACHE_BYTES,
             // Of the same transactions one member loads all at once, and another does not.
-            changeBytesMax: id % 2n === 0n ? 1 : 1_000,
-            yieldTurn,
+            partBytesMax: id % 2n === 0n ? 1 : 1_000,
+            yieldControl,
             onFailure,
           });
-    const engine = disk ?? new MemoryEngine(this.keysPerTurn);
+    const engine = disk ?? new MemoryEngine(this.keysPerSlice);
     const { append, page } = engine;
     engine.append = (records) => {
       append.call(engine, records);
@@ -355,8 +355,8 @@ export class WorldMember {
     const store = new Store({
       engine,
       leases: lessor,
-      yieldTurn,
-      deletesPerTurnMax: this.#deletesPerTurnMax,
+      yieldControl,
+      deletesPerSliceMax: this.#deletesPerSliceMax,
       txnKeysMax: TXN_KEYS_MAX,
     });
     const state = new ObservedState(store, lessor, id, this.#observers, this.turns);
@@ -492,10 +492,10 @@ class ObservedLog implements MemberLog {
     });
   }
 
-  async appendSnapshotMark(metadata: SnapshotMetadata): Promise<void> {
+  async appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void> {
     const { invariants, tripwire } = this.#observers;
     tripwire.guard(() => invariants.installs(this.#id, metadata));
-    await this.#inner.appendSnapshotMark(metadata);
+    await this.#inner.appendSnapshotRecord(metadata);
     this.lastMark = metadata;
   }
 
@@ -533,7 +533,7 @@ class ObservedState extends StateMachine {
   }
 
   /** Every member gives the whole answer, also where nobody waits for it: they are compared. */
-  override wants(command: Command): readonly Want[] {
+  override wants(command: Command): readonly PrefetchRequest[] {
     return super.wants(command);
   }
 

@@ -16,8 +16,8 @@ type Run = Omit<CommandId, "sequence">;
 export interface LogMemberSizes {
   readonly cacheSizeBytes: number;
   readonly readBytesMax: number;
-  readonly changeBytesMax: number;
-  readonly deletesPerTurnMax: number;
+  readonly partBytesMax: number;
+  readonly deletesPerSliceMax: number;
 }
 
 /** What one proposal of the run was answered. */
@@ -28,7 +28,7 @@ export interface LogSnapshot {
   readonly place: SnapshotMetadata;
 }
 
-export const yieldTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+export const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** The part of a member that applies the log, with the production applier, and nothing of raft. */
 export class LogMember {
@@ -67,20 +67,20 @@ export class LogMember {
   }
 
   static inMemory(run: Run): LogMember {
-    return new LogMember(createState({ yieldTurn }), run);
+    return new LogMember(createState({ yieldControl }), run);
   }
 
   /** With what the database holds. */
   static async onDisk(
     database: SimDiskDatabase,
     run: Run,
-    { deletesPerTurnMax, ...sizes }: LogMemberSizes,
+    { deletesPerSliceMax, ...sizes }: LogMemberSizes,
     onFailure: (error: Error) => void,
   ): Promise<LogMember> {
-    const engine = await DiskEngine.open({ database, yieldTurn, onFailure, ...sizes });
+    const engine = await DiskEngine.open({ database, yieldControl, onFailure, ...sizes });
     const lessor = new Lessor();
     const state = new StateMachine(
-      new Store({ engine, leases: lessor, yieldTurn, deletesPerTurnMax }),
+      new Store({ engine, leases: lessor, yieldControl, deletesPerSliceMax }),
       lessor,
     );
     const durable = new DurableState(state, engine);

@@ -239,7 +239,7 @@ export class ScriptedCluster {
     { log = (same) => same }: StartChanges,
   ): NodeOptions {
     const { id } = member;
-    const isNew = opened.snapshotMark === undefined && opened.entries.length === 0;
+    const isNew = opened.snapshotRecord === undefined && opened.entries.length === 0;
     const isFounder = this.#founders.includes(id);
     const known = isFounder ? this.#founders : this.members.map((each) => each.id);
     return {
@@ -276,7 +276,7 @@ export class ScriptedCluster {
       onRestored: () => {},
       wal: log(opened.wal),
       snapshots,
-      recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotMark },
+      recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord },
       heartbeatMs: 100,
       electionMs: 1_000,
       requestSizeBytesMax: 1_572_864,

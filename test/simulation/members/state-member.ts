@@ -15,12 +15,12 @@ export const simIdentity = { clusterId: 0xc1n, memberId: 0x51n };
 
 /** The state machine of a member, with nothing around it. */
 export function createState(
-  options: Partial<Pick<StoreOptions, "yieldTurn" | "deletesPerTurnMax">> = {},
+  options: Partial<Pick<StoreOptions, "yieldControl" | "deletesPerSliceMax">> = {},
 ): StateMachine {
   const lessor = new Lessor();
   const engine = new MemoryEngine();
   return new StateMachine(
-    new Store({ engine, leases: lessor, yieldTurn: async () => {}, ...options }),
+    new Store({ engine, leases: lessor, yieldControl: async () => {}, ...options }),
     lessor,
   );
 }
@@ -37,13 +37,13 @@ export async function memberStateOver(
   onFailure: (failure: Error) => void,
 ): Promise<MemberState> {
   if (database === undefined) {
-    return inMemory(createState({ yieldTurn: () => yieldToEventLoop(clock), deletesPerTurnMax: 1 }));
+    return inMemory(createState({ yieldControl: () => yieldToEventLoop(clock), deletesPerSliceMax: 1 }));
   }
   return await openDurableState({
     database,
     cacheSizeBytes: 65_536,
-    deletesPerTurnMax: 1,
-    changeBytesMax: 1,
+    deletesPerSliceMax: 1,
+    partBytesMax: 1,
     clock,
     observer: { hashed() {}, compactionPaused() {}, compactionFinished() {} },
     onFailure,
@@ -111,7 +111,7 @@ export async function startMember(
     },
     wal: opened.wal,
     snapshots,
-    recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotMark },
+    recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord },
     heartbeatMs: 100,
     electionMs: 1000,
     requestSizeBytesMax: 1_572_864,

@@ -81,9 +81,9 @@ class SlowLog {
 
   readonly asLog: MemberLog = {
     append: (batch, done) => this.#do(() => this.#log.append(batch, done)),
-    appendSnapshotMark: (metadata) =>
+    appendSnapshotRecord: (metadata) =>
       new Promise((resolve, reject) =>
-        this.#do(() => this.#log.appendSnapshotMark(metadata).then(resolve, reject)),
+        this.#do(() => this.#log.appendSnapshotRecord(metadata).then(resolve, reject)),
       ),
     release: (index) => this.#do(() => this.#log.release(index)),
   };

@@ -30,16 +30,16 @@ function sizesOf(random: Random): LogMemberSizes {
   return {
     cacheSizeBytes: random.pick([0, 2_000, 65_536]),
     readBytesMax: random.pick([2_000, 30_000, Number.POSITIVE_INFINITY]),
-    changeBytesMax: random.pick([1, 2_000, 4_194_304]),
-    deletesPerTurnMax: random.pick([1, 3, 40, 1_000]),
+    partBytesMax: random.pick([1, 2_000, 4_194_304]),
+    deletesPerSliceMax: random.pick([1, 3, 40, 1_000]),
   };
 }
 
 /** Page by page a thousand looks at a thousand keys would take minutes. */
 const largeTurns: LogMemberSizes = {
   cacheSizeBytes: 65_536,
-  deletesPerTurnMax: 1_000,
-  changeBytesMax: 4_194_304,
+  deletesPerSliceMax: 1_000,
+  partBytesMax: 4_194_304,
   readBytesMax: Number.POSITIVE_INFINITY,
 };
 /** More keys than one turn looks at or deletes. */

@@ -113,8 +113,8 @@ export class GreedyClient {
   async #readAll(isSorted: boolean): Promise<void> {
     const { door, tripwire } = this.#context;
     const member = door.pick(this.#random);
-    if (member?.keysPerTurn === undefined) return;
-    const { keysPerTurn, turns } = member;
+    if (member?.keysPerSlice === undefined) return;
+    const { keysPerSlice, turns } = member;
     const order = isSorted ? { sortOrder: sortOrder.ascend, sortTarget: sortTarget.value } : {};
     const request = { ...rangeRequest("a", "z", 0), ...order };
     const outcome = await door.call(
@@ -128,7 +128,7 @@ export class GreedyClient {
     );
     if (outcome.kind !== "answered") return;
     const { keys, ended } = outcome.value;
-    if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerTurn) - 1)) return;
+    if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerSlice) - 1)) return;
     const detail = `member ${member.id} has read ${keys} keys${isSorted ? " and sorted them" : ""} in ${ended + 1} turns`;
     tripwire.guard(() => tripwire.fail("long work lets others have a turn", detail));
   }

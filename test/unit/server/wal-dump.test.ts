@@ -46,7 +46,7 @@ function append(wal: Wal, first: number, term: number, commit: number, contents:
 
 function markSnapshot(wal: Wal, index: number, term: number): Promise<void> {
   const confState = { voters: [0xan], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
-  return wal.appendSnapshotMark({ index, term, confState });
+  return wal.appendSnapshotRecord({ index, term, confState });
 }
 
 /** Creates a member in /data whose log `write` fills. */

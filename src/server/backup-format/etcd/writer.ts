@@ -45,7 +45,7 @@ export interface BackupContent {
  * The state as `etcdctl snapshot save` has it from etcd 3.7: its database file, and the SHA-256 of that behind it. Read once,
  * as the bytes are taken.
  */
-export function encodeBackup(content: BackupContent, yieldTurn: () => Promise<void>): BoltFile {
+export function encodeBackup(content: BackupContent, yieldControl: () => Promise<void>): BoltFile {
   const { header, state } = content;
   const { meta, leases, pages, stats } = state;
   const version = clusterVersionText(meta.clusterVersion);
@@ -60,7 +60,7 @@ export function encodeBackup(content: BackupContent, yieldTurn: () => Promise<vo
     bucketOf(bucketName.authRoles, auth.authRoles),
     bucketOf(bucketName.authUsers, auth.authUsers),
     bucketOf(bucketName.cluster, [[Buffer.from(clusterVersionKey), Buffer.from(version)]]),
-    leaseBucket(leases, meta.leaseTimeMs, yieldTurn),
+    leaseBucket(leases, meta.leaseTimeMs, yieldControl),
     bucketOf(
       bucketName.members,
       meta.members.map((member) => [memberKey(member.id), encodeMember(member)]),
@@ -72,7 +72,7 @@ export function encodeBackup(content: BackupContent, yieldTurn: () => Promise<vo
     bucketOf(bucketName.meta, metaPairs(header, meta, content.note)),
     keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }),
   ]);
-  return { sizeBytes: sizeBytes + digestBytes, pieces: withDigest(pieces, yieldTurn) };
+  return { sizeBytes: sizeBytes + digestBytes, pieces: withDigest(pieces, yieldControl) };
 }
 
 const noBytes = Buffer.alloc(0);
@@ -80,7 +80,7 @@ const noBytes = Buffer.alloc(0);
 /** Who takes the bytes may have room for many of them at once: a turn has a few milliseconds of work all the same. */
 async function* withDigest(
   pieces: AsyncIterable<Uint8Array>,
-  yieldTurn: () => Promise<void>,
+  yieldControl: () => Promise<void>,
 ): AsyncGenerator<Uint8Array, void> {
   const digest = createDigest();
   let turnBytes = 0;
@@ -90,7 +90,7 @@ async function* withDigest(
     turnBytes += piece.length;
     if (turnBytes < TURN_BYTES) continue;
     turnBytes = 0;
-    await yieldTurn();
+    await yieldControl();
   }
   yield digest.finish();
 }
@@ -137,12 +137,12 @@ function bucketOf(name: string, pairs: readonly Pair[]): BoltBucket {
   };
 }
 
-function leaseBucket(leases: LeaseView, leaseTimeMs: number, yieldTurn: () => Promise<void>): BoltBucket {
+function leaseBucket(leases: LeaseView, leaseTimeMs: number, yieldControl: () => Promise<void>): BoltBucket {
   const { count: entries } = leases;
   return {
     name: bucketName.lease,
     sizeMax: { entries, bytes: entries * (leaseKeyBytes + leaseBytesMax), keyBytes: leaseKeyBytes },
-    pages: leasePages(leases, leaseTimeMs, yieldTurn),
+    pages: leasePages(leases, leaseTimeMs, yieldControl),
   };
 }
 
@@ -150,12 +150,12 @@ function leaseBucket(leases: LeaseView, leaseTimeMs: number, yieldTurn: () => Pr
 async function* leasePages(
   leases: LeaseView,
   leaseTimeMs: number,
-  yieldTurn: () => Promise<void>,
+  yieldControl: () => Promise<void>,
 ): AsyncGenerator<BoltEntry[]> {
   const sorted = new SortedMap<StoredLease>();
   for (const lease of leases.leases) {
     sorted.set(leaseKey(lease.id), toStoredLease(lease, leaseTimeMs));
-    if (sorted.size % LEASES_PER_TURN === 0) await yieldTurn();
+    if (sorted.size % LEASES_PER_TURN === 0) await yieldControl();
   }
   let page: BoltEntry[] = [];
   for (const cursor = sorted.seek(leaseKey(0n)); !cursor.isDone; cursor.advance()) {
@@ -163,7 +163,7 @@ async function* leasePages(
     if (page.length < LEASES_PER_TURN) continue;
     yield page;
     page = [];
-    await yieldTurn();
+    await yieldControl();
   }
   yield page;
 }

@@ -5,7 +5,7 @@ import type {
   EngineLoader,
   EngineView,
   KeptCursor,
-  KeyWant,
+  KeyPrefetchRequest,
   RecordCursor,
   VersionedRecord,
 } from "../../storage/index.ts";
@@ -36,19 +36,19 @@ export interface PageView {
 }
 
 /**
- * Looks up the key of each record at the revision that `revisionAsked` tells, if any: records of a few bytes may stand for
+ * Looks up the key of each record at the revision that `lookupRevision` tells, if any: records of a few bytes may stand for
  * values of a megabyte, so it may be for some of the page only, one record at least.
  */
 export function viewOf(
   loader: EngineLoader,
   page: RecordPage,
-  revisionAsked: (record: VersionedRecord) => number | undefined,
+  lookupRevision: (record: VersionedRecord) => number | undefined,
 ): MaybePromise<PageView> {
-  const wants: KeyWant[] = [];
+  const wants: KeyPrefetchRequest[] = [];
   const places: number[] = [];
   const asked = new Map<ByteString, number>();
   for (const [place, record] of page.entries()) {
-    const revision = revisionAsked(record);
+    const revision = lookupRevision(record);
     if (revision === undefined || asked.get(record.key) === revision) continue;
     asked.set(record.key, revision);
     wants.push({ kind: "key", key: record.key, revision });
@@ -107,14 +107,14 @@ export function pagesOf(
 export async function* pagesKept(
   cursor: KeptCursor,
   check: () => void,
-  yieldTurn: () => Promise<void>,
+  yieldControl: () => Promise<void>,
 ): AsyncGenerator<RecordPage> {
   for (let isLast = false; !isLast; ) {
     check();
     const page = cursor.next(LOOKED_AT_RECORDS);
     ({ isLast } = page);
     if (page.records.length > 0) yield page.records;
-    else if (!isLast) await yieldTurn();
+    else if (!isLast) await yieldControl();
   }
 }
 

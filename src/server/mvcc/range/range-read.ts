@@ -24,11 +24,11 @@ export function* readRange(
   }
   const fetched = yield* fetch(engine, interval, revision, fetchLimit(request), isCounted);
   let records = fetched.records;
-  if (hasFilter(request)) records = yield* passing(records, request, engine.keysPerTurn);
+  if (hasFilter(request)) records = yield* passing(records, request, engine.keysPerSlice);
   const more = request.limit > 0 && records.length > request.limit;
-  if (isReordered(request)) records = yield* inOrder(records, request, engine.keysPerTurn);
+  if (isReordered(request)) records = yield* inOrder(records, request, engine.keysPerSlice);
   if (request.limit > 0 && records.length > request.limit) records = records.slice(0, request.limit);
-  if (request.keysOnly) records = yield* blank(records, request, engine.keysPerTurn);
+  if (request.keysOnly) records = yield* blank(records, request, engine.keysPerSlice);
   return { header, kvs: records, more, count: fetched.count };
 }
 
@@ -40,13 +40,13 @@ export function* fetch(
   limit: number,
   isCounted = true,
 ): Steps<RangeRead> {
-  if (engine.rangeInBites === undefined) return engine.range(interval, revision, limit);
-  return yield* engine.rangeInBites(interval, revision, limit, isCounted);
+  if (engine.rangeSliced === undefined) return engine.range(interval, revision, limit);
+  return yield* engine.rangeSliced(interval, revision, limit, isCounted);
 }
 
 function* count(engine: EngineView, interval: KeyInterval, revision: number): Steps<number> {
-  if (engine.countInBites === undefined) return engine.count(interval, revision);
-  return yield* engine.countInBites(interval, revision);
+  if (engine.countSliced === undefined) return engine.count(interval, revision);
+  return yield* engine.countSliced(interval, revision);
 }
 
 /**

@@ -10,7 +10,7 @@ import type {
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { type Engine, type KeyInterval, keysLoadedMin, type VersionedRecord } from "../../storage/index.ts";
-import { wantsOfDeleteRange, wantsOfKeys, wantsOfPage, wantsOfRange } from "../prefetch.ts";
+import { readSetOfDeleteRange, readSetOfKeys, readSetOfPage, readSetOfRange } from "../prefetch.ts";
 import { headerAt } from "../revision.ts";
 import { holds } from "./compare.ts";
 import type { WriteSteps, WriteTransaction } from "./write-transaction.ts";
@@ -20,7 +20,7 @@ type Operation =
   | { readonly case: "put"; readonly request: PutRequest }
   | { readonly case: "range" | "deleteRange" | "txn" };
 
-export interface TxnLoadingOptions {
+export interface TxnPrefetcherOptions {
   readonly engine: Engine;
   readonly writes: WriteTransaction;
   readonly keysPerPageMax: number;
@@ -32,13 +32,13 @@ export interface TxnLoadingOptions {
  * For a transaction that touches more than fits in memory: brings what each step needs right before it, and keeps of the
  * answer no more than fits. What is written, and whether it is, does not depend on that.
  */
-export class TxnLoading {
-  readonly #options: TxnLoadingOptions;
+export class TxnPrefetcher {
+  readonly #options: TxnPrefetcherOptions;
   #answerBytesLeft: number;
   /** Puts that come next, whose keys are at hand. */
   #putsLoaded = 0;
 
-  constructor(options: TxnLoadingOptions) {
+  constructor(options: TxnPrefetcherOptions) {
     this.#options = options;
     this.#answerBytesLeft = options.answerBytesMax;
   }
@@ -52,7 +52,7 @@ export class TxnLoading {
     const { engine, writes, keysPerPageMax } = this.#options;
     let interval: KeyInterval = { start: condition.key, end: condition.rangeEnd };
     for (;;) {
-      yield* writes.needs(wantsOfPage(interval, keysPerPageMax));
+      yield* writes.needs(readSetOfPage(interval, keysPerPageMax));
       const { records, isLast } = engine.page(interval, keysPerPageMax);
       if (!holds(condition, records)) return false;
       if (isLast) return true;
@@ -62,7 +62,7 @@ export class TxnLoading {
 
   /** For assertPuttable. */
   *beforeChecking({ key, ignoreValue, ignoreLease }: PutRequest): WriteSteps<void> {
-    if (ignoreValue || ignoreLease) yield* this.#options.writes.needs(wantsOfKeys([key]));
+    if (ignoreValue || ignoreLease) yield* this.#options.writes.needs(readSetOfKeys([key]));
   }
 
   /** Runs the put at that place of the operations. */
@@ -71,7 +71,7 @@ export class TxnLoading {
     if (this.#putsLoaded === 0) {
       const keys = keysOfPuts(operations, at);
       this.#putsLoaded = keys.length;
-      yield* writes.needs(wantsOfKeys(keys));
+      yield* writes.needs(readSetOfKeys(keys));
     }
     this.#putsLoaded--;
     const response = writes.put(request);
@@ -81,13 +81,13 @@ export class TxnLoading {
 
   *deleteRange(request: DeleteRangeRequest): WriteSteps<DeleteRangeResponse> {
     const { writes, keysPerPageMax } = this.#options;
-    yield* writes.needs(wantsOfDeleteRange(request, keysPerPageMax));
+    yield* writes.needs(readSetOfDeleteRange(request, keysPerPageMax));
     return yield* writes.deleteRange(request, (record) => this.#keeps(record));
   }
 
   *range(request: RangeRequest): WriteSteps<RangeResponse> {
     const { writes } = this.#options;
-    yield* writes.needs(wantsOfRange(request));
+    yield* writes.needs(readSetOfRange(request));
     try {
       const response = yield* writes.range(request);
       return { ...response, kvs: response.kvs.filter((record) => this.#keeps(record)) };

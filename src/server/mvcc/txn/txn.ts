@@ -8,7 +8,7 @@ import { assertReadable, headerAt, type RevisionWindow } from "../revision.ts";
 import type { LeaseDirectory } from "../types.ts";
 import { holds } from "./compare.ts";
 import { keysVisited } from "./txn-budget.ts";
-import type { TxnLoading } from "./txn-prefetch.ts";
+import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /** A transaction copies little of what it looks at, and may look at so many times as many keys in a turn as a range reads. */
@@ -17,13 +17,13 @@ const LOOKS_PER_READ = 2;
 const KEYS_PER_DELETE = 20;
 
 /** How much a transaction has read and deleted since others had a turn. */
-export class TxnPace {
+export class TxnTimeSlice {
   readonly #keysMax: number;
   #keys = 0;
 
-  /** `keysPerTurn`: as EngineView has it. */
-  constructor(keysPerTurn: number) {
-    this.#keysMax = LOOKS_PER_READ * keysPerTurn;
+  /** `keysPerSlice`: as EngineView has it. */
+  constructor(keysPerSlice: number) {
+    this.#keysMax = LOOKS_PER_READ * keysPerSlice;
   }
 
   visited(keys: number): void {
@@ -63,8 +63,8 @@ export function chooseTxn(
   request: TxnRequest,
   engine: EngineView,
   revision: number,
-  pace: TxnPace,
-  loading?: TxnLoading,
+  pace: TxnTimeSlice,
+  loading?: TxnPrefetcher,
 ): WriteSteps<ChosenTxn> {
   return choose(request, engine, revision, pace, loading, 1);
 }
@@ -73,8 +73,8 @@ function* choose(
   request: TxnRequest,
   engine: EngineView,
   revision: number,
-  pace: TxnPace,
-  loading: TxnLoading | undefined,
+  pace: TxnTimeSlice,
+  loading: TxnPrefetcher | undefined,
   depth: number,
 ): WriteSteps<ChosenTxn> {
   assert(depth <= limits.txnDepthMax, "a transaction nested too deep was refused by validation");
@@ -113,7 +113,7 @@ export function* assertRunnable(
   engine: EngineView,
   leases: LeaseDirectory,
   window: RevisionWindow,
-  loading?: TxnLoading,
+  loading?: TxnPrefetcher,
 ): WriteSteps<void> {
   for (const operation of chosen.operations) {
     switch (operation.case) {
@@ -143,9 +143,9 @@ export function* assertRunnable(
 export function* runTxn(
   chosen: ChosenTxn,
   writes: WriteTransaction,
-  pace: TxnPace,
+  pace: TxnTimeSlice,
   isAwaited: boolean,
-  loading?: TxnLoading,
+  loading?: TxnPrefetcher,
 ): WriteSteps<TxnResponse> {
   const responses = yield* runAll(chosen, writes, pace, isAwaited, loading);
   return { header: headerAt(writes.revision), succeeded: chosen.succeeded, responses };
@@ -154,9 +154,9 @@ export function* runTxn(
 function* runAll(
   chosen: ChosenTxn,
   writes: WriteTransaction,
-  pace: TxnPace,
+  pace: TxnTimeSlice,
   isAwaited: boolean,
-  loading: TxnLoading | undefined,
+  loading: TxnPrefetcher | undefined,
 ): WriteSteps<ResponseOp[]> {
   const responses: ResponseOp[] = [];
   const from = loading ?? writes;
@@ -203,7 +203,7 @@ export function* runReadTxn(
   chosen: ChosenTxn,
   engine: EngineView,
   revision: number,
-  pace: TxnPace,
+  pace: TxnTimeSlice,
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   for (const operation of chosen.operations) {

@@ -10,8 +10,15 @@ import { assert } from "../../../lib/assert.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import type { Engine, EngineView, KeyInterval, KeyPage, VersionedRecord, Want } from "../../storage/index.ts";
-import { wantsOfKeys, wantsOfPage } from "../prefetch.ts";
+import type {
+  Engine,
+  EngineView,
+  KeyInterval,
+  KeyPage,
+  PrefetchRequest,
+  VersionedRecord,
+} from "../../storage/index.ts";
+import { readSetOfKeys, readSetOfPage } from "../prefetch.ts";
 import { readRange } from "../range/range-read.ts";
 import { putRecord, tombstoneRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
@@ -29,7 +36,7 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
 }
 
 /** Writes in bites. Each tells what the next one touches, which is to be loaded where there is a loader. */
-export type WriteSteps<T> = Steps<T, readonly Want[] | undefined>;
+export type WriteSteps<T> = Steps<T, readonly PrefetchRequest[] | undefined>;
 
 /**
  * The changes of one revision, in order: each is visible to the next one. Changes go straight to the engine, so
@@ -39,17 +46,17 @@ export class WriteTransaction {
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #beginRevision: number;
-  readonly #deletesPerTurnMax: number;
+  readonly #deletesPerSliceMax: number;
   /** Undefined: more than is kept in memory. */
   #records: VersionedRecord[] | undefined = [];
   #count = 0;
 
-  /** `deletesPerTurnMax` 0: all that is touched has been loaded, and is read in one piece. */
-  constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerTurnMax: number) {
+  /** `deletesPerSliceMax` 0: all that is touched has been loaded, and is read in one piece. */
+  constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
     this.#engine = engine;
     this.#leases = leases;
     this.#beginRevision = beginRevision;
-    this.#deletesPerTurnMax = deletesPerTurnMax;
+    this.#deletesPerSliceMax = deletesPerSliceMax;
   }
 
   /**
@@ -106,7 +113,7 @@ export class WriteTransaction {
   }
 
   /** Ends the turn, and has the wants loaded. */
-  *needs(wants: readonly Want[]): WriteSteps<void> {
+  *needs(wants: readonly PrefetchRequest[]): WriteSteps<void> {
     yield this.#next(wants);
   }
 
@@ -134,7 +141,7 @@ export class WriteTransaction {
       if (sizeBytes > sizeBytesMax) throw new RequestError("answerTooLarge");
     });
     // What follows begins with the first page again.
-    if (pages > 1) yield wantsOfPage(interval, this.#deletesPerTurnMax);
+    if (pages > 1) yield readSetOfPage(interval, this.#deletesPerSliceMax);
   }
 
   /** Deletes those of the keys that are there, so many in one turn. They come ascending, each once. */
@@ -150,7 +157,7 @@ export class WriteTransaction {
   }
 
   *#deleteBite(keys: readonly ByteString[]): WriteSteps<void> {
-    yield this.#next(wantsOfKeys(keys));
+    yield this.#next(readSetOfKeys(keys));
     for (const key of keys) this.deleteKey(key);
   }
 
@@ -168,17 +175,17 @@ export class WriteTransaction {
       for (const record of records) take(record);
       if (isLast) return pages;
       interval = { start: keyAfter((records.at(-1) as VersionedRecord).key), end };
-      yield this.#next(wantsOfPage(interval, this.#deletesPerTurnMax));
+      yield this.#next(readSetOfPage(interval, this.#deletesPerSliceMax));
     }
   }
 
   #page(interval: KeyInterval): KeyPage {
-    if (this.#deletesPerTurnMax > 0) return this.#engine.page(interval, this.#deletesPerTurnMax);
+    if (this.#deletesPerSliceMax > 0) return this.#engine.page(interval, this.#deletesPerSliceMax);
     return { records: this.#engine.range(interval, this.revision, 0).records, isLast: true };
   }
 
   /** Others have a turn. What has to be loaded takes the place of what was. */
-  #next(wants: readonly Want[]): readonly Want[] {
+  #next(wants: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
     if (this.#engine.loader !== undefined) this.#records = undefined;
     return wants;
   }

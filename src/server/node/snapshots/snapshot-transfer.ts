@@ -126,7 +126,7 @@ export class SnapshotExchange {
    */
   async install(metadata: SnapshotMetadata): Promise<void> {
     await this.#snapshotter.pauseFor(async () => {
-      await this.#wal.appendSnapshotMark(metadata);
+      await this.#wal.appendSnapshotRecord(metadata);
       const restore = this.#state.beginRestore();
       const { chunks } = await this.#store.open(metadata);
       this.#log.info("applySnapshot: opened snapshot backend", { index: metadata.index });

@@ -26,7 +26,7 @@ export interface SnapshotStore {
 
 /** What a snapshot lets the log do. */
 export interface SnapshotLog {
-  appendSnapshotMark(metadata: SnapshotMetadata): Promise<void>;
+  appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void>;
   release(index: number): void;
 }
 
@@ -220,7 +220,7 @@ export class Snapshotter {
       this.#postpone(this.#clock.nowMs() - startMs, error);
       return;
     }
-    await this.#wal.appendSnapshotMark(metadata);
+    await this.#wal.appendSnapshotRecord(metadata);
     this.#wal.release(metadata.index);
     const durationMs = this.#clock.nowMs() - startMs;
     await this.#removeBefore(metadata.index);

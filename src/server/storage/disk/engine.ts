@@ -7,7 +7,7 @@ import {
   type EngineStats,
   type KeyInterval,
   type KeyPage,
-  keysPerTurnMax,
+  keysPerSliceMax,
   type RangeRead,
   type RecordCursor,
   type VersionedRecord,
@@ -24,7 +24,7 @@ import {
   type Space,
   space,
 } from "./layout.ts";
-import { CHANGE_BYTES_MAX, type ContentTotals, DiskContent, noTotals, type Seal } from "./record-store.ts";
+import { CHANGE_BYTES_MAX, noTotals, RecordStore, type Seal, type StoreTotals } from "./record-store.ts";
 import { undoBehind } from "./undo.ts";
 
 /**
@@ -46,7 +46,7 @@ export interface SideChange {
 }
 
 /** What goes with everything appended so far. */
-export interface EngineSeal {
+export interface EngineCheckpoint {
   readonly meta: Uint8Array;
   /** Since the last seal. */
   readonly changes: readonly SideChange[];
@@ -64,11 +64,11 @@ export interface DiskEngineOptions {
   readonly database: DiskDatabase;
   /** Newest records kept in memory; the database has a cache of its own. */
   readonly cacheSizeBytes: number;
-  /** DiskContentOptions.readBytesMax: no bound when left out. */
+  /** RecordStoreOptions.readBytesMax: no bound when left out. */
   readonly readBytesMax?: number;
-  /** DiskContentOptions.changeBytesMax: 4 MiB when left out. */
-  readonly changeBytesMax?: number;
-  readonly yieldTurn: () => Promise<void>;
+  /** RecordStoreOptions.partBytesMax: 4 MiB when left out. */
+  readonly partBytesMax?: number;
+  readonly yieldControl: () => Promise<void>;
   /** A write failed, or what was read is damaged. Called once. */
   readonly onFailure: (error: Error) => void;
   /** Called if the disk is too full to rewrite the files after a compaction. The next compaction tries again. */
@@ -80,14 +80,14 @@ export interface DiskEngineOptions {
  * what the database holds is some state of the past, whole, with the log index it belongs to in its seal.
  */
 export class DiskEngine implements Engine {
-  readonly keysPerTurn = keysPerTurnMax;
+  readonly keysPerSlice = keysPerSliceMax;
   readonly loader: EngineLoader;
   readonly recovered: RecoveredEngine;
   readonly #options: DiskEngineOptions;
-  #content: DiskContent;
+  #content: RecordStore;
   /** As it was last written, or found. */
   #meta: Uint8Array;
-  #describe: (() => EngineSeal) | undefined;
+  #describe: (() => EngineCheckpoint) | undefined;
   #removedSinceRewrite = 0;
   /** What the files took after the last rewrite. */
   #rewrittenBytes = 0;
@@ -113,8 +113,8 @@ export class DiskEngine implements Engine {
       load: (wants) => this.#content.load(wants),
       view: (wants, isForAnswer, bytesMax) => this.#content.view(wants, isForAnswer, bytesMax),
       viewKeys: (wants) => this.#content.viewKeys(wants),
-      beginChange: () => this.#content.beginChange(),
-      answerBytesMax: options.readBytesMax ?? Number.POSITIVE_INFINITY,
+      beginIncrementalWrite: () => this.#content.beginChange(),
+      responseBytesMax: options.readBytesMax ?? Number.POSITIVE_INFINITY,
     };
   }
 
@@ -172,7 +172,7 @@ export class DiskEngine implements Engine {
     return this.#content.count(interval, revision);
   }
 
-  visited({ start, end }: KeyInterval, _isPast: boolean): number {
+  countVisitedKeys({ start, end }: KeyInterval, _isPast: boolean): number {
     return end === EMPTY ? 1 : this.#content.counts.count(start, end).count;
   }
 
@@ -203,7 +203,7 @@ export class DiskEngine implements Engine {
    * From now on `describe` is asked, between two commands, what goes with everything appended so far; all of it gets
    * into one write.
    */
-  describeBy(describe: () => EngineSeal): void {
+  setCheckpointSource(describe: () => EngineCheckpoint): void {
     this.#describe = describe;
   }
 
@@ -282,9 +282,9 @@ export class DiskEngine implements Engine {
       .catch((error: unknown) => this.#fail(error as Error));
   }
 
-  #contentOf(generation: number, totals: ContentTotals): DiskContent {
-    const { database, cacheSizeBytes, yieldTurn } = this.#options;
-    const { changeBytesMax = CHANGE_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
+  #contentOf(generation: number, totals: StoreTotals): RecordStore {
+    const { database, cacheSizeBytes, yieldControl } = this.#options;
+    const { partBytesMax = CHANGE_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     const layout = new DiskLayout(generation);
     const isInUse = (): boolean => this.#content === undefined || this.#content.layout === layout;
     const sealOf = (operations: readonly DiskOperation[]): Seal => {
@@ -298,14 +298,14 @@ export class DiskEngine implements Engine {
             : undefined,
       };
     };
-    return new DiskContent({
+    return new RecordStore({
       database,
       layout,
       totals,
       cacheSizeBytes,
-      changeBytesMax,
+      partBytesMax,
       readBytesMax,
-      yieldTurn,
+      yieldControl,
       seal: () => {
         if (!isInUse() || this.#describe === undefined) return sealOf([]);
         const { meta, changes } = this.#describe();

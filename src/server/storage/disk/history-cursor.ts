@@ -3,7 +3,7 @@ import { RequestError } from "../../../lib/errors.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator } from "./database.ts";
 import type { DiskLayer } from "./layer.ts";
-import { type DiskLayout, decodeRecord, type RecordPlace } from "./layout.ts";
+import { type DiskLayout, decodeRecord, type RecordPosition } from "./layout.ts";
 import { isBefore } from "./scan.ts";
 
 const PAGE_BYTES = 1_048_576;
@@ -15,7 +15,7 @@ export interface History {
   /** The oldest first. */
   layers(): readonly DiskLayer[];
   /** The last record in the database. */
-  written(): RecordPlace;
+  written(): RecordPosition;
   /** Content that was replaced ends; content that was closed was not read to its end. Undefined: it is in use. */
   end(): "replaced" | "closed" | undefined;
   /** Nothing that `work` can see is removed before it is done. */
@@ -27,9 +27,9 @@ export class HistoryCursor implements RecordCursor {
   readonly #history: History;
   readonly #toRevision: number;
   /** The place of the last record given; reading goes on behind it. */
-  #after: RecordPlace;
+  #after: RecordPosition;
   /** `upTo`: where the database was when the iterator was opened. */
-  #open: { readonly iterator: DiskIterator; readonly upTo: RecordPlace } | undefined;
+  #open: { readonly iterator: DiskIterator; readonly upTo: RecordPosition } | undefined;
   #reading: Promise<unknown> = Promise.resolve();
 
   constructor(history: History, fromRevision: number, toRevision: number) {
@@ -121,7 +121,7 @@ export class HistoryCursor implements RecordCursor {
 }
 
 /** The index of the first record behind `place`, in ascending records. */
-function firstBehind(records: readonly VersionedRecord[], place: RecordPlace): number {
+function firstBehind(records: readonly VersionedRecord[], place: RecordPosition): number {
   let low = 0;
   let high = records.length;
   while (low < high) {

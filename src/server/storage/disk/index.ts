@@ -7,7 +7,7 @@ export type {
   DiskPair,
   DiskRange,
 } from "./database.ts";
-export { DiskEngine, type EngineSeal, type SideChange } from "./engine.ts";
+export { DiskEngine, type EngineCheckpoint, type SideChange } from "./engine.ts";
 export { alive } from "./loaded-reads.ts";
 export { makeScratchCopy } from "./rocks/rocks-copy.ts";
 export { assertRocksModule, openRocksDatabase } from "./rocks/rocks-database.ts";

@@ -38,7 +38,7 @@ const PREFIX_BYTES = 5;
 const PLACE_BYTES = 12;
 const TWO_32 = 0x1_0000_0000;
 
-export interface RecordPlace {
+export interface RecordPosition {
   readonly modRevision: number;
   readonly sub: number;
 }
@@ -72,18 +72,18 @@ export class DiskLayout {
     return bytes.toString("latin1", PREFIX_BYTES) as ByteString;
   }
 
-  record({ modRevision, sub }: RecordPlace): Buffer {
+  record({ modRevision, sub }: RecordPosition): Buffer {
     const bytes = Buffer.allocUnsafe(PREFIX_BYTES + PLACE_BYTES);
     bytes.write(this.#prefix + space.records, 0, "latin1");
     writePlace(bytes, PREFIX_BYTES, modRevision, sub);
     return bytes;
   }
 
-  placeOfRecord(bytes: Buffer): RecordPlace {
+  placeOfRecord(bytes: Buffer): RecordPosition {
     return readPlace(bytes, PREFIX_BYTES);
   }
 
-  past(key: ByteString, { modRevision, sub }: RecordPlace): Buffer {
+  past(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
     const name = this.#prefix + space.past + escaped(key);
     const bytes = Buffer.allocUnsafe(name.length + PLACE_BYTES);
     bytes.write(name, 0, "latin1");
@@ -96,7 +96,7 @@ export class DiskLayout {
     return Buffer.from(this.#prefix + space.past + escaped(key), "latin1");
   }
 
-  placeOfPast(bytes: Buffer): RecordPlace {
+  placeOfPast(bytes: Buffer): RecordPosition {
     return readPlace(bytes, bytes.length - PLACE_BYTES);
   }
 
@@ -104,7 +104,7 @@ export class DiskLayout {
     return unescaped(bytes.toString("latin1", PREFIX_BYTES, bytes.length - PLACE_BYTES));
   }
 
-  garbage({ modRevision, sub }: RecordPlace, kind: number): Buffer {
+  garbage({ modRevision, sub }: RecordPosition, kind: number): Buffer {
     const bytes = Buffer.allocUnsafe(PREFIX_BYTES + PLACE_BYTES + 1);
     bytes.write(this.#prefix + space.garbage, 0, "latin1");
     writePlace(bytes, PREFIX_BYTES, modRevision, sub);
@@ -162,7 +162,7 @@ function writePlace(bytes: Buffer, at: number, modRevision: number, sub: number)
   bytes.writeUInt32BE(sub, at + 8);
 }
 
-function readPlace(bytes: Buffer, at: number): RecordPlace {
+function readPlace(bytes: Buffer, at: number): RecordPosition {
   return { modRevision: readNumber(bytes, at), sub: bytes.readUInt32BE(at + 8) };
 }
 
@@ -191,7 +191,7 @@ export function encodeNewest(record: VersionedRecord): Buffer {
 
 /** Throws StorageFailure. */
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
-  if (bytes.length < NEWEST_HEADER_BYTES) throw damaged("the newest record of a key");
+  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return {
     key,
     ...readPlace(bytes, 0),
@@ -204,8 +204,8 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
 }
 
 /** The place of the newest record alone. */
-export function decodeNewestPlace(bytes: Buffer): RecordPlace {
-  if (bytes.length < NEWEST_HEADER_BYTES) throw damaged("the newest record of a key");
+export function decodeNewestPlace(bytes: Buffer): RecordPosition {
+  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return readPlace(bytes, 0);
 }
 
@@ -224,9 +224,10 @@ export function encodeRecord(record: VersionedRecord): Buffer {
 }
 
 /** Throws StorageFailure. */
-export function decodeRecord({ modRevision, sub }: RecordPlace, bytes: Buffer): VersionedRecord {
+export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
   const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
-  if (RECORD_HEADER_BYTES + keyBytes > bytes.length) throw damaged(`the record ${modRevision}.${sub}`);
+  if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
+    throw corruptDatabase(`the record ${modRevision}.${sub}`);
   const valueAt = RECORD_HEADER_BYTES + keyBytes;
   return {
     key: bytes.toString("latin1", RECORD_HEADER_BYTES, valueAt) as ByteString,
@@ -261,13 +262,13 @@ export function encodeGarbage({ key, modRevision, sub, value }: VersionedRecord)
   return bytes;
 }
 
-export interface Garbage extends RecordPlace {
+export interface Garbage extends RecordPosition {
   readonly key: ByteString;
   readonly valueBytes: number;
 }
 
 export function decodeGarbage(bytes: Buffer): Garbage {
-  if (bytes.length < PLACE_BYTES + 4) throw damaged("what compaction is to remove");
+  if (bytes.length < PLACE_BYTES + 4) throw corruptDatabase("what compaction is to remove");
   return {
     ...readPlace(bytes, 0),
     valueBytes: bytes.readUInt32BE(PLACE_BYTES),
@@ -283,7 +284,7 @@ export function encodeCount(count: number): Buffer {
 }
 
 export function decodeCount(bytes: Buffer): number {
-  if (bytes.length !== 8) throw damaged("a count of keys");
+  if (bytes.length !== 8) throw corruptDatabase("a count of keys");
   return readNumber(bytes, 0);
 }
 
@@ -301,7 +302,7 @@ export interface DiskRoot {
   readonly sizeBytes: number;
   readonly sizeInUseBytes: number;
   /** Of the last record appended. */
-  readonly last: RecordPlace;
+  readonly last: RecordPosition;
   /** The state machine's own, base64. */
   readonly side: string;
 }
@@ -326,7 +327,7 @@ export function decodeRoot(bytes: Buffer): DiskRoot {
       "Start the member with the version that wrote it, or a later one.",
     );
   }
-  if (!isWhole(root)) throw damaged("the root entry");
+  if (!isWhole(root)) throw corruptDatabase("the root entry");
   const { main, sub } = root.last;
   return { ...root, last: { modRevision: main, sub } };
 }
@@ -336,7 +337,7 @@ function parsedRoot(bytes: Buffer): Partial<StoredRoot> {
     // JSON is a lone word, too, or null, of which no field can be asked.
     return Object(JSON.parse(bytes.toString("utf8"))) as Partial<StoredRoot>;
   } catch {
-    throw damaged("the root entry");
+    throw corruptDatabase("the root entry");
   }
 }
 
@@ -350,7 +351,7 @@ function isWhole(root: Partial<StoredRoot>): root is StoredRoot {
   return isFormat(format) && figures.every(Number.isSafeInteger) && typeof side === "string";
 }
 
-export function damaged(what: string): StorageFailure {
+export function corruptDatabase(what: string): StorageFailure {
   return new StorageFailure(
     `the database is damaged: ${what} cannot be read`,
     "The member stops rather than serve or spread it. Remove the member and add it anew, so that it gets the state " +

@@ -7,7 +7,7 @@ import {
   isBeforeEnd,
   type KeyInterval,
   type KeyPage,
-  keysPerTurnMax,
+  keysPerSliceMax,
   type RangeRead,
   type VersionedRecord,
 } from "../engine.ts";
@@ -23,7 +23,7 @@ interface Change {
  * has been appended since on top. Any other read is a programmer's error.
  */
 export class LoadedReads implements EngineView {
-  readonly keysPerTurn = keysPerTurnMax;
+  readonly keysPerSlice = keysPerSliceMax;
   /** The newest revision when the reads were made. */
   readonly revision: number;
   /** By key: the newest record up to `revision`, removals too where they were asked for. */

@@ -4,16 +4,16 @@ import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import {
-  type EngineChange,
   type EngineView,
+  type IncrementalWrite,
   type KeyInterval,
   type KeyPage,
-  type KeyWant,
+  type KeyPrefetchRequest,
   keysLoadedMin,
+  type PrefetchRequest,
   type RangeRead,
   type RecordCursor,
   type VersionedRecord,
-  type Want,
 } from "../engine.ts";
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
@@ -27,7 +27,7 @@ import {
   decodeNewest,
   encodeCount,
   garbageKind,
-  type RecordPlace,
+  type RecordPosition,
   type RootFormat,
   rootFormat,
   space,
@@ -43,7 +43,7 @@ const LAYER_BYTES_MAX = 32 * 1_048_576;
  * twice, and is copied into a buffer, into a write batch that grows by doubling, and into the database's write buffer.
  */
 const LAYER_SHARE = 1 / 16;
-/** What is loaded for commands at once, in parts of a change (changeBytesMax): one that needs more goes on over many loads. */
+/** What is loaded for commands at once, in parts of a change (partBytesMax): one that needs more goes on over many loads. */
 const LOADED_PARTS_MAX = 4;
 /** Keys that are looked up at a time: how large they are is known afterwards. */
 const LOOKED_UP_KEYS_MAX = 128;
@@ -53,14 +53,14 @@ const ENCODE_RECORDS = 256;
 const CHANGE_PAGE_BYTES = 1_048_576;
 export const CHANGE_BYTES_MAX = 4 * 1_048_576;
 
-export interface ContentTotals {
+export interface StoreTotals {
   readonly records: number;
   readonly sizeBytes: number;
   readonly sizeInUseBytes: number;
-  readonly last: RecordPlace;
+  readonly last: RecordPosition;
 }
 
-export const noTotals: ContentTotals = {
+export const noTotals: StoreTotals = {
   records: 0,
   sizeBytes: 0,
   sizeInUseBytes: 0,
@@ -71,19 +71,19 @@ export const noTotals: ContentTotals = {
 export interface Seal {
   readonly operations: readonly DiskOperation[];
   /** The entry that says what is true of the database once a write is done. */
-  root(totals: ContentTotals, format: RootFormat): DiskOperation | undefined;
+  root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }
 
-export interface DiskContentOptions {
+export interface RecordStoreOptions {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  readonly totals: ContentTotals;
+  readonly totals: StoreTotals;
   readonly cacheSizeBytes: number;
   /** What one answer may bring into memory, keys and values: a read of more is refused (answerTooLarge). */
   readonly readBytesMax: number;
   /** A change that goes on over many loads is written in parts of about this size. */
-  readonly changeBytesMax: number;
-  readonly yieldTurn: () => Promise<void>;
+  readonly partBytesMax: number;
+  readonly yieldControl: () => Promise<void>;
   /** Asked for when a layer is closed. */
   readonly seal: () => Seal;
   /** That of the last write. */
@@ -102,19 +102,19 @@ export interface DiskContentOptions {
  *     than memory: it is written in parts, of which the database says so until the last, and a start undoes them.
  *  I4 while a read is under way, nothing that it can see is removed.
  */
-export class DiskContent {
-  readonly #options: DiskContentOptions;
+export class RecordStore {
+  readonly #options: RecordStoreOptions;
   readonly #cache: RecordCache;
   readonly counts = new KeyCounts();
   /** The oldest first; the last one takes what is appended. */
   #layers: DiskLayer[];
   #loaded: LoadedReads | undefined;
   /** Of everything, and of what the database holds. */
-  #totals: ContentTotals;
-  #stored: ContentTotals;
+  #totals: StoreTotals;
+  #stored: StoreTotals;
   #storedSeal: Seal;
   /** The last record in the database: behind #stored.last while a change is written in parts. */
-  #written: RecordPlace;
+  #written: RecordPosition;
   /** Changes that have begun and not ended, and a promise of the end of all. */
   #changes = 0;
   #changesEnded: Deferred<void> | undefined;
@@ -140,7 +140,7 @@ export class DiskContent {
   #isClosed = false;
   #failure: Error | undefined;
 
-  constructor(options: DiskContentOptions) {
+  constructor(options: RecordStoreOptions) {
     this.#options = options;
     this.#cache = new RecordCache(options.cacheSizeBytes);
     this.#totals = options.totals;
@@ -154,7 +154,7 @@ export class DiskContent {
     return this.#options.layout;
   }
 
-  get totals(): ContentTotals {
+  get totals(): StoreTotals {
     return this.#totals;
   }
 
@@ -187,7 +187,7 @@ export class DiskContent {
 
   // ---- Commands: reads that were loaded, and appends.
 
-  async load(wants: readonly Want[]): Promise<number> {
+  async load(wants: readonly PrefetchRequest[]): Promise<number> {
     const share = this.#options.readBytesMax * LAYER_SHARE;
     // It has ended for its command, and is to be written down before the next one may begin.
     await this.#changesEnded?.promise;
@@ -198,16 +198,16 @@ export class DiskContent {
   }
 
   #loadBudget(): ReadBudget {
-    const { changeBytesMax, readBytesMax } = this.#options;
-    return new ReadBudget(Math.min(LOADED_PARTS_MAX * changeBytesMax, readBytesMax / 2));
+    const { partBytesMax, readBytesMax } = this.#options;
+    return new ReadBudget(Math.min(LOADED_PARTS_MAX * partBytesMax, readBytesMax / 2));
   }
 
-  beginChange(): EngineChange {
+  beginChange(): IncrementalWrite {
     this.#changes++;
     this.#changesEnded ??= createDeferred<void>();
     return {
       load: async (wants) => {
-        while (this.#active.sizeBytes > this.#options.changeBytesMax)
+        while (this.#active.sizeBytes > this.#options.partBytesMax)
           await this.#alone(() => this.#writePart());
         const { loaded } = await this.#read(wants, new ReadBudget(this.#options.readBytesMax), true);
         this.#loaded = loaded;
@@ -306,7 +306,7 @@ export class DiskContent {
   // ---- Reads of one moment.
 
   async view(
-    wants: readonly Want[],
+    wants: readonly PrefetchRequest[],
     isForAnswer = false,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<EngineView> {
@@ -316,7 +316,9 @@ export class DiskContent {
     return loaded;
   }
 
-  async viewKeys(wants: readonly KeyWant[]): Promise<{ readonly view: EngineView; readonly count: number }> {
+  async viewKeys(
+    wants: readonly KeyPrefetchRequest[],
+  ): Promise<{ readonly view: EngineView; readonly count: number }> {
     const { loaded: view, count } = await this.#read(wants, this.#loadBudget(), false);
     return { view, count };
   }
@@ -329,7 +331,7 @@ export class DiskContent {
 
   /** `count`: as EngineLoader.load tells it. */
   async #read(
-    wants: readonly Want[],
+    wants: readonly PrefetchRequest[],
     budget: ReadBudget,
     isForCommands: boolean,
     areKeysBounded = true,
@@ -366,7 +368,7 @@ export class DiskContent {
    */
   async #wholeRanges(
     moment: Moment,
-    ranges: readonly (Want & { kind: "range" })[],
+    ranges: readonly (PrefetchRequest & { kind: "range" })[],
     keyCount: number,
     loaded: LoadedReads,
     budget: ReadBudget,
@@ -397,12 +399,12 @@ export class DiskContent {
   /** How many of the wants are read, from the first on: all without a budget, and keysLoadedMin at least. */
   async #readKeys(
     moment: Moment,
-    wants: readonly KeyWant[],
+    wants: readonly KeyPrefetchRequest[],
     loaded: LoadedReads,
     budget: ReadBudget | undefined,
   ): Promise<number> {
     const appends = this.#appends;
-    const missing: { readonly want: KeyWant; readonly place: number }[] = [];
+    const missing: { readonly want: KeyPrefetchRequest; readonly place: number }[] = [];
     for (const [place, want] of wants.entries()) {
       const { key, revision = moment.revision } = want;
       const answer = newestInLayers(moment, key, revision, want.revision !== undefined);
@@ -432,7 +434,7 @@ export class DiskContent {
   /** `value`: of the newest record, as the database has it; `isNow`: nothing was appended since the moment. */
   #recordOf(
     moment: Moment,
-    { key, revision }: KeyWant,
+    { key, revision }: KeyPrefetchRequest,
     value: Buffer | undefined,
     isNow: boolean,
   ): MaybePromise<VersionedRecord | undefined> {
@@ -448,7 +450,7 @@ export class DiskContent {
 
   async #readRange(
     moment: Moment,
-    { interval, revision, limit, isKeysOnly = false, isCounted = true }: Want & { kind: "range" },
+    { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
     extra: number,
     loaded: LoadedReads,
     /** What is left for all ranges of the read. */
@@ -490,7 +492,7 @@ export class DiskContent {
 
   async #readPage(
     moment: Moment,
-    { interval, limit }: Want & { kind: "page" },
+    { interval, limit }: PrefetchRequest & { kind: "page" },
     loaded: LoadedReads,
   ): Promise<void> {
     const records: VersionedRecord[] = [];
@@ -507,7 +509,7 @@ export class DiskContent {
 
   async #readCount(
     moment: Moment,
-    { interval, revision }: Want & { kind: "count" },
+    { interval, revision }: PrefetchRequest & { kind: "count" },
     loaded: LoadedReads,
   ): Promise<void> {
     const count = await this.#beginCount(moment, interval, revision ?? moment.revision).end([]);
@@ -629,17 +631,17 @@ export class DiskContent {
 
   /** Another layer takes what comes from now on; what puts this one into the database joins the operations. */
   async #closeLayer(operations: DiskOperation[]): Promise<void> {
-    const { layout, yieldTurn } = this.#options;
+    const { layout, yieldControl } = this.#options;
     const layer = this.#active;
     this.#layers.push(new DiskLayer(this.#totals.last.modRevision));
     for (let at = 0; at < layer.records.length; at += ENCODE_RECORDS) {
       layer.encodeRecords(layout, at, ENCODE_RECORDS, operations);
-      await yieldTurn();
+      await yieldControl();
     }
     let encoded = 0;
     for (const operation of layer.encodeKeys(layout)) {
       operations.push(operation);
-      if (++encoded % ENCODE_RECORDS === 0) await yieldTurn();
+      if (++encoded % ENCODE_RECORDS === 0) await yieldControl();
     }
   }
 
@@ -705,7 +707,7 @@ export class DiskContent {
       await iterator.close();
     }
     if (records === 0) return isFinished;
-    const without = (totals: ContentTotals): ContentTotals => ({
+    const without = (totals: StoreTotals): StoreTotals => ({
       ...totals,
       records: totals.records - records,
       sizeBytes: totals.sizeBytes - sizeBytes,

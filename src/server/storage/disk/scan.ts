@@ -5,13 +5,13 @@ import type { KeyInterval, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator, DiskPair } from "./database.ts";
 import type { DiskLayer, LayerKeyAnswer } from "./layer.ts";
 import {
+  corruptDatabase,
   type DiskLayout,
-  damaged,
   decodeNewest,
   decodeNewestPlace,
   decodeRecord,
   isPastTombstone,
-  type RecordPlace,
+  type RecordPosition,
   space,
 } from "./layout.ts";
 
@@ -73,7 +73,7 @@ export async function newestPast(
   // A compaction may have removed both since the iterator was opened: only of a key that has long been deleted.
   const [entry] = await database.getMany([found.key]);
   if (entry === undefined) return undefined;
-  throw damaged(`the record ${place.modRevision}.${place.sub}`);
+  throw corruptDatabase(`the record ${place.modRevision}.${place.sub}`);
 }
 
 /**
@@ -223,7 +223,7 @@ async function merge(
 
 /** A candidate for the newest record of a key up to a revision; `record` undefined: it has to be fetched. */
 interface Candidate {
-  readonly place: RecordPlace;
+  readonly place: RecordPosition;
   readonly isTombstone: boolean;
   readonly record: VersionedRecord | undefined;
 }
@@ -341,7 +341,7 @@ async function visitWaiting(
       }
       const bytes = fetched[at++];
       if (bytes === undefined)
-        throw damaged(`the record ${candidate.place.modRevision}.${candidate.place.sub}`);
+        throw corruptDatabase(`the record ${candidate.place.modRevision}.${candidate.place.sub}`);
       record = decodeRecord(candidate.place, bytes);
     }
     if (!visit(key, record)) return false;
@@ -361,7 +361,7 @@ function least(left: ByteString | undefined, right: ByteString | undefined): Byt
   return right === undefined || left < right ? left : right;
 }
 
-export function isBefore(left: RecordPlace, right: RecordPlace): boolean {
+export function isBefore(left: RecordPosition, right: RecordPosition): boolean {
   return (
     left.modRevision < right.modRevision || (left.modRevision === right.modRevision && left.sub < right.sub)
   );

@@ -1,15 +1,15 @@
 import type { VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import {
+  corruptDatabase,
   type DiskLayout,
-  damaged,
   decodeGarbage,
   decodeNewest,
   decodeRecord,
   encodeNewest,
   type Garbage,
   garbageKind,
-  type RecordPlace,
+  type RecordPosition,
 } from "./layout.ts";
 import { isBefore } from "./scan.ts";
 
@@ -29,7 +29,7 @@ interface Step {
 export async function undoBehind(
   database: DiskDatabase,
   layout: DiskLayout,
-  last: RecordPlace,
+  last: RecordPosition,
 ): Promise<void> {
   const start = layout.record({ modRevision: last.modRevision, sub: last.sub + 1 });
   const end = layout.record({ modRevision: Number.MAX_SAFE_INTEGER, sub: 0 });
@@ -72,7 +72,7 @@ function* bitesOf(steps: readonly Step[]): Generator<readonly Step[]> {
 async function undo(
   database: DiskDatabase,
   layout: DiskLayout,
-  last: RecordPlace,
+  last: RecordPosition,
   steps: readonly Step[],
 ): Promise<void> {
   const found = await database.getMany(steps.map(({ record }) => layout.newest(record.key)));
@@ -92,7 +92,7 @@ async function undo(
     if (!settled.has(key)) {
       let restored: VersionedRecord | undefined;
       if (isAt(before, last)) {
-        if (bytes === undefined) throw damaged(`the record ${before.modRevision}.${before.sub}`);
+        if (bytes === undefined) throw corruptDatabase(`the record ${before.modRevision}.${before.sub}`);
         restored = decodeRecord(before, bytes);
         remove(layout.past(key, before));
         if (restored.lease !== 0n)
@@ -111,6 +111,6 @@ async function undo(
 }
 
 /** Whether it was there at `last`. */
-function isAt<T extends RecordPlace>(place: T | undefined, last: RecordPlace): place is T {
+function isAt<T extends RecordPosition>(place: T | undefined, last: RecordPosition): place is T {
   return place !== undefined && !isBefore(last, place);
 }

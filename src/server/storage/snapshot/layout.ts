@@ -4,9 +4,9 @@ import { digestBytes } from "../../../lib/hash/sha256.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
 import {
   decodeRecords,
-  encodeSnapshotMark,
+  encodeSnapshotRecord,
   readUint64,
-  snapshotMarkRecordBytes,
+  snapshotRecordBytes,
   writeUint64,
 } from "../wal/index.ts";
 
@@ -37,13 +37,13 @@ export interface SnapshotHeader {
 }
 
 export function encodeSnapshotHeader({ clusterId, memberId, metadata }: SnapshotHeader): Buffer {
-  const bytes = Buffer.alloc(FIXED_BYTES + snapshotMarkRecordBytes(metadata) + 4);
+  const bytes = Buffer.alloc(FIXED_BYTES + snapshotRecordBytes(metadata) + 4);
   MAGIC.copy(bytes);
   bytes.writeUInt32LE(FORMAT_VERSION, 8);
   bytes.writeUInt32LE(bytes.length, 12);
   bytes.writeBigUInt64LE(clusterId, 16);
   bytes.writeBigUInt64LE(memberId, 24);
-  const end = encodeSnapshotMark(bytes, FIXED_BYTES, metadata);
+  const end = encodeSnapshotRecord(bytes, FIXED_BYTES, metadata);
   bytes.writeUInt32LE(crc32(bytes, 0, 0, end), end);
   return bytes;
 }
@@ -51,7 +51,7 @@ export function encodeSnapshotHeader({ clusterId, memberId, metadata }: Snapshot
 /** Size of the header that the first 16 bytes announce. Throws StorageFailure; `path` is for its message. */
 export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
   if (preamble.length < preambleBytes || preamble.compare(MAGIC, 0, MAGIC.length, 0, MAGIC.length) !== 0) {
-    throw damagedSnapshot(path, "it does not begin as a snapshot");
+    throw corruptSnapshot(path, "it does not begin as a snapshot");
   }
   const version = preamble.readUInt32LE(8);
   if (version !== FORMAT_VERSION) {
@@ -62,7 +62,7 @@ export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
   }
   const bytes = preamble.readUInt32LE(12);
   if (bytes < FIXED_BYTES + 4 || bytes > HEADER_BYTES_MAX) {
-    throw damagedSnapshot(path, `its header claims ${bytes} bytes`);
+    throw corruptSnapshot(path, `its header claims ${bytes} bytes`);
   }
   return bytes;
 }
@@ -71,7 +71,7 @@ export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
 export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeader {
   const end = bytes.length - 4;
   if (bytes.readUInt32LE(end) !== headerChecksum(bytes)) {
-    throw damagedSnapshot(path, "the checksum of its header does not match");
+    throw corruptSnapshot(path, "the checksum of its header does not match");
   }
   let metadata: SnapshotMetadata | undefined;
   const refuse = (): never => {
@@ -88,9 +88,9 @@ export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeade
     decodeRecords(bytes, FIXED_BYTES, end, sink);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw damagedSnapshot(path, error.message, { cause: error });
+    throw corruptSnapshot(path, error.message, { cause: error });
   }
-  if (metadata === undefined) throw damagedSnapshot(path, "its header is empty");
+  if (metadata === undefined) throw corruptSnapshot(path, "its header is empty");
   return { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), metadata };
 }
 
@@ -121,7 +121,7 @@ export function decodeFooterCounts(footer: Buffer): { chunkCount: number; dataBy
   return { chunkCount: readUint64(footer, 8), dataBytes: readUint64(footer, 16) };
 }
 
-export function damagedSnapshot(path: string, what: string, options?: ErrorOptions): StorageFailure {
+export function corruptSnapshot(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
     `the snapshot is damaged: ${path}: ${what}`,
     "The log relies on this snapshot. Check the disk, restore the data directory from a backup, or remove the " +

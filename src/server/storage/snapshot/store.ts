@@ -5,7 +5,7 @@ import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
 import { errorCode, type Fs } from "../../../lib/fs/fs.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
 import { checkRoom, openSnapshotFile, type SnapshotPlace, writeSnapshotFile } from "./file.ts";
-import { damagedSnapshot } from "./layout.ts";
+import { corruptSnapshot } from "./layout.ts";
 import type { SnapshotContent } from "./stream.ts";
 
 export interface SnapshotStoreOptions {
@@ -78,14 +78,14 @@ export class FileSnapshotStore {
     }
     if (header.metadata.index !== metadata.index || header.metadata.term !== metadata.term) {
       await content.chunks.return();
-      throw damagedSnapshot(path, `it is the snapshot of entry ${header.metadata.index}`);
+      throw corruptSnapshot(path, `it is the snapshot of entry ${header.metadata.index}`);
     }
     return content;
   }
 
   /** Removes the files of snapshots older than `index`, at the pace if there is one. Rejects with StorageFailure. */
-  removeBefore(index: number, pace?: Throttle): Promise<void> {
-    return this.#remove((snapshotIndex) => snapshotIndex < index, pace);
+  removeBefore(index: number, throttle?: Throttle): Promise<void> {
+    return this.#remove((snapshotIndex) => snapshotIndex < index, throttle);
   }
 
   /**
@@ -98,7 +98,7 @@ export class FileSnapshotStore {
 
   async #remove(
     isUnwanted: (index: number, term: number, isDraft: boolean) => boolean,
-    pace?: Throttle,
+    throttle?: Throttle,
   ): Promise<void> {
     const { fs, directory } = this.#options;
     try {
@@ -109,7 +109,7 @@ export class FileSnapshotStore {
         if (!isUnwanted(Number.parseInt(match[1]!, 16), Number.parseInt(match[2]!, 16), isDraft)) continue;
         const path = join(directory, name);
         if (this.#isDraftUnderWay(path)) continue;
-        await freeInSteps(fs, isDraft ? path : await retire(fs, path), pace).catch((error: unknown) => {
+        await freeInSteps(fs, isDraft ? path : await retire(fs, path), throttle).catch((error: unknown) => {
           // A write that has ended since the names were read has taken its draft away itself.
           if (!isDraft || errorCode(error) !== "ENOENT") throw error;
         });

@@ -6,7 +6,7 @@ import { createDigest, type Digest } from "../../../lib/hash/sha256.ts";
 import { limits } from "../../../lib/limits.ts";
 import {
   chunkHeaderBytes,
-  damagedSnapshot,
+  corruptSnapshot,
   decodeFooterCounts,
   decodeSnapshotHeader,
   encodeChunkHeader,
@@ -106,12 +106,12 @@ async function* readChunks(
       const head = await reader.take(chunkHeaderBytes, `chunk ${chunkCount}`);
       const size = head.readUInt32LE(0);
       if (size > snapshotChunkBytesMax) {
-        throw damagedSnapshot(name, `chunk ${chunkCount} at byte ${start} claims ${size} bytes`);
+        throw corruptSnapshot(name, `chunk ${chunkCount} at byte ${start} claims ${size} bytes`);
       }
       const data = size === 0 ? new Uint8Array(0) : await reader.takeUnhashed(size, `chunk ${chunkCount}`);
       checksum = crc32(data, crc32(head, checksum, 0, 4));
       if (head.readUInt32LE(4) !== checksum) {
-        throw damagedSnapshot(
+        throw corruptSnapshot(
           name,
           `the checksum of chunk ${chunkCount}, bytes ${start} to ${reader.position}, does not match`,
         );
@@ -138,7 +138,7 @@ async function checkFooter(
   const digestAt = reader.position;
   const stated = await reader.takeUnhashed(footerBytes - footerDigestAt, "footer");
   if (stated.compare(digest) !== 0) {
-    throw damagedSnapshot(name, `its digest, bytes ${digestAt} to ${reader.position}, does not match`);
+    throw corruptSnapshot(name, `its digest, bytes ${digestAt} to ${reader.position}, does not match`);
   }
   const footer = Buffer.concat([Buffer.alloc(chunkHeaderBytes), counts]);
   let expected: { chunkCount: number; dataBytes: number };
@@ -146,16 +146,16 @@ async function checkFooter(
     expected = decodeFooterCounts(footer);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw damagedSnapshot(name, `footer: ${error.message}`, { cause: error });
+    throw corruptSnapshot(name, `footer: ${error.message}`, { cause: error });
   }
   if (expected.chunkCount !== chunkCount || expected.dataBytes !== dataBytes) {
-    throw damagedSnapshot(
+    throw corruptSnapshot(
       name,
       `it has ${chunkCount} chunks of ${expected.chunkCount}, ${dataBytes} bytes of ${expected.dataBytes}`,
     );
   }
   if (!(await reader.isAtEnd()))
-    throw damagedSnapshot(name, `more follows its end at byte ${reader.position}`);
+    throw corruptSnapshot(name, `more follows its end at byte ${reader.position}`);
 }
 
 /** Reads blocks forward, digests what it hands out, and knows where it is. */
@@ -207,7 +207,7 @@ class SnapshotReader {
     while (gatheredBytes < bytes) {
       const next = await this.#blocks.next();
       if (next.done === true) {
-        throw damagedSnapshot(
+        throw corruptSnapshot(
           this.#name,
           `it ends in its ${what}, at byte ${this.position + gatheredBytes}: ${bytes} bytes wanted, ${gatheredBytes} left`,
         );

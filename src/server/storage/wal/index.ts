@@ -1,6 +1,6 @@
 /** The write-ahead log. */
 export { readUint64, writeUint64 } from "./format/layout.ts";
-export { decodeRecords, encodeSnapshotMark, snapshotMarkRecordBytes } from "./format/record.ts";
+export { decodeRecords, encodeSnapshotRecord, snapshotRecordBytes } from "./format/record.ts";
 export { parseSegmentName } from "./format/segment.ts";
 export { createWal, type OpenedWal, openWal } from "./open.ts";
 export { readWal } from "./read.ts";

@@ -24,7 +24,7 @@ export interface OpenedWal {
   /** Entries behind the snapshot mark, or all; their data are views of the files as read. */
   readonly entries: readonly Entry[];
   /** The newest snapshot that the log counts on; its file must exist. */
-  readonly snapshotMark: SnapshotMetadata | undefined;
+  readonly snapshotRecord: SnapshotMetadata | undefined;
   /** What was cut off: the rest of a write that was never acknowledged. */
   readonly repaired: string | undefined;
 }
@@ -80,9 +80,9 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
     index: metadata.index,
     segmentSequence,
   }));
-  const { state: hardState, lastIndex, entries, newestMark: snapshotMark } = replay;
+  const { state: hardState, lastIndex, entries, newestMark: snapshotRecord } = replay;
   const wal = new Wal(options, writer, preparer, { segments: [...segments], hardState, lastIndex, marks });
-  return { wal, hardState, entries, snapshotMark, repaired };
+  return { wal, hardState, entries, snapshotRecord, repaired };
 }
 
 /**

@@ -27,13 +27,13 @@ export async function readWal(options: RecoveryOptions): Promise<WalContents> {
 class RetainingReplay extends LogReplay {
   readonly covered: Entry[][] = [];
 
-  override snapshotMark(metadata: SnapshotMetadata): void {
+  override snapshotRecord(metadata: SnapshotMetadata): void {
     // If the snapshot does not extend this log, another leader may have replaced the entries that were not committed.
     const isPrefix = this.entries.some(
       ({ index, term }) => index === metadata.index && term === metadata.term,
     );
     const lastValid = isPrefix ? metadata.index : Math.min(metadata.index, this.state.commit);
     this.covered.push(this.entries.filter(({ index }) => index <= lastValid));
-    super.snapshotMark(metadata);
+    super.snapshotRecord(metadata);
   }
 }

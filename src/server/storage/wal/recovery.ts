@@ -5,7 +5,7 @@ import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { Log } from "../../../lib/logger.ts";
 import { slotBytes } from "./format/frame.ts";
 import {
-  damagedSegment,
+  corruptSegment,
   decodeSegmentHeader,
   parseSegmentName,
   type SegmentHeader,
@@ -160,7 +160,7 @@ function decodeHeader(bytes: Buffer, path: string): SegmentHeader {
     return decodeSegmentHeader(bytes, path);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw damagedSegment(path, `segment header: ${error.message}`, { cause: error });
+    throw corruptSegment(path, `segment header: ${error.message}`, { cause: error });
   }
 }
 
@@ -179,25 +179,25 @@ function checkIdentity(
     );
   }
   if (header.sequence !== name.sequence || header.firstIndex !== name.firstIndex) {
-    throw damagedSegment(
+    throw corruptSegment(
       path,
       `its header says segment ${header.sequence} from entry ${header.firstIndex}, its name does not`,
     );
   }
   if (sizeBytes < header.sizeBytes) {
-    throw damagedSegment(path, `the segment is truncated: ${sizeBytes} of ${header.sizeBytes} bytes`);
+    throw corruptSegment(path, `the segment is truncated: ${sizeBytes} of ${header.sizeBytes} bytes`);
   }
   if (sizeBytes > header.sizeBytes) {
-    throw damagedSegment(path, `the segment has grown: ${sizeBytes} bytes instead of ${header.sizeBytes}`);
+    throw corruptSegment(path, `the segment has grown: ${sizeBytes} bytes instead of ${header.sizeBytes}`);
   }
 }
 
 function checkContinues(header: SegmentHeader, before: SegmentHeader, scan: SegmentScan, path: string): void {
   if (header.salt !== before.salt) {
-    throw damagedSegment(path, "it comes from another log than the segment before it");
+    throw corruptSegment(path, "it comes from another log than the segment before it");
   }
   if (header.frameSequence === scan.frameSequence && header.chain === scan.chain) return;
-  throw damagedSegment(
+  throw corruptSegment(
     path,
     `it continues after frame ${header.frameSequence - 1}, the segment before it ends with frame ` +
       `${scan.frameSequence - 1} or with another content`,

@@ -1,7 +1,7 @@
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
 import type { RecordSink } from "./format/record.ts";
-import { damagedSegment } from "./format/segment.ts";
+import { corruptSegment } from "./format/segment.ts";
 
 /** A snapshot mark and the segment it was read from. */
 export interface PlacedMark {
@@ -55,7 +55,7 @@ export class LogReplay implements RecordSink {
       return;
     }
     if (position > this.entries.length) {
-      throw damagedSegment(this.#path, `entry ${entry.index} follows entry ${this.lastIndex}`);
+      throw corruptSegment(this.#path, `entry ${entry.index} follows entry ${this.lastIndex}`);
     }
     if (position >= 0) {
       this.entries.length = position;
@@ -64,16 +64,16 @@ export class LogReplay implements RecordSink {
     }
     const mark = this.newestMark;
     if (!this.#isContinuation || (mark !== undefined && entry.index <= mark.index)) {
-      throw damagedSegment(this.#path, `entry ${entry.index} follows a snapshot at ${this.#base}`);
+      throw corruptSegment(this.#path, `entry ${entry.index} follows a snapshot at ${this.#base}`);
     }
     this.#base = entry.index - 1;
     this.entries = [entry];
   }
 
-  snapshotMark(metadata: SnapshotMetadata): void {
+  snapshotRecord(metadata: SnapshotMetadata): void {
     const previous = this.newestMark;
     if (previous !== undefined && metadata.index < previous.index) {
-      throw damagedSegment(this.#path, `snapshot mark ${metadata.index} follows mark ${previous.index}`);
+      throw corruptSegment(this.#path, `snapshot mark ${metadata.index} follows mark ${previous.index}`);
     }
     this.marks.push({ metadata, segmentSequence: this.#segmentSequence });
     const covered = metadata.index - this.#base;

@@ -14,7 +14,7 @@ import {
 } from "./format/frame.ts";
 import { sectorBytes } from "./format/layout.ts";
 import { decodeRecords, type RecordSink } from "./format/record.ts";
-import { damagedSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./format/segment.ts";
+import { corruptSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./format/segment.ts";
 
 /** Where a segment's whole frames end, and how. */
 export interface SegmentScan {
@@ -55,7 +55,7 @@ export function scanSegment(
   let isEnded = false;
   let torn: SegmentScan["torn"];
   while (at < dataEnd) {
-    if (isEnded) throw damagedSegment(path, `at byte ${at}: the segment has ended, but more bytes follow`);
+    if (isEnded) throw corruptSegment(path, `at byte ${at}: the segment has ended, but more bytes follow`);
     const frame = decodeFrameHeader(bytes, at, seed);
     if (frame === undefined) {
       torn = { end: dataEnd, reason: tornHeader(bytes, at, dataEnd, seed, path, isLast) };
@@ -71,7 +71,7 @@ export function scanSegment(
     }
     const end = at + dataFrameBytes(frame.bodyBytes);
     if (end + slotBytes > header.sizeBytes) {
-      throw damagedSegment(path, `at byte ${at}: a frame of ${end - at} bytes exceeds the segment`);
+      throw corruptSegment(path, `at byte ${at}: a frame of ${end - at} bytes exceeds the segment`);
     }
     const isWrittenToItsEnd = end <= dataEnd;
     const next = isWrittenToItsEnd ? chainOf(bytes, at, end, chain) : 0;
@@ -95,14 +95,14 @@ function decodeBody(bytes: Buffer, at: number, frame: FrameHeader, path: string,
     decodeRecords(bytes, start, start + frame.bodyBytes, sink);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw damagedSegment(path, `at byte ${at}: frame ${frame.sequence}: ${error.message}`, { cause: error });
+    throw corruptSegment(path, `at byte ${at}: frame ${frame.sequence}: ${error.message}`, { cause: error });
   }
 }
 
 function checkSequence(frame: FrameHeader, next: number, at: number, path: string): void {
   const expected = frame.type === frameType.data ? next : next - 1;
   if (frame.sequence === expected) return;
-  throw damagedSegment(path, `at byte ${at}: frame ${frame.sequence} stands where ${expected} belongs`);
+  throw corruptSegment(path, `at byte ${at}: frame ${frame.sequence} stands where ${expected} belongs`);
 }
 
 /** Why the bytes at `at`, which are no frame header, are the rest of an unfinished write; throws otherwise. */
@@ -122,7 +122,7 @@ function tornHeader(
   if (dataEnd <= slotEnd) return "a frame header that was not written whole";
   refuseIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
   if (isZero(bytes, at, slotEnd)) return "a write whose first sector is missing";
-  throw damagedSegment(path, `${what}, and the write was not cut short`);
+  throw corruptSegment(path, `${what}, and the write was not cut short`);
 }
 
 /** The same for a data frame in [at, end) whose header is valid and whose body or trailer is not. */
@@ -145,7 +145,7 @@ function tornBody(
       return `a frame of ${end - at} bytes whose sector at byte ${sector} was not written`;
     }
   }
-  throw damagedSegment(path, `${what}, and the write was not cut short`);
+  throw corruptSegment(path, `${what}, and the write was not cut short`);
 }
 
 /**
@@ -161,9 +161,9 @@ function refuseIfProvenDurable(
   isLast: boolean,
   what: string,
 ): void {
-  if (!isLast) throw damagedSegment(path, `${what}, and a later segment proves that it was written`);
+  if (!isLast) throw corruptSegment(path, `${what}, and a later segment proves that it was written`);
   for (let slot = at + slotBytes; slot < dataEnd; slot += slotBytes) {
     if (decodeFrameHeader(bytes, slot, seed) === undefined) continue;
-    throw damagedSegment(path, `${what}, and the frame at byte ${slot} proves that it was written`);
+    throw corruptSegment(path, `${what}, and the frame at byte ${slot} proves that it was written`);
   }
 }

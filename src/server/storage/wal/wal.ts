@@ -111,7 +111,7 @@ export class Wal {
    * snapshot from another member, before the hard state whose commit index relies on it. Rejects with
    * StorageFailure.
    */
-  async appendSnapshotMark(metadata: SnapshotMetadata): Promise<void> {
+  async appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void> {
     this.#admit();
     const newest = this.#marks.at(-1);
     assert(newest === undefined || metadata.index >= newest.index, "snapshot marks must not go back");

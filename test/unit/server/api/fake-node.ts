@@ -15,18 +15,18 @@ import type { Caller } from "../../../../src/server/auth/index.ts";
 import { Lessor } from "../../../../src/server/lease/index.ts";
 import {
   putCost,
+  readSetOfDeleteRange,
+  readSetOfPut,
+  readSetOfTxn,
   Store,
   txnCost,
-  wantsOfDeleteRange,
-  wantsOfPut,
-  wantsOfTxn,
   watchSourceOf,
 } from "../../../../src/server/mvcc/index.ts";
 import type { ApplyResults, ClientCall, MemberAdded, ServerNode } from "../../../../src/server/node/index.ts";
 import { emptyConfState } from "../../../../src/server/raft/index.ts";
 import { Access } from "../../../../src/server/state/authorizer.ts";
 import { type Command, StateMachine } from "../../../../src/server/state/index.ts";
-import { type Engine, MemoryEngine, type Want } from "../../../../src/server/storage/index.ts";
+import { type Engine, MemoryEngine, type PrefetchRequest } from "../../../../src/server/storage/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../../../../src/server/watch/index.ts";
 
 function member(id: bigint): Member {
@@ -80,7 +80,7 @@ export class FakeNode implements ServerNode {
     this.kv = new Store({
       engine,
       leases: this.#leases,
-      yieldTurn: () => new Promise((resolve) => setImmediate(resolve)),
+      yieldControl: () => new Promise((resolve) => setImmediate(resolve)),
     });
     this.watchHub = new WatchHub({
       source: watchSourceOf(this.kv, engine),
@@ -254,11 +254,12 @@ export class FakeNode implements ServerNode {
     this.defragments++;
   }
 
-  #wants(command: Command): Want[] {
-    if (command.kind === "put") return wantsOfPut(command.request);
-    if (command.kind === "deleteRange") return wantsOfDeleteRange(command.request, this.kv.deletesPerTurnMax);
+  #wants(command: Command): PrefetchRequest[] {
+    if (command.kind === "put") return readSetOfPut(command.request);
+    if (command.kind === "deleteRange")
+      return readSetOfDeleteRange(command.request, this.kv.deletesPerSliceMax);
     const { compactRevision } = this.kv;
-    return command.kind === "txn" ? wantsOfTxn(command.request, { compactRevision }) : [];
+    return command.kind === "txn" ? readSetOfTxn(command.request, { compactRevision }) : [];
   }
 
   #apply(command: Command): MaybePromise<ApplyResults[keyof ApplyResults]> {

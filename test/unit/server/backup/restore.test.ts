@@ -126,10 +126,10 @@ describe("A restored member", function () {
       flags: { name: "n2", "initial-cluster": cluster, "initial-advertise-peer-urls": urls[1]! },
     });
     const { storage } = await opened(fs.reboot("dropped", { seed: 2 }));
-    const { snapshotMark, hardState, entries } = storage.opened;
-    assert.deepEqual([snapshotMark?.index, snapshotMark?.term, entries], [77, 5, []]);
+    const { snapshotRecord, hardState, entries } = storage.opened;
+    assert.deepEqual([snapshotRecord?.index, snapshotRecord?.term, entries], [77, 5, []]);
     assert.deepEqual(hardState, { term: 5, vote: 0n, commit: 77 });
-    const voters = snapshotMark?.confState.voters ?? [];
+    const voters = snapshotRecord?.confState.voters ?? [];
     assert.equal(voters.length, 3);
     assert.ok(voters.includes(restored.memberId));
     await storage.close();

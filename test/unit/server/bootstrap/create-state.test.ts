@@ -3,7 +3,7 @@ import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
-import { bytes, putOf, rangeOf, yieldTurn } from "../mvcc/store-fixture.ts";
+import { bytes, putOf, rangeOf, yieldControl } from "../mvcc/store-fixture.ts";
 
 describe("The state of a member on disk", () => {
   it("goes on with a compaction soon after a long read that it has waited for", async () => {
@@ -23,7 +23,7 @@ describe("The state of a member on disk", () => {
       for (let passed = 0; passed < seconds && !isFinished; passed++) {
         clock.advance(1_000);
         for (let turns = 0; turns < 10; turns++) {
-          await yieldTurn();
+          await yieldControl();
           clock.runDeferred();
         }
       }

@@ -61,7 +61,7 @@ async function withSnapshot(fs: SimFs): Promise<StateMachine> {
   const snapshot = state.openSnapshot();
   await storage.snapshots.write(metadata, snapshot.chunks);
   snapshot.close();
-  await storage.opened.wal.appendSnapshotMark(metadata);
+  await storage.opened.wal.appendSnapshotRecord(metadata);
   await storage.close();
   return state;
 }
@@ -72,7 +72,7 @@ describe("The storage of a member", () => {
     const first = await open(fs);
     assert.deepEqual(first.identity, fresh);
     assert.deepEqual(first.opened.entries, []);
-    assert.equal(first.opened.snapshotMark, undefined);
+    assert.equal(first.opened.snapshotRecord, undefined);
     await first.close();
     const again = await open(fs, { identity: { clusterId: 1n, memberId: 2n } });
     assert.deepEqual(again.identity, fresh);
@@ -128,7 +128,7 @@ describe("The storage of a member", () => {
     const restored = createState();
     const { opened, close } = await open(fs, { state: restored });
     assert.equal(await digestOf(restored), await digestOf(state));
-    assert.deepEqual(opened.snapshotMark, metadata);
+    assert.deepEqual(opened.snapshotRecord, metadata);
     assert.deepEqual(opened.entries, []);
     assert.equal((await fs.readDirectory("/data/member/snap")).length, 1);
     await close();

@@ -18,7 +18,7 @@ function setUp() {
       events.push("written");
       done();
     },
-    appendSnapshotMark: async () => void events.push("marked"),
+    appendSnapshotRecord: async () => void events.push("marked"),
     release: () => events.push("released"),
   };
   const snapshots: NodeOptions["snapshots"] = {
@@ -44,7 +44,7 @@ describe("A part of a member with failpoints", () => {
     log.append(batch, () => events.push("done"));
     assert.deepEqual(events, ["written", "done"]);
     assert.equal(parts.beforeApply([entry]), undefined);
-    await log.appendSnapshotMark(metadata);
+    await log.appendSnapshotRecord(metadata);
     log.release(1);
     await snapshots.write(metadata, []);
     await snapshots.open(metadata);
@@ -98,7 +98,7 @@ describe("A part of a member with failpoints", () => {
   it("holds the thread where it sleeps within a turn", () => {
     const { parts, failpoints, blocks } = setUp();
     failpoints.setAll("compactAfterAcquiredBatchTxLock=sleep(1);compactBeforeSetFinishedCompact=sleep(2)");
-    parts.compactionBiteBegun();
+    parts.compactionBatchStarted();
     parts.compactionFinished();
     failpoints.set("beforeWritebackBuf", "sleep(3)");
     parts.revisionWritten();

@@ -4,7 +4,7 @@ import { Compactor } from "../../../../src/server/mvcc/compaction.ts";
 import { putRecord } from "../../../../src/server/mvcc/record.ts";
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
-import { bytes, createStore, putOf, recordsOf, StoreDriver, yieldTurn } from "./store-fixture.ts";
+import { bytes, createStore, putOf, recordsOf, StoreDriver, yieldControl } from "./store-fixture.ts";
 
 /** An engine with `count` versions of one key, at revisions 2 and up. */
 function createEngine(count: number): MemoryEngine {
@@ -30,7 +30,7 @@ function countedRests() {
   const rests = { count: 0 };
   const rest = (): Promise<void> => {
     rests.count++;
-    return yieldTurn();
+    return yieldControl();
   };
   return { rests, rest };
 }
@@ -42,7 +42,7 @@ describe("Compactor", () => {
   it("removes in bites with a rest after each, never within the turn of the request", async () => {
     const engine = createEngine(5_000);
     const { rests, rest: pause } = countedRests();
-    const compactor = new Compactor({ recordsWritten, engine, yieldTurn, pause }, -1);
+    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
     compactor.schedule(5_001);
     assert.equal(engine.stats().records, 5_000);
     await compactor.finished();
@@ -58,9 +58,9 @@ describe("Compactor", () => {
       said.push(isBehind);
       if (said.length === 2) compactor.schedule(3_999);
       if (said.length === 4) compactor.schedule(4_600);
-      return yieldTurn();
+      return yieldControl();
     };
-    const compactor = new Compactor({ recordsWritten, engine, yieldTurn, pause }, -1);
+    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
     compactor.schedule(3_001);
     await compactor.finished();
     assert.deepEqual(said, [false, false, false, false, true, true, false, false, false]);
@@ -77,11 +77,11 @@ describe("Compactor", () => {
     const bitesMs: number[] = [];
     const pause = (biteMs: number): Promise<void> => {
       bitesMs.push(biteMs);
-      return yieldTurn();
+      return yieldControl();
     };
     const observer = { compactionPaused: () => undefined, compactionFinished: () => undefined };
     const observed = { clock: { nowMs: () => nowMs }, observer };
-    const compactor = new Compactor({ recordsWritten, engine, yieldTurn, pause, observed }, -1);
+    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause, observed }, -1);
     compactor.schedule(3_001);
     await compactor.finished();
     assert.ok(bitesMs.length >= 2);
@@ -99,11 +99,11 @@ describe("Compactor", () => {
         asked++;
         return Promise.reject(error);
       }) as unknown as typeof engine.compactStep;
-      const compactor = new Compactor({ recordsWritten, engine, yieldTurn, pause: yieldTurn }, -1);
+      const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
       compactor.schedule(2_000);
-      for (let i = 0; i < 20; i++) await yieldTurn();
+      for (let i = 0; i < 20; i++) await yieldControl();
       compactor.schedule(2_500);
-      for (let i = 0; i < 20; i++) await yieldTurn();
+      for (let i = 0; i < 20; i++) await yieldControl();
       assert.equal(asked, 1);
       assert.equal(compactor.finishedRevision, -1);
     });
@@ -125,13 +125,13 @@ describe("Compactor", () => {
       const [record] = recordsOf(createEngine(1));
       assert.ok(record !== undefined);
       engine.append([{ ...record, modRevision: 9_000 + written++ }]);
-      return yieldTurn();
+      return yieldControl();
     };
     const compactor = new Compactor(
       {
         engine,
         recordsWritten: () => written,
-        yieldTurn: write,
+        yieldControl: write,
         pause: write,
         observed: { clock, observer },
       },
@@ -146,7 +146,7 @@ describe("Compactor", () => {
 
   it("has finished at once when nothing is under way", async () => {
     const compactor = new Compactor(
-      { recordsWritten, engine: createEngine(1), yieldTurn, pause: yieldTurn },
+      { recordsWritten, engine: createEngine(1), yieldControl, pause: yieldControl },
       -1,
     );
     await compactor.finished();
@@ -154,11 +154,11 @@ describe("Compactor", () => {
 
   it("requests that come while one is worked on are done together, up to the highest", async () => {
     const compactor = new Compactor(
-      { recordsWritten, engine: createEngine(3_000), yieldTurn, pause: yieldTurn },
+      { recordsWritten, engine: createEngine(3_000), yieldControl, pause: yieldControl },
       -1,
     );
     compactor.schedule(100);
-    await yieldTurn();
+    await yieldControl();
     compactor.schedule(200);
     compactor.schedule(300);
     await compactor.finished();
@@ -173,7 +173,7 @@ describe("Compactor", () => {
 
   it("a request that goes back is a programmer's error", () => {
     const compactor = new Compactor(
-      { recordsWritten, engine: createEngine(10), yieldTurn, pause: yieldTurn },
+      { recordsWritten, engine: createEngine(10), yieldControl, pause: yieldControl },
       5,
     );
     assert.throws(() => compactor.schedule(5), { name: "AssertionError" });
@@ -181,11 +181,11 @@ describe("Compactor", () => {
 
   it("waits for the pins below its revision, and for no others", async () => {
     const engine = createEngine(1_000);
-    const compactor = new Compactor({ recordsWritten, engine, yieldTurn, pause: yieldTurn }, -1);
+    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
     const unpins = [compactor.pin(-1), compactor.pin(499), compactor.pin(500)];
     compactor.schedule(500);
     const settle = async (): Promise<number> => {
-      for (let i = 0; i < 20; i++) await yieldTurn();
+      for (let i = 0; i < 20; i++) await yieldControl();
       return engine.stats().records;
     };
     assert.equal(await settle(), 1_000);
@@ -245,19 +245,19 @@ describe("Compactor", () => {
   it("a reset stops the work on the old content, wherever it stands", async () => {
     for (const turns of [0, 1, 2, 3, 5, 8]) {
       const engine = createEngine(5_000);
-      const compactor = new Compactor({ recordsWritten, engine, yieldTurn, pause: yieldTurn }, -1);
+      const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
       const unpin = turns === 0 ? compactor.pin(-1) : undefined;
       compactor.schedule(5_000);
       const finished = compactor.finished();
-      for (let i = 0; i < turns; i++) await yieldTurn();
+      for (let i = 0; i < turns; i++) await yieldControl();
       compactor.reset(-1);
       await finished;
       const replacement = engine.beginReplacement();
       replacement.append(recordsOf(createEngine(100)));
-      await replacement.prepare(yieldTurn);
+      await replacement.prepare(yieldControl);
       replacement.commit();
       unpin?.();
-      for (let i = 0; i < 10; i++) await yieldTurn();
+      for (let i = 0; i < 10; i++) await yieldControl();
       assert.equal(engine.stats().records, 100, `after ${turns} turns`);
       assert.equal(compactor.finishedRevision, -1);
       compactor.schedule(50);
@@ -291,7 +291,7 @@ describe("Compactor", () => {
       const driver = new StoreDriver(engine);
       for (let i = 0; i < 2_000; i++) await driver.put(putOf("a"));
       driver.store.compact(1_990);
-      for (let i = 0; i < turns; i++) await yieldTurn();
+      for (let i = 0; i < turns; i++) await yieldControl();
       const other = createStore();
       for (let i = 0; i < 100; i++) other.store.put(putOf("b"));
       await driver.restore(other.store.openSnapshot());

@@ -19,7 +19,7 @@ import {
   rangeOf,
   StoreDriver,
   txnOf,
-  yieldTurn,
+  yieldControl,
 } from "./store-fixture.ts";
 
 /** Tells how many values of more than 10,000 bytes were looked up, and how many at once. */
@@ -40,7 +40,7 @@ class LookUps extends PlainDiskDatabase {
 function slowDatabase(seed: number): SimDiskDatabase {
   const prng = createPrng(seed);
   const delay = async (): Promise<void> => {
-    for (let turns = prng.below(4); turns > 0; turns--) await yieldTurn();
+    for (let turns = prng.below(4); turns > 0; turns--) await yieldControl();
   };
   return new SimDiskDatabase({ seed, delay });
 }
@@ -49,13 +49,13 @@ function slowDatabase(seed: number): SimDiskDatabase {
 async function openStore(
   seed: number,
   database = slowDatabase(seed),
-  pace: ConstructorParameters<typeof StoreDriver>[1] = { deletesPerTurnMax: 3 },
+  pace: ConstructorParameters<typeof StoreDriver>[1] = { deletesPerSliceMax: 3 },
 ): Promise<StoreDriver> {
   const engine = await DiskEngine.open({
     database,
     cacheSizeBytes: 65_536,
-    changeBytesMax: 1,
-    yieldTurn,
+    partBytesMax: 1,
+    yieldControl,
     onFailure: (error) => assert.fail(error),
   });
   return new StoreDriver(engine, pace);
@@ -65,7 +65,7 @@ async function openStore(
 async function* unhurried<T>(pages: Iterable<T> | AsyncIterable<T>): AsyncGenerator<T> {
   for await (const page of pages) {
     yield page;
-    for (let turns = 0; turns < 60; turns++) await yieldTurn();
+    for (let turns = 0; turns < 60; turns++) await yieldControl();
   }
 }
 
@@ -81,7 +81,7 @@ describe("A store whose records are on disk", () => {
       await driver.deleteRange(deleteOf("gone"));
       for (let i = 0; i < 50; i++) await driver.put(putOf(`k${i}`));
       driver.store.compact(driver.store.currentRevision);
-      for (let turns = seed % 10; turns > 0; turns--) await yieldTurn();
+      for (let turns = seed % 10; turns > 0; turns--) await yieldControl();
       const copy = new StoreDriver(new MemoryEngine());
       const snapshot = driver.store.openSnapshot();
       await copy.restore({ ...snapshot, pages: unhurried(snapshot.pages) });
@@ -121,10 +121,10 @@ describe("A store whose records are on disk", () => {
         const counts: number[] = [];
         let isDeleting = false;
         const lookAround = async (): Promise<void> => {
-          await yieldTurn();
+          await yieldControl();
           if (isDeleting) counts.push((await driver.store.range({ ...all, countOnly: true })).count);
         };
-        const pace = { yieldTurn: lookAround };
+        const pace = { yieldControl: lookAround };
         const driver: StoreDriver = isOnDisk
           ? await openStore(1, slowDatabase(1), pace)
           : new StoreDriver(new MemoryEngine(), pace);
@@ -158,7 +158,7 @@ describe("A store whose records are on disk", () => {
       store.onCommit((_, records) => told.push(records));
       const deleting = isRevoke ? driver.deleteKeys(keys.map(bytes)) : driver.deleteRange(deleteOf("k", "l"));
       let looks = 0;
-      while (!store.isWriting) await yieldTurn();
+      while (!store.isWriting) await yieldControl();
       for (; store.isWriting; looks++) {
         const seen = await look();
         if (store.isWriting) assert.deepEqual(seen, before);
@@ -191,7 +191,7 @@ describe("A store whose records are on disk", () => {
       database: slowDatabase(3),
       cacheSizeBytes: 0,
       readBytesMax: 40_000,
-      yieldTurn,
+      yieldControl,
       onFailure: (error) => assert.fail(error),
     });
     const driver = new StoreDriver(engine);
@@ -227,8 +227,8 @@ describe("A store whose records are on disk", () => {
     const engine = await DiskEngine.open({
       database,
       cacheSizeBytes: 0,
-      changeBytesMax: 65_536,
-      yieldTurn,
+      partBytesMax: 65_536,
+      yieldControl,
       onFailure: (error) => assert.fail(error),
     });
     const driver = new StoreDriver(engine);
@@ -267,7 +267,7 @@ describe("A store whose records are on disk", () => {
     stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes("l"), startRevision: 402, prevKv: true }));
     for (let turns = 0; seen.length < keys.length && turns < 1_000; turns++) {
       clock.advance(100);
-      await yieldTurn();
+      await yieldControl();
     }
     assert.deepEqual(seen, keys);
     assert.ok(ahead > 1 && ahead <= keysLoadedMin + 1, `${ahead} values at once for a watcher`);
@@ -278,7 +278,7 @@ describe("A store whose records are on disk", () => {
   it("reads on for the others when one leaves for whom history was kept, and a compaction takes that", async () => {
     let before = 0;
     for (let seed = 1; seed <= 25; seed++) {
-      const driver = await openStore(seed, slowDatabase(seed), { deletesPerTurnMax: 3 });
+      const driver = await openStore(seed, slowDatabase(seed), { deletesPerSliceMax: 3 });
       const { store, engine } = driver;
       const clock = new SimClock();
       const catchUp = { ...watchCatchUpLimits, pageRecordsMax: 5, intervalMs: 0 };
@@ -300,13 +300,13 @@ describe("A store whose records are on disk", () => {
       other?.create({ ...request, startRevision: currentRevision });
       for (let turns = seed % 25; turns > 0; turns--) {
         clock.advance(1);
-        await yieldTurn();
+        await yieldControl();
       }
       if (seen[0].length === 0) before++;
       kept?.close();
       for (let turns = 0; turns < 2_000 && seen[1].length === 0; turns++) {
         clock.advance(1);
-        await yieldTurn();
+        await yieldControl();
       }
       assert.deepEqual(
         seen[1].map(({ event }) => event.kv.modRevision),
@@ -332,7 +332,7 @@ describe("A store whose records are on disk", () => {
       const before = await driver.records();
       const { kvs } = await driver.store.range(all);
       void driver.deleteRange(deleteOf("k", "l"));
-      for (let turns = seed; turns > 0; turns--) await yieldTurn();
+      for (let turns = seed; turns > 0; turns--) await yieldControl();
       const isOver = driver.store.currentRevision > 31;
       // Another crash while a start takes that back changes nothing.
       const opening = database.reboot("torn", { seed, crashAt: 1 + (seed % 7) });
@@ -372,7 +372,7 @@ describe("A store whose records are on disk", () => {
         while (!isRemoved) {
           const answer = () => (isWrite ? driver.txn(request) : driver.store.readTxn(request));
           assert.equal(await codeOfLater(answer), "compacted", `seed ${seed}`);
-          await yieldTurn();
+          await yieldControl();
         }
         await removing;
       }
@@ -394,14 +394,14 @@ describe("A store whose records are on disk", () => {
     isReadBeginning = true;
     const reading = driver.store.range(rangeOf("k", { rangeEnd: "l", revision: 12, countOnly: true }));
     driver.store.compact(driver.store.currentRevision);
-    for (let turns = 0; turns < 20; turns++) await yieldTurn();
+    for (let turns = 0; turns < 20; turns++) await yieldControl();
     assert.equal(isReadBeginning, false, "the read is under way");
     await driver.put(putOf("new"));
     let isWritten = false;
     const writing = engine.sync().then(() => {
       isWritten = true;
     });
-    for (let turns = 0; turns < 200 && !isWritten; turns++) await yieldTurn();
+    for (let turns = 0; turns < 200 && !isWritten; turns++) await yieldControl();
     const wasWritten = isWritten;
     const { records } = engine.stats();
     readEnds.resolve();

@@ -16,7 +16,7 @@ import {
   recordsIn,
   StoreDriver,
   txnOf,
-  yieldTurn,
+  yieldControl,
 } from "./store-fixture.ts";
 
 const vectorsFile = new URL("../../../support/fixtures/hash-kv/vectors.jsonl", import.meta.url);
@@ -171,7 +171,7 @@ describe("hashKv", () => {
       const driver = new StoreDriver(engine);
       for (let i = 0; i < 600; i++) await driver.put(putOf(`k${i}`, "x"));
       const hashing = driver.store.hashKv(0);
-      for (let i = 0; i < turns; i++) await yieldTurn();
+      for (let i = 0; i < turns; i++) await yieldControl();
       const snapshot = other.store.openSnapshot();
       await driver.restore(snapshot);
       snapshot.close();
@@ -218,7 +218,7 @@ describe("hashKv", () => {
         const revision = store.currentRevision - prng.below(3);
         if (revision <= Math.max(1, compactRevision)) continue;
         const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
-        const hash = await hashRecords(engine, scope, yieldTurn);
+        const hash = await hashRecords(engine, scope, yieldControl);
         store.compact(revision);
         await store.compactionFinished();
         const remembered = { hash, compactRevision, hashRevision: revision };
@@ -285,7 +285,7 @@ describe("hashKv", () => {
   it("writes that come while it runs do not change the hash of the revision asked for", async () => {
     const quiet = createStore();
     const busy = createStore({
-      yieldTurn: async () => {
+      yieldControl: async () => {
         busy.store.put(putOf("k1", "later"));
         busy.store.deleteRange(deleteOf("k2"));
         await new Promise((resolve) => setImmediate(resolve));

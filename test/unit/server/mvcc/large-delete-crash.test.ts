@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { DiskEngine, MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
-import { deleteOf, putOf, rangeOf, StoreDriver, yieldTurn } from "./store-fixture.ts";
+import { deleteOf, putOf, rangeOf, StoreDriver, yieldControl } from "./store-fixture.ts";
 
 const all = rangeOf("\0", { rangeEnd: "\0" });
 const KEYS = 30;
@@ -10,7 +10,7 @@ const KEYS = 30;
 function delayOf(seed: number): () => Promise<void> {
   const prng = createPrng(seed);
   return async () => {
-    for (let turns = prng.below(4); turns > 0; turns--) await yieldTurn();
+    for (let turns = prng.below(4); turns > 0; turns--) await yieldControl();
   };
 }
 
@@ -18,11 +18,11 @@ async function openStore(database: SimDiskDatabase): Promise<StoreDriver> {
   const engine = await DiskEngine.open({
     database,
     cacheSizeBytes: 65_536,
-    changeBytesMax: 1,
-    yieldTurn,
+    partBytesMax: 1,
+    yieldControl,
     onFailure: (error) => assert.fail(error),
   });
-  const driver = new StoreDriver(engine, { deletesPerTurnMax: 3 });
+  const driver = new StoreDriver(engine, { deletesPerSliceMax: 3 });
   // As a member does with what it finds.
   const { totals } = { totals: engine.stats() };
   if (totals.records > 0)
@@ -43,7 +43,7 @@ async function crashWithinDelete(seed: number, isRestarted: boolean) {
   }
   const before = await driver.records();
   void driver.deleteRange(deleteOf("k", "l"));
-  for (let turns = 10 + seed; turns > 0; turns--) await yieldTurn();
+  for (let turns = 10 + seed; turns > 0; turns--) await yieldControl();
   assert.ok(driver.store.isWriting, "the delete is under way");
   return { before, again: await openStore(database.reboot("torn", { seed })) };
 }

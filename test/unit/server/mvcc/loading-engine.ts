@@ -9,12 +9,12 @@ import {
   type EngineView,
   type KeyInterval,
   type KeyPage,
-  keysPerTurnMax,
+  keysPerSliceMax,
   MemoryEngine,
+  type PrefetchRequest,
   type RangeRead,
   type RecordCursor,
   type VersionedRecord,
-  type Want,
 } from "../../../../src/server/storage/index.ts";
 import type { EngineUnderTest } from "../../../contract/engine-suite.ts";
 
@@ -34,10 +34,10 @@ export class LoadingEngine implements Engine {
       const count = this.#prng.below(2) === 0 ? wants.length : 1 + this.#prng.below(wants.length);
       return { view: await this.#view(wants.slice(0, count)), count };
     },
-    beginChange: () => ({ load: (wants) => this.#load(wants), end: () => {}, fail: () => {} }),
-    answerBytesMax: Number.POSITIVE_INFINITY,
+    beginIncrementalWrite: () => ({ load: (wants) => this.#load(wants), end: () => {}, fail: () => {} }),
+    responseBytesMax: Number.POSITIVE_INFINITY,
   };
-  readonly keysPerTurn = keysPerTurnMax;
+  readonly keysPerSlice = keysPerSliceMax;
   readonly #memory = new MemoryEngine();
   readonly #prng: Prng;
   readonly #turn: () => Promise<void>;
@@ -109,8 +109,8 @@ export class LoadingEngine implements Engine {
     return this.#memory.count(interval, revision);
   }
 
-  visited(interval: KeyInterval, isPast: boolean): number {
-    return this.#memory.visited(interval, isPast);
+  countVisitedKeys(interval: KeyInterval, isPast: boolean): number {
+    return this.#memory.countVisitedKeys(interval, isPast);
   }
 
   records(fromRevision: number, toRevision: number): RecordCursor {
@@ -185,9 +185,9 @@ export class LoadingEngine implements Engine {
         newestRevision = records.at(-1)?.modRevision ?? newestRevision;
         return busy(() => replacement.append(records));
       },
-      prepare: (yieldTurn) => {
+      prepare: (yieldControl) => {
         isPrepared = true;
-        return busy(() => replacement.prepare(yieldTurn));
+        return busy(() => replacement.prepare(yieldControl));
       },
       commit: () => {
         assert(isPrepared && !isBusy, "a replacement is committed when it is prepared");
@@ -204,7 +204,7 @@ export class LoadingEngine implements Engine {
     return this.#loaded;
   }
 
-  async #load(wants: readonly Want[]): Promise<void> {
+  async #load(wants: readonly PrefetchRequest[]): Promise<void> {
     this.#loaded = undefined;
     const copy = [...wants];
     await this.#later(() => {
@@ -215,7 +215,7 @@ export class LoadingEngine implements Engine {
     });
   }
 
-  #view(wants: readonly Want[]): Promise<EngineView> {
+  #view(wants: readonly PrefetchRequest[]): Promise<EngineView> {
     // All is read at this moment, and shown later.
     const view = new FrozenView(this.#memory, wants, this.#newestRevision);
     return this.#later(() => view);
@@ -251,9 +251,9 @@ class Scope {
   readonly #newestRevision: number;
   readonly #keysNow = new Set<ByteString>();
   readonly #keysAt = new Set<string>();
-  readonly #others: Exclude<Want, { kind: "key" }>[] = [];
+  readonly #others: Exclude<PrefetchRequest, { kind: "key" }>[] = [];
 
-  constructor(wants: readonly Want[], newestRevision: number, paged: readonly VersionedRecord[]) {
+  constructor(wants: readonly PrefetchRequest[], newestRevision: number, paged: readonly VersionedRecord[]) {
     this.#newestRevision = newestRevision;
     for (const { key } of paged) this.#keysNow.add(key);
     for (const want of wants) {
@@ -296,7 +296,7 @@ class Scope {
     return this.#others.some((want) => want.kind === "count" && this.#isAt(want, interval, revision));
   }
 
-  #isAt(want: Exclude<Want, { kind: "key" }>, interval: KeyInterval, revision: number): boolean {
+  #isAt(want: Exclude<PrefetchRequest, { kind: "key" }>, interval: KeyInterval, revision: number): boolean {
     if (want.interval.start !== interval.start || want.interval.end !== interval.end) return false;
     if (want.kind === "page") return true;
     return want.revision === undefined ? revision >= this.#newestRevision : want.revision === revision;
@@ -305,13 +305,13 @@ class Scope {
 
 /** The answers to some wants as they were when it was made, and nothing else. */
 class FrozenView implements EngineView {
-  readonly keysPerTurn = keysPerTurnMax;
+  readonly keysPerSlice = keysPerSliceMax;
   readonly #newestRevision: number;
   readonly #keys = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
   readonly #counts = new Map<string, number>();
 
-  constructor(engine: MemoryEngine, wants: readonly Want[], newestRevision: number) {
+  constructor(engine: MemoryEngine, wants: readonly PrefetchRequest[], newestRevision: number) {
     this.#newestRevision = newestRevision;
     for (const want of wants) {
       const revision = want.revision ?? Number.MAX_SAFE_INTEGER;

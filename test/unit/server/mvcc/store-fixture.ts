@@ -10,19 +10,19 @@ import type {
 } from "../../../../src/codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import {
-  wantsOfDeleteRange,
-  wantsOfKeys,
-  wantsOfPut,
-  wantsOfTxn,
+  readSetOfDeleteRange,
+  readSetOfKeys,
+  readSetOfPut,
+  readSetOfTxn,
 } from "../../../../src/server/mvcc/prefetch.ts";
 import { Store, type StoreOptions, type StoreSnapshot } from "../../../../src/server/mvcc/store.ts";
 import type { KvReader, KvWriter, LeaseDirectory } from "../../../../src/server/mvcc/types.ts";
 import {
   type Engine,
   MemoryEngine,
+  type PrefetchRequest,
   type RecordCursor,
   type VersionedRecord,
-  type Want,
 } from "../../../../src/server/storage/index.ts";
 
 export const bytes = (text: string): ByteString => text as ByteString;
@@ -126,15 +126,15 @@ export interface StoreFixture {
 }
 
 type FixtureOptions = Partial<
-  Pick<StoreOptions, "deletesPerTurnMax" | "pauseCompaction" | "yieldTurn" | "observed">
+  Pick<StoreOptions, "deletesPerSliceMax" | "pauseCompaction" | "yieldControl" | "observed">
 >;
 
-export const yieldTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+export const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 export function createStore(options: FixtureOptions = {}): StoreFixture {
   const engine = new MemoryEngine();
   const leases = new RecordingLeases();
-  const store = new Store({ engine, leases, yieldTurn, ...options });
+  const store = new Store({ engine, leases, yieldControl, ...options });
   return { store: store as AnswersAtHand & Store, engine, leases };
 }
 
@@ -150,27 +150,27 @@ export class StoreDriver {
   constructor(engine: Engine, options: FixtureOptions & { readonly isTxnLoaded?: boolean } = {}) {
     this.engine = engine;
     this.#isTxnLoaded = options.isTxnLoaded ?? true;
-    this.store = new Store({ engine, leases: this.leases, yieldTurn, ...options });
+    this.store = new Store({ engine, leases: this.leases, yieldControl, ...options });
   }
 
   async put(...args: Parameters<Store["put"]>): Promise<ReturnType<Store["put"]>> {
-    await this.#load(wantsOfPut(...args));
+    await this.#load(readSetOfPut(...args));
     return this.store.put(...args);
   }
 
   async deleteRange(...args: Parameters<Store["deleteRange"]>): Promise<DeleteRangeResponse> {
-    await this.#load(wantsOfDeleteRange(args[0], this.store.deletesPerTurnMax));
+    await this.#load(readSetOfDeleteRange(args[0], this.store.deletesPerSliceMax));
     return this.store.deleteRange(...args);
   }
 
   async txn(...args: Parameters<Store["txn"]>): Promise<TxnResponse> {
     const { compactRevision } = this.store;
-    const isLoaded = this.#isTxnLoaded && (await this.#load(wantsOfTxn(args[0], { compactRevision })));
+    const isLoaded = this.#isTxnLoaded && (await this.#load(readSetOfTxn(args[0], { compactRevision })));
     return this.store.txn(args[0], args[1], isLoaded);
   }
 
   async deleteKeys(keys: readonly ByteString[]): Promise<boolean> {
-    await this.#load(this.store.loadsKeys(keys.length) ? [] : wantsOfKeys(keys));
+    await this.#load(this.store.loadsKeys(keys.length) ? [] : readSetOfKeys(keys));
     return await this.store.deleteKeys(keys);
   }
 
@@ -192,7 +192,7 @@ export class StoreDriver {
   }
 
   /** Whether all that is wanted fitted in memory. */
-  async #load(wants: readonly Want[]): Promise<boolean> {
+  async #load(wants: readonly PrefetchRequest[]): Promise<boolean> {
     const { loader } = this.engine;
     return loader === undefined || (await loader.load(wants)) === wants.length;
   }

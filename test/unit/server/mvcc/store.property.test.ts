@@ -4,7 +4,7 @@ import type { EngineUnderTest } from "../../../contract/engine-suite.ts";
 import { storeSuite } from "../../../contract/store-suite.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
-import { yieldTurn } from "./store-fixture.ts";
+import { yieldControl } from "./store-fixture.ts";
 
 /** Set to run longer: `STORE_PROPERTY_RUNS=20000 npx mocha test/unit/server/mvcc/store.property.test.ts`. */
 const numRuns = Number(process.env["STORE_PROPERTY_RUNS"] ?? 1_000);
@@ -17,12 +17,12 @@ storeSuite("LoadingEngine, page by page", createLoadingEngine, Math.ceil(numRuns
 storeSuite("DiskEngine, page by page", () => openDiskEngine(1), Math.ceil(numRuns / 10), outOfMemory);
 
 /** Writes go to the database all the time. */
-async function openDiskEngine(changeBytesMax: number): Promise<EngineUnderTest> {
+async function openDiskEngine(partBytesMax: number): Promise<EngineUnderTest> {
   const engine = await DiskEngine.open({
     database: new SimDiskDatabase({ seed: 1 }),
     cacheSizeBytes: 1_000,
-    changeBytesMax,
-    yieldTurn,
+    partBytesMax,
+    yieldControl,
     onFailure: (error) => assert.fail(error),
   });
   const { append } = engine;

@@ -13,7 +13,7 @@ import {
   recordsIn,
   recordsOf,
   txnOf,
-  yieldTurn,
+  yieldControl,
 } from "./store-fixture.ts";
 
 describe("Store", () => {
@@ -91,11 +91,11 @@ describe("Store", () => {
           records,
         };
       };
-      const yieldTurn = async (): Promise<void> => {
+      const yieldControl = async (): Promise<void> => {
         if (isDeleting) looks.push(await look());
       };
       let isDeleting = false;
-      const { store, leases } = createStore({ deletesPerTurnMax: 7, yieldTurn });
+      const { store, leases } = createStore({ deletesPerSliceMax: 7, yieldControl });
       leases.grant(1n);
       for (const [i, key] of keys.entries()) store.put(putOf(key, `${i}`, { lease: i % 2 === 0 ? 1n : 0n }));
       const told: unknown[] = [];
@@ -139,8 +139,8 @@ describe("Store", () => {
     let writeMore: (() => void) | undefined;
     let turns = 0;
     const { store } = createStore({
-      yieldTurn: async () => {
-        await yieldTurn();
+      yieldControl: async () => {
+        await yieldControl();
         turns++;
         writeMore?.();
       },
@@ -185,10 +185,10 @@ describe("Store", () => {
     let bites = 0;
     let most = 0;
     const { store } = createStore({
-      yieldTurn: async () => {
+      yieldControl: async () => {
         bites++;
         most = Math.max(most, bites);
-        await yieldTurn();
+        await yieldControl();
         bites--;
       },
     });
@@ -292,7 +292,7 @@ describe("Store", () => {
     const first = records.next().value;
     for (let i = 0; i < 3_000; i++) store.put(putOf(`k${i % 100}`, "later"));
     store.compact(5_000);
-    for (let i = 0; i < 20; i++) await yieldTurn();
+    for (let i = 0; i < 20; i++) await yieldControl();
     assert.equal(engine.stats().records, 6_000, "held back while the snapshot is open");
     const revisions = [first, ...records].map((record) => record?.modRevision);
     assert.deepEqual(
@@ -341,7 +341,7 @@ describe("Store", () => {
     let turns = 0;
     let isRead = false;
     const counted = (async () => {
-      for (; !isRead; turns++) await yieldTurn();
+      for (; !isRead; turns++) await yieldControl();
     })();
     const gathered = await gatheredFrom(snapshot);
     isRead = true;
@@ -400,7 +400,8 @@ describe("Store", () => {
   it("a snapshot holds what compaction keeps, however far the removal has come", async () => {
     for (let bites = 0; bites < 4; bites++) {
       let pauses = 0;
-      const pauseCompaction = (): Promise<void> => (pauses++ < bites ? yieldTurn() : new Promise(() => {}));
+      const pauseCompaction = (): Promise<void> =>
+        pauses++ < bites ? yieldControl() : new Promise(() => {});
       const original = createStore({ pauseCompaction });
       for (let i = 0; i < 1_500; i++) {
         original.store.put(putOf(`k${i % 700}`, String(i)));
@@ -415,7 +416,7 @@ describe("Store", () => {
       whole.close();
       for (const { store } of [original, done]) store.compact(1_900);
       await done.store.compactionFinished();
-      for (let i = 0; i < 20; i++) await yieldTurn();
+      for (let i = 0; i < 20; i++) await yieldControl();
       const snapshot = original.store.openSnapshot();
       assert.deepEqual([snapshot.compactRevision, snapshot.finishedCompactRevision], [1_900, 1_900]);
       const found = await gatheredFrom(snapshot);

@@ -29,7 +29,7 @@ function setUp() {
   const installed: ConfChange[] = [];
   const seen: string[] = [];
   const atHand = new Map<number, ProposedCommand>();
-  const state = createState({ deletesPerTurnMax: 2 });
+  const state = createState({ deletesPerSliceMax: 2 });
   const applier = new Applier({
     state,
     clock: new SimClock(),

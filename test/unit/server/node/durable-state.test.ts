@@ -7,7 +7,7 @@ import { authChange } from "../../../../src/server/auth/index.ts";
 import { DurableState } from "../../../../src/server/node/durable-state.ts";
 import { MemberChanges } from "../../../../src/server/node/membership/member-changes.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
-import type { DiskEngine, EngineSeal, SideChange } from "../../../../src/server/storage/index.ts";
+import type { DiskEngine, EngineCheckpoint, SideChange } from "../../../../src/server/storage/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { createState, startMember } from "../../../simulation/members/state-member.ts";
@@ -112,7 +112,7 @@ describe("A member whose records are on disk", function () {
 
   it("writes its users when they change, not with every command, and has them after a restart", () => {
     const side = new Map<string, SideChange>();
-    let describe = (): EngineSeal => assert.fail("the engine is told whom to ask");
+    let describe = (): EngineCheckpoint => assert.fail("the engine is told whom to ask");
     const open = (meta: Uint8Array | undefined): StateMachine => {
       const state = createState();
       const recovered = { meta, side: [...side.values()], attachments: [] };

@@ -10,7 +10,7 @@ import { DiskEngine } from "../../../../src/server/storage/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { createState, digestOf } from "../../../simulation/members/state-member.ts";
-import { compareOf, deleteOf, op, putOf, txnOf, yieldTurn } from "../mvcc/store-fixture.ts";
+import { compareOf, deleteOf, op, putOf, txnOf, yieldControl } from "../mvcc/store-fixture.ts";
 
 /** The keys have eight times what one answer may take, and sixteen times what is loaded at once. */
 const KEYS = 200;
@@ -31,11 +31,11 @@ async function setUp() {
     database,
     cacheSizeBytes: 0,
     readBytesMax: READ_BYTES_MAX,
-    yieldTurn,
+    yieldControl,
     onFailure: (error) => assert.fail(error),
   });
   const lessor = new Lessor();
-  const state = new StateMachine(new Store({ engine, leases: lessor, yieldTurn }), lessor);
+  const state = new StateMachine(new Store({ engine, leases: lessor, yieldControl }), lessor);
   const answers: unknown[] = [];
   const none = (): void => {};
   const applier = new Applier({

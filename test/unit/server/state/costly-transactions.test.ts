@@ -42,11 +42,11 @@ const ranges = nested({ success: times(30, range("k", "l")) });
 /** A state with keys, and how many turns others had. */
 function createFilled(): { readonly state: StateMachine; readonly turns: () => number } {
   let turns = 0;
-  const yieldTurn = (): Promise<void> => {
+  const yieldControl = (): Promise<void> => {
     turns++;
     return new Promise((resolve) => setImmediate(resolve));
   };
-  const state = createState({ yieldTurn });
+  const state = createState({ yieldControl });
   for (let i = 0; i < KEYS; i++) state.apply({ kind: "put", request: put(`k${i}`).request });
   return { state, turns: () => turns };
 }

@@ -3,10 +3,10 @@ import { alarmAction, alarmType, type RequestOp } from "../../../../src/codec/in
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { type LeaseRecord, Lessor } from "../../../../src/server/lease/index.ts";
-import { areKeysNow, Store } from "../../../../src/server/mvcc/index.ts";
+import { hasOnlyCurrentKeys, Store } from "../../../../src/server/mvcc/index.ts";
 import { confChangeType } from "../../../../src/server/raft/index.ts";
 import { type Command, encodePeerUrls, StateMachine } from "../../../../src/server/state/index.ts";
-import type { Want } from "../../../../src/server/storage/index.ts";
+import type { PrefetchRequest } from "../../../../src/server/storage/index.ts";
 import { applyTo, createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { randomCommands } from "../../../simulation/workload/commands.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
@@ -69,18 +69,18 @@ function chunksOf(state: StateMachine): Iterable<Buffer> {
 function createLoadingState() {
   const { engine, close } = createLoadingEngine();
   const lessor = new Lessor();
-  const yieldTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-  const state = new StateMachine(new Store({ engine, leases: lessor, yieldTurn }), lessor);
+  const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  const state = new StateMachine(new Store({ engine, leases: lessor, yieldControl }), lessor);
   return {
     state,
     /** Commands one by one, or those that touch keys only together. */
     async apply(commands: readonly Command[], isTogether: boolean): Promise<void> {
       for (let next = 0; next < commands.length; ) {
-        const wants: Want[] = [];
+        const wants: PrefetchRequest[] = [];
         let end = next;
         for (; end < commands.length; end++) {
           const more = state.wants(commands[end]!);
-          if (end > next && !(isTogether && areKeysNow(wants) && areKeysNow(more))) break;
+          if (end > next && !(isTogether && hasOnlyCurrentKeys(wants) && hasOnlyCurrentKeys(more))) break;
           wants.push(...more);
         }
         await state.loader?.load(wants);
@@ -192,7 +192,7 @@ describe("StateMachine", () => {
   });
 
   it("stands at an entry when all that the entry changes is there, however many turns it takes", async () => {
-    const state = createState({ deletesPerTurnMax: 1 });
+    const state = createState({ deletesPerSliceMax: 1 });
     for (const [i, key] of ["a", "b", "c"].entries()) {
       state.enter({ index: i + 1, term: 1 });
       state.apply(put(key));
@@ -292,7 +292,7 @@ describe("StateMachine", () => {
   });
 
   it("does not change a snapshot that is being read, by writes or by compaction", async () => {
-    const state = createState({ yieldTurn: () => new Promise((resolve) => setImmediate(resolve)) });
+    const state = createState({ yieldControl: () => new Promise((resolve) => setImmediate(resolve)) });
     for (let i = 0; i < 10; i++) state.apply(put("k", `${i}`.padEnd(200_000)));
     const before = await digestOf(state);
     const snapshot = state.openSnapshot();
@@ -367,7 +367,7 @@ describe("StateMachine", () => {
   });
 
   it("brings no deleted key back when a compaction was under way as the snapshot began", async () => {
-    const state = createState({ yieldTurn: () => new Promise((resolve) => setImmediate(resolve)) });
+    const state = createState({ yieldControl: () => new Promise((resolve) => setImmediate(resolve)) });
     for (let i = 0; i < 2_000; i++) state.apply(put(`k${i}`, "x".repeat(300)));
     for (let i = 0; i < 2_000; i++) state.apply(remove(`k${i}`));
     state.apply(put("last"));

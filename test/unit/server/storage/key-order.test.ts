@@ -26,14 +26,14 @@ const ignore = (): void => {};
 async function ordered(
   keys: readonly string[],
   isDead = (_key: string): boolean => false,
-  yieldTurn = noTurn,
+  yieldControl = noTurn,
 ) {
   const order = new KeyOrder(ignore);
   for (const [i, key] of keys.entries()) order.add(new KeyHistory(put(key, i + 2, 0)));
   for (const [i, key] of keys.entries()) {
     if (isDead(key)) order.add(new KeyHistory(tombstone(key, keys.length + i + 2, 0)));
   }
-  const { live, dead } = await order.order(yieldTurn);
+  const { live, dead } = await order.order(yieldControl);
   return { live: keysOf(live), dead: keysOf(dead) };
 }
 

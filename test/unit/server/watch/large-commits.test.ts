@@ -2,7 +2,7 @@ import { strict as assert } from "node:assert";
 import { watchFilter } from "../../../../src/codec/index.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { WatchHub, watchCatchUpLimits } from "../../../../src/server/watch/index.ts";
-import { createStore, op, putOf, txnOf, yieldTurn } from "../mvcc/store-fixture.ts";
+import { createStore, op, putOf, txnOf, yieldControl } from "../mvcc/store-fixture.ts";
 import {
   bytes,
   createRequest,
@@ -134,7 +134,7 @@ describe("LargeCommits", () => {
     store.txn(large);
     for (let i = 0; i < 100; i++) {
       clock.runNext();
-      for (let turns = 0; turns < 20; turns++) await yieldTurn();
+      for (let turns = 0; turns < 20; turns++) await yieldControl();
     }
     assert.deepEqual(sink.take().flatMap(describeEvents), ["put w@3", "put w@4"]);
   });

@@ -213,10 +213,10 @@ export class ModelSource implements WatchSource {
 export class LateSource extends ModelSource {
   readonly loader: EngineLoader = {
     load: async (wants) => wants.length,
-    beginChange: () => {
+    beginIncrementalWrite: () => {
       throw new Error("nobody writes here");
     },
-    answerBytesMax: Number.POSITIVE_INFINITY,
+    responseBytesMax: Number.POSITIVE_INFINITY,
     view: () => {
       throw new Error("nobody answers requests here");
     },

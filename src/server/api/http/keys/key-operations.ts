@@ -36,7 +36,7 @@ export interface KeyOperations {
 export function createKeyOperations(operations: Operations, call: CallContext): KeyOperations {
   const { node } = operations;
   return {
-    isAtHand: node.kv.isAtHand,
+    isAtHand: node.kv.isInMemory,
     range: async (request) => operations.range(request, call, () => node.kv.range(request)),
     put: async (request) => await operations.put(request, call),
     deleteRange: async (request) => await operations.deleteRange(request, call),

@@ -35,7 +35,7 @@ export class KvReads {
     const readAlone = () => rangeAnswers.readAndEncode(() => this.#read(request), call);
     const encode = (response: RangeResponse): MaybePromise<Buffer> =>
       mayBeLong && response.more ? readAlone() : rangeAnswers.encode(response, call);
-    if (this.#node.kv.isAtHand) return andThen(read(), encode);
+    if (this.#node.kv.isInMemory) return andThen(read(), encode);
     const valueBytesMax = this.#valueBytesMax;
     return answerFromDisk({ keyCount: unseenKeys(request), valueBytesMax, read, encode, readAlone });
   }
@@ -45,7 +45,7 @@ export class KvReads {
     const { kv } = this.#node;
     const read = (loadedBytesMax?: number) => andThen(kv.readTxn(request, loadedBytesMax), this.#complete);
     const encode = (response: TxnResponse) => rangeAnswers.encodeTxn(response, call);
-    if (kv.isAtHand) return andThen(read(), encode);
+    if (kv.isInMemory) return andThen(read(), encode);
     const readAlone = () => rangeAnswers.readAndEncodeTxn(read, call);
     const valueBytesMax = this.#valueBytesMax;
     return answerFromDisk({ keyCount: unseenKeysOfTxn(request), valueBytesMax, read, encode, readAlone });

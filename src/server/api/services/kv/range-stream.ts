@@ -112,7 +112,7 @@ function readChunk(
   isCounted: boolean,
   { node, requestBytesMax }: ServiceContext,
 ): MaybePromise<RangeResponse | undefined> {
-  if (node.kv.isAtHand) return node.kv.range(request, isCounted);
+  if (node.kv.isInMemory) return node.kv.range(request, isCounted);
   return readFromDisk({
     keyCount: unseenKeys(request),
     valueBytesMax: requestBytesMax,

@@ -3,10 +3,10 @@ import { dataFrameBytes, frameHeaderBytes, sealFrame } from "./frame.ts";
 import {
   encodeEntries,
   encodeHardState,
-  encodeSnapshotMark,
+  encodeSnapshotRecord,
   entriesRecordBytes,
   hardStateRecordBytes,
-  snapshotMarkRecordBytes,
+  snapshotRecordBytes,
 } from "./record.ts";
 
 const INITIAL_BYTES = 16 * 1024;
@@ -47,8 +47,8 @@ export class FrameBuilder {
   }
 
   snapshotMark(metadata: SnapshotMetadata): void {
-    this.#reserve(snapshotMarkRecordBytes(metadata));
-    this.#end = encodeSnapshotMark(this.#buffer, this.#end, metadata);
+    this.#reserve(snapshotRecordBytes(metadata));
+    this.#end = encodeSnapshotRecord(this.#buffer, this.#end, metadata);
     this.marks.push(metadata);
   }
 

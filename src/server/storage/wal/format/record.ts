@@ -21,7 +21,7 @@ export interface RecordSink {
   hardState(state: HardState): void;
   /** `entry.data` is a view of the decoded buffer. */
   entry(entry: Entry): void;
-  snapshotMark(metadata: SnapshotMetadata): void;
+  snapshotRecord(metadata: SnapshotMetadata): void;
 }
 
 export function hardStateRecordBytes(): number {
@@ -40,7 +40,7 @@ export function entriesRecordBytes(entries: readonly Entry[]): number {
   return bytes;
 }
 
-export function snapshotMarkRecordBytes({ confState }: SnapshotMetadata): number {
+export function snapshotRecordBytes({ confState }: SnapshotMetadata): number {
   return ID_LISTS.reduce((bytes, list) => bytes + 4 + confState[list].length * 8, MARK_HEADER_BYTES);
 }
 
@@ -79,7 +79,7 @@ export function encodeEntries(target: Buffer, at: number, entries: readonly Entr
 }
 
 /** Writes the record at `at`; returns where the next one goes. */
-export function encodeSnapshotMark(target: Buffer, at: number, metadata: SnapshotMetadata): number {
+export function encodeSnapshotRecord(target: Buffer, at: number, metadata: SnapshotMetadata): number {
   const { confState } = metadata;
   target.writeUInt32LE(recordKind.snapshotMark, at);
   target.writeUInt32LE(confState.autoLeave ? 1 : 0, at + 4);
@@ -177,6 +177,6 @@ function decodeSnapshotMark(source: Buffer, at: number, end: number, sink: Recor
     learnersNext,
     autoLeave: autoLeave === 1,
   };
-  sink.snapshotMark({ confState, index, term });
+  sink.snapshotRecord({ confState, index, term });
   return at;
 }

@@ -76,13 +76,13 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
 /** Throws StorageFailure when the bytes are no whole header of this version. `path` is for its message. */
 export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader {
   if (bytes.length < segmentHeaderBytes) {
-    throw damagedSegment(
+    throw corruptSegment(
       path,
       `it has ${bytes.length} bytes, a segment header alone has ${segmentHeaderBytes}`,
     );
   }
   if (bytes.compare(MAGIC, 0, MAGIC.length, 0, MAGIC.length) !== 0) {
-    throw damagedSegment(path, "at byte 0: it does not begin with the mark of a log segment");
+    throw corruptSegment(path, "at byte 0: it does not begin with the mark of a log segment");
   }
   const version = bytes.readUInt32LE(8);
   const isWhole = crc32(bytes, 0, 0, CHECKSUM_AT) === bytes.readUInt32LE(CHECKSUM_AT);
@@ -92,7 +92,7 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
       "The data was written by a newer MetaStore: start that version or a later one.",
     );
   }
-  if (!isWhole) throw damagedSegment(path, "at byte 0: the checksum of the segment header does not match");
+  if (!isWhole) throw corruptSegment(path, "at byte 0: the checksum of the segment header does not match");
   return {
     salt: bytes.readUInt32LE(12),
     clusterId: bytes.readBigUInt64LE(16),
@@ -111,7 +111,7 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
 }
 
 /** The refusal to read a damaged log. */
-export function damagedSegment(path: string, what: string, options?: ErrorOptions): StorageFailure {
+export function corruptSegment(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
     `the log is damaged: ${path}: ${what}`,
     "Acknowledged writes may be in the damaged part, so it is not repaired. Check the disk, restore the data " +

@@ -63,14 +63,14 @@ describe("pagesKept", () => {
     const check = (): void => {
       if (++checks > bites.length) throw new Error("over");
     };
-    const yieldTurn = async (): Promise<void> => {
+    const yieldControl = async (): Promise<void> => {
       turns++;
     };
-    for await (const page of pagesKept(cursor, check, yieldTurn)) seen.push(page);
+    for await (const page of pagesKept(cursor, check, yieldControl)) seen.push(page);
     assert.deepEqual(seen, [bites[1], bites[4]]);
     assert.deepEqual([turns, checks], [3, 5]);
     index = 0;
-    await assert.rejects(pagesKept(cursor, check, yieldTurn).next(), /over/);
+    await assert.rejects(pagesKept(cursor, check, yieldControl).next(), /over/);
   });
 });
 

@@ -58,7 +58,7 @@ function setUp() {
       removeBefore: async () => assert.fail("the snapshotter does that, in the background"),
     },
     wal: {
-      appendSnapshotMark: async ({ index }) => void events.push(`marked ${index}`),
+      appendSnapshotRecord: async ({ index }) => void events.push(`marked ${index}`),
       release: (index) => events.push(`released ${index}`),
     },
     snapshotter: {

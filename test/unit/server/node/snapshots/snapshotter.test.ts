@@ -77,7 +77,7 @@ function setUp(
       },
     },
     wal: {
-      async appendSnapshotMark({ index }) {
+      async appendSnapshotRecord({ index }) {
         events.push(`mark ${index}`);
       },
       release(index) {
@@ -341,7 +341,7 @@ async function setUpFiles() {
     logBytesMin: 1,
     appliedLogBytesMax: limits.appliedLogBytesMax,
     store,
-    wal: { appendSnapshotMark: async () => {}, release() {} },
+    wal: { appendSnapshotRecord: async () => {}, release() {} },
     open: (earlier) => {
       const snapshot = state.openSnapshot(earlier);
       begun.push(snapshot.isContinued);

@@ -15,7 +15,7 @@ async function open(
   onFailure = (error: Error): void => assert.fail(error),
   cacheSizeBytes = 1_048_576,
 ) {
-  return await DiskEngine.open({ database, cacheSizeBytes, yieldTurn: turn, onFailure });
+  return await DiskEngine.open({ database, cacheSizeBytes, yieldControl: turn, onFailure });
 }
 
 /** With the record synced. */
@@ -96,7 +96,7 @@ describe("DiskEngine", () => {
     await first.loader.load(keys.map(({ key }) => ({ kind: "key", key, revision: undefined })));
     for (const record of keys) first.append([{ ...record, lease: record.modRevision === 4 ? 9n : 0n }]);
     first.append([tombstone("k00000", 6_000, 0)]);
-    first.describeBy(() => ({
+    first.setCheckpointSource(() => ({
       meta: Buffer.from("as of 6000"),
       changes: [{ name: Buffer.from("n"), value: Buffer.from("v") }],
     }));
@@ -311,7 +311,7 @@ describe("DiskEngine", () => {
     const first = await open(database);
     await first.loader.load([{ kind: "key", key: put("a", 2, 0).key, revision: undefined }]);
     first.append([put("a", 2, 0)]);
-    first.describeBy(() => ({ meta: Buffer.from("old"), changes: [] }));
+    first.setCheckpointSource(() => ({ meta: Buffer.from("old"), changes: [] }));
     await first.sync();
     const pairs = database.sizeBytes();
     const replacement = first.beginReplacement();
@@ -334,7 +334,7 @@ describe("DiskEngine", () => {
     const replacement = first.beginReplacement();
     await replacement.append([put("b", 2, 0), put("b", 3, 0), put("c", 4, 0)]);
     await replacement.prepare(turn);
-    first.describeBy(() => ({ meta: Buffer.from("new"), changes: [] }));
+    first.setCheckpointSource(() => ({ meta: Buffer.from("new"), changes: [] }));
     replacement.commit();
     assert.equal(first.stats().liveKeys, 2);
     await first.close();
@@ -411,7 +411,7 @@ describe("DiskEngine", () => {
       const database = new SimDiskDatabase({ seed });
       const engine = await openWith(database, put("a", 2, 0));
       let compactRevision = -1;
-      engine.describeBy(() => ({ meta: Buffer.from(`${compactRevision}`), changes: [] }));
+      engine.setCheckpointSource(() => ({ meta: Buffer.from(`${compactRevision}`), changes: [] }));
       engine.append([put("a", 3, 0)]);
       await engine.sync();
       compactRevision = 3;
@@ -472,7 +472,7 @@ describe("DiskEngine", () => {
       database: new PlainDiskDatabase(),
       cacheSizeBytes: 0,
       readBytesMax: 10_000,
-      yieldTurn: turn,
+      yieldControl: turn,
       onFailure: (error) => assert.fail(error),
     });
     const records = Array.from({ length: 20 }, (_, i) => put(`k${i + 10}`, 2 + i, 0, "x".repeat(1_000)));
@@ -506,7 +506,7 @@ describe("DiskEngine", () => {
       database,
       cacheSizeBytes: 0,
       readBytesMax,
-      yieldTurn: turn,
+      yieldControl: turn,
       onFailure,
     });
     for (let i = 0; i < 100; i++) {
@@ -572,7 +572,7 @@ describe("DiskEngine", () => {
     const engine = await DiskEngine.open({
       database,
       cacheSizeBytes: 0,
-      yieldTurn: turn,
+      yieldControl: turn,
       onFailure: (error) => failures.push(error),
       onRewriteSkipped: (error) => skipped.push(error),
     });

@@ -21,8 +21,8 @@ async function open(database: SimDiskDatabase): Promise<DiskEngine> {
   return await DiskEngine.open({
     database,
     cacheSizeBytes: 10_000,
-    changeBytesMax: 1,
-    yieldTurn: turn,
+    partBytesMax: 1,
+    yieldControl: turn,
     onFailure: (error) => assert.fail(error),
   });
 }
@@ -73,7 +73,7 @@ async function pairsOf(database: SimDiskDatabase): Promise<string[]> {
 /** Appends the change in pieces, each of which is written when the next is loaded for; without its end. */
 async function changeInParts(engine: DiskEngine): Promise<void> {
   const records = changeOf();
-  const change = engine.loader.beginChange();
+  const change = engine.loader.beginIncrementalWrite();
   for (let at = 0; at < records.length; at += 100) {
     const piece = records.slice(at, at + 100);
     await change.load(piece.map(({ key }) => ({ kind: "key", key, revision: undefined })));

@@ -28,8 +28,8 @@ const empty: LogModel = { entries: [], hardState: { term: 0, vote: 0n, commit: 0
 
 /** Whether what was found is what the log held after some step; a commit index may be an older one. */
 function isState(found: Found, model: LogModel): boolean {
-  const { entries, hardState, snapshotMark } = found;
-  if (entries.length !== model.entries.length || snapshotMark?.index !== model.mark?.index) return false;
+  const { entries, hardState, snapshotRecord } = found;
+  if (entries.length !== model.entries.length || snapshotRecord?.index !== model.mark?.index) return false;
   if (hardState.term !== model.hardState.term || hardState.vote !== model.hardState.vote) return false;
   if (hardState.commit > model.hardState.commit) return false;
   return entries.every((at, i) => {
@@ -59,19 +59,19 @@ async function checkRecovery(
   const found = await openWal(options);
   const models = [empty, ...workload.map((step) => step.after)];
   const isLegal = models.slice(acknowledged).some((model) => isState(found, model));
-  const { hardState, snapshotMark, repaired } = found;
+  const { hardState, snapshotRecord, repaired } = found;
   assert.ok(
     isLegal,
     `${what}: ${acknowledged} steps were acknowledged; found term ${hardState.term} commit ${hardState.commit} ` +
-      `mark ${snapshotMark?.index} repaired ${repaired} entries ${plain(found.entries).join(" ").slice(0, 400)}`,
+      `mark ${snapshotRecord?.index} repaired ${repaired} entries ${plain(found.entries).join(" ").slice(0, 400)}`,
   );
-  await snapshots.removeOthers(snapshotMark);
-  if (snapshotMark !== undefined) {
+  await snapshots.removeOthers(snapshotRecord);
+  if (snapshotRecord !== undefined) {
     const chunks: Uint8Array[] = [];
-    for await (const chunk of (await snapshots.open(snapshotMark)).chunks) chunks.push(chunk);
-    assert.deepEqual(Buffer.concat(chunks), Buffer.concat(snapshotChunks(snapshotMark.index)), what);
+    for await (const chunk of (await snapshots.open(snapshotRecord)).chunks) chunks.push(chunk);
+    assert.deepEqual(Buffer.concat(chunks), Buffer.concat(snapshotChunks(snapshotRecord.index)), what);
   }
-  const next = entry((snapshotMark?.index ?? 0) + found.entries.length + 1, hardState.term + 1, "goes on");
+  const next = entry((snapshotRecord?.index ?? 0) + found.entries.length + 1, hardState.term + 1, "goes on");
   await appended(found.wal, { entries: [next] });
   const again = await openWal(logWorld(fs.reboot("dropped", { seed: 9 })).options);
   assert.deepEqual(plain(again.entries), plain([...found.entries, next]), `${what}: second recovery`);

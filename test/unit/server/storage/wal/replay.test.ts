@@ -27,23 +27,23 @@ describe("Replaying a log", () => {
     log.enter("segment", 0);
     for (const at of entries(1, 3)) log.entry(at);
     assert.throws(() => log.entry(entry(5, 1)), /segment: entry 5 follows entry 3/);
-    log.snapshotMark(metadata(3));
+    log.snapshotRecord(metadata(3));
     assert.throws(() => log.entry(entry(3, 2)), /entry 3 follows a snapshot at 3/);
   });
 
   it("refuses snapshot marks that go back, and keeps equal ones", () => {
     const log = replay();
-    log.snapshotMark(metadata(7));
-    log.snapshotMark(metadata(7));
-    assert.throws(() => log.snapshotMark(metadata(6)), /snapshot mark 6 follows mark 7/);
+    log.snapshotRecord(metadata(7));
+    log.snapshotRecord(metadata(7));
+    assert.throws(() => log.snapshotRecord(metadata(6)), /snapshot mark 6 follows mark 7/);
     assert.equal(log.marks.length, 2);
   });
 
   it("goes on where older segments were released, even when the tail was replaced across the cut", () => {
     const log = replay(101, true);
-    log.snapshotMark(metadata(50));
+    log.snapshotRecord(metadata(50));
     for (const at of entries(95, 120, 2)) log.entry(at);
-    log.snapshotMark(metadata(110, 2));
+    log.snapshotRecord(metadata(110, 2));
     log.finish("log");
     assert.deepEqual(plain(log.entries), plain(entries(111, 120, 2)));
     assert.equal(log.lastIndex, 120);

@@ -212,7 +212,7 @@ async function drive(run: WorkloadRun, fs: SimFs, workload: readonly Step[]): Pr
       await settled();
     } else if (step.kind === "snapshot") {
       await snapshots.write(step.metadata, snapshotChunks(step.metadata.index));
-      await wal.appendSnapshotMark(step.metadata);
+      await wal.appendSnapshotRecord(step.metadata);
       acknowledge();
       wal.release(step.metadata.index);
       await snapshots.removeBefore(step.metadata.index);

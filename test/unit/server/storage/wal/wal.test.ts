@@ -37,7 +37,7 @@ describe("The write-ahead log", () => {
       plain([{ ...entry(5, 1), type: 2 }])[0],
     ]);
     assert.deepEqual(found.hardState, { term: 1, vote: 5n, commit: 2 });
-    assert.equal(found.snapshotMark, undefined);
+    assert.equal(found.snapshotRecord, undefined);
     assert.equal(found.repaired, undefined);
     await found.wal.close();
   });
@@ -157,7 +157,7 @@ describe("The write-ahead log", () => {
     await appended(wal, { hardState: { term: 3, vote: 2n, commit: 0 } });
     for (let i = 1; i <= 100; i++) await appended(wal, { entries: [entry(i, 3, Buffer.alloc(700, i))] });
     assert.ok(wal.stats.segments > 4, `${wal.stats.segments} segments`);
-    await wal.appendSnapshotMark(metadata(90, 3));
+    await wal.appendSnapshotRecord(metadata(90, 3));
     wal.release(90);
     await wal.close();
     assert.ok((await segmentFiles(fs)).length <= 2);
@@ -167,7 +167,7 @@ describe("The write-ahead log", () => {
       [91, 92, 93, 94, 95, 96, 97, 98, 99, 100],
     );
     assert.deepEqual(found.hardState, { term: 3, vote: 2n, commit: 0 });
-    assert.deepEqual(found.snapshotMark, metadata(90, 3));
+    assert.deepEqual(found.snapshotRecord, metadata(90, 3));
     await found.wal.close();
   });
 
@@ -192,8 +192,8 @@ describe("The write-ahead log", () => {
     for (let i = 1; i <= 60; i++) await appended(wal, { entries: [entry(i, 1, Buffer.alloc(700, i))] });
     const before = (await segmentFiles(fs)).length;
     wal.release(60);
-    await wal.appendSnapshotMark(metadata(30));
-    await wal.appendSnapshotMark(metadata(60));
+    await wal.appendSnapshotRecord(metadata(30));
+    await wal.appendSnapshotRecord(metadata(60));
     wal.release(29);
     await settled();
     assert.equal((await segmentFiles(fs)).length, before);
@@ -204,43 +204,43 @@ describe("The write-ahead log", () => {
     wal.release(60);
     await wal.close();
     assert.ok((await segmentFiles(fs)).length < between.length);
-    assert.deepEqual((await reopened(fs)).snapshotMark, metadata(60));
+    assert.deepEqual((await reopened(fs)).snapshotRecord, metadata(60));
   });
 
   it("keeps the segment of a mark when the next segment begins right behind the snapshot", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
-    await wal.appendSnapshotMark(metadata(1000, 4));
+    await wal.appendSnapshotRecord(metadata(1000, 4));
     const large = entry(1001, 4, Buffer.alloc(20_000, 7));
     await appended(wal, { entries: [large] });
     assert.equal((await segmentFiles(fs))[1], "0000000000000001-00000000000003e9.wal");
     wal.release(1000);
     await wal.close();
     const found = await reopened(fs);
-    assert.deepEqual(found.snapshotMark, metadata(1000, 4));
+    assert.deepEqual(found.snapshotRecord, metadata(1000, 4));
     assert.deepEqual(plain(found.entries), plain([large]));
   });
 
   it("starts over behind a snapshot from another member", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
-    await wal.appendSnapshotMark(metadata(1000, 4));
+    await wal.appendSnapshotRecord(metadata(1000, 4));
     await appended(wal, { entries: [entry(1001, 4)], hardState: { term: 4, vote: 0n, commit: 1000 } });
     await wal.close();
     const found = await reopened(fs);
     assert.deepEqual(plain(found.entries), plain([entry(1001, 4)]));
-    assert.deepEqual(found.snapshotMark, metadata(1000, 4));
+    assert.deepEqual(found.snapshotRecord, metadata(1000, 4));
   });
 
   it("drops the log when a snapshot contradicts it, and keeps the rest when it agrees", async () => {
     const agreeing = await newLog();
     await appended(agreeing.wal, { entries: entries(1, 5) });
-    await agreeing.wal.appendSnapshotMark(metadata(3, 1));
+    await agreeing.wal.appendSnapshotRecord(metadata(3, 1));
     await agreeing.wal.close();
     assert.deepEqual(plain((await reopened(agreeing.fs)).entries), plain(entries(4, 5)));
     const contradicting = await newLog();
     await appended(contradicting.wal, { entries: entries(1, 5) });
-    await contradicting.wal.appendSnapshotMark(metadata(3, 2));
+    await contradicting.wal.appendSnapshotRecord(metadata(3, 2));
     await contradicting.wal.close();
     assert.deepEqual((await reopened(contradicting.fs)).entries, []);
   });
@@ -253,9 +253,9 @@ describe("The write-ahead log", () => {
     assert.throws(() => add({ entries: [entry(5, 1)] }), /log gap: entry 5 after 3/);
     assert.throws(() => add({ entries: [entry(4, 1), entry(6, 1)] }), /out of order/);
     assert.throws(() => add({ hardState: { term: 1, vote: 0n, commit: 4 } }), /commit index 4 above entry 3/);
-    await wal.appendSnapshotMark(metadata(3));
+    await wal.appendSnapshotRecord(metadata(3));
     assert.throws(() => add({ entries: [entry(3, 1)] }), /behind a snapshot mark/);
-    await assert.rejects(wal.appendSnapshotMark(metadata(2)), /must not go back/);
+    await assert.rejects(wal.appendSnapshotRecord(metadata(2)), /must not go back/);
     await wal.close();
     assert.throws(() => add({ entries: [entry(4, 1)] }), /closed/);
     await assert.rejects(wal.close(), /closed already/);
@@ -298,7 +298,7 @@ describe("The write-ahead log", () => {
     const calls: string[] = [];
     world.wal.append({ hardState: undefined, entries: [entry(1, 1)] }, () => calls.push("done 1"));
     world.wal.append({ hardState: undefined, entries: [entry(2, 1)] }, () => calls.push("done 2"));
-    const mark = assert.rejects(world.wal.appendSnapshotMark(metadata(1)), StorageFailure);
+    const mark = assert.rejects(world.wal.appendSnapshotRecord(metadata(1)), StorageFailure);
     await settled();
     await mark;
     assert.deepEqual(calls, []);
@@ -321,7 +321,7 @@ describe("The write-ahead log", () => {
       isHeld && operation === "write" ? write.promise : Promise.resolve();
     const { wal, fs, failures } = await newLog(new SimFs({ seed: 1, delay }));
     for (let i = 1; i <= 30; i++) await appended(wal, { entries: [entry(i, 1, Buffer.alloc(900, i))] });
-    await wal.appendSnapshotMark(metadata(30));
+    await wal.appendSnapshotRecord(metadata(30));
     await settled();
     isHeld = true;
     const acknowledged: number[] = [];
@@ -355,7 +355,7 @@ describe("The write-ahead log", () => {
       };
       const { wal, fs, failures, failed } = await newLog(undefined, { assertHeld });
       for (let i = 1; i <= 3; i++) await appended(wal, { entries: [entry(i, 1, Buffer.alloc(9_000, 1))] });
-      await wal.appendSnapshotMark(metadata(3));
+      await wal.appendSnapshotRecord(metadata(3));
       const before = await segmentFiles(fs);
       isTaken = true;
       if (step === "release") wal.release(3);
@@ -375,7 +375,7 @@ describe("The write-ahead log", () => {
       const world = await newLog(fs);
       for (let i = 1; i <= 30; i++)
         await appended(world.wal, { entries: [entry(i, 1, Buffer.alloc(900, i))] });
-      await world.wal.appendSnapshotMark(metadata(30));
+      await world.wal.appendSnapshotRecord(metadata(30));
       await settled();
       return world;
     };
@@ -386,7 +386,7 @@ describe("The write-ahead log", () => {
     await settled();
     assert.equal(failures.length, 1);
     const found = await reopened(failing.reboot("dropped", { seed: 1 }));
-    assert.deepEqual(found.snapshotMark, metadata(30));
+    assert.deepEqual(found.snapshotRecord, metadata(30));
   });
 
   it("notices that its newest segment is missing, wherever a crash came while that was begun", async () => {
@@ -444,7 +444,7 @@ describe("The write-ahead log", () => {
       markedAt ||= fs.operations;
       // The disk is busy: the mark and the large entry go out as one frame after this one, the hard state after that.
       wal.append({ hardState: undefined, entries: [entry(4, 1)] }, () => undefined);
-      const marked = wal.appendSnapshotMark(metadata(4));
+      const marked = wal.appendSnapshotRecord(metadata(4));
       wal.append({ hardState: undefined, entries: [entry(5, 1, large)] }, () => undefined);
       const last = appended(wal, {
         entries: [entry(6, 1, Buffer.alloc(9_000))],

@@ -15,7 +15,7 @@ import { FakeApi } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../../requests.ts";
 
-const yieldTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
+const yieldControl = () => new Promise<void>((resolve) => setImmediate(resolve));
 const VALUE_BYTES = 100_000;
 const KEYS = 20;
 const list = (more: Partial<RangeRequest> = {}) => rangeRequest("k", { rangeEnd: fromUtf8("l"), ...more });
@@ -28,9 +28,9 @@ describe("Answers from records on disk", () => {
   let most: { keptBytes: number; reads: number };
 
   beforeEach(async () => {
-    const database = new SimDiskDatabase({ seed: 1, delay: yieldTurn });
+    const database = new SimDiskDatabase({ seed: 1, delay: yieldControl });
     const onFailure = (error: Error) => assert.fail(error);
-    engine = await DiskEngine.open({ database, cacheSizeBytes: 0, yieldTurn, onFailure });
+    engine = await DiskEngine.open({ database, cacheSizeBytes: 0, yieldControl, onFailure });
     node = new FakeNode(1n, engine);
     api = new FakeApi(node);
     for (let i = 0; i < KEYS; i++) {
