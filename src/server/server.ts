@@ -19,7 +19,7 @@ import {
 import { type Config, clientUrlsOf } from "./config/index.ts";
 import { createServerLog, type ServerLog } from "./logging/index.ts";
 import type { ServerMetrics } from "./metrics/index.ts";
-import { CorruptionCheck, type MemberNode, VersionKeeper } from "./node/index.ts";
+import { ClusterVersionMonitor, CorruptionCheck, type MemberNode } from "./node/index.ts";
 import type { SocketPeerNetwork } from "./peer/index.ts";
 import {
   type EarlyPorts,
@@ -91,7 +91,7 @@ interface Parts {
   readonly storage: Pick<MemberStorage, "close">;
   network?: SocketPeerNetwork;
   node?: MemberNode;
-  versions?: VersionKeeper;
+  versions?: ClusterVersionMonitor;
   listeners?: Listeners;
   housekeeping?: Housekeeping;
 }
@@ -163,7 +163,11 @@ async function serve(
 ): Promise<ServerAddresses> {
   const { config, metrics, tls, tracing, fs, clock, log } = context;
   const { markVersion, paths } = storage;
-  const versions = new VersionKeeper(node, { clock, log: log.forModule("node"), markData: markVersion });
+  const versions = new ClusterVersionMonitor(node, {
+    clock,
+    log: log.forModule("node"),
+    recordVersion: markVersion,
+  });
   const beforeClients = async (): Promise<void> => {
     const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
     await node.start().finally(() => recheck?.cancel());
@@ -171,13 +175,13 @@ async function serve(
     parts.versions = versions;
     versions.start();
     if (config.corruptionChecks.isAtStart)
-      await new CorruptionCheck(node, clock, log.forModule("corruption")).refuseOwnDifference();
+      await new CorruptionCheck(node, clock, log.forModule("corruption")).assertMatchesPeers();
   };
   const shared = { node, config, metrics, tls: tls.client, tracer: tracing?.tracer, fs, clock };
   parts.listeners = await openListeners({ ...shared, earlyPorts, beforeClients, log: log.forModule("api") });
   await node.publish(advertisedUrls(config, parts.listeners.clientPorts));
   // A new member has agreed on its version by now. Who has read that it serves may end it, and remove its directory at once.
-  await versions.markKnown();
+  await versions.recordCurrent();
   parts.housekeeping = await startHousekeeping(context, node, { paths });
   return parts.listeners.addresses;
 }
@@ -189,7 +193,7 @@ async function closeGracefully(parts: Parts): Promise<void> {
   await housekeeping?.stop();
   await versions?.stop();
   await node?.resign(HAND_OVER_TIMEOUT_MS);
-  await listeners?.close(STOP_GRACE_MS, () => node!.allAnswered(limits.stopWritesMsMax));
+  await listeners?.close(STOP_GRACE_MS, () => node!.drainProposals(limits.stopWritesMsMax));
   await close(parts);
   log.info("closed the server");
   log.close();
@@ -202,7 +206,7 @@ async function undo(parts: Parts, { storage, begin }: OpenedMember, error: unkno
   await listeners?.close(0);
   // While it runs it may still promise something.
   await node?.stop();
-  const isWorthless = node?.hasPromisedNothing ?? (begin !== undefined && storage.hasPromisedNothing);
+  const isWorthless = node?.isPristine ?? (begin !== undefined && storage.hasPromisedNothing);
   // As where it is refused before there is a directory: the next start goes by its flags.
   if (error instanceof UsageError && isWorthless) storage.giveUp();
   await close(parts);

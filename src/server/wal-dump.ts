@@ -22,11 +22,11 @@ import { type ConfChange, confChangeType, type Entry, entryType } from "./raft/i
 import {
   type Command,
   type CommandId,
-  confChangeInLog,
+  type DedupVerdict,
+  decodeCommandEntry,
+  decodeConfChangeEntry,
   decodeMemberChange,
-  type LogPlace,
-  type Novelty,
-  proposedInLog,
+  type LogPosition,
   StateMachine,
 } from "./state/index.ts";
 import { DataDir, MemoryEngine, readWal } from "./storage/index.ts";
@@ -42,7 +42,7 @@ export interface DumpedEntry {
   /** The kind of the command, or "memberChange", "empty" or "invalid". */
   readonly kind: string;
   /** Why the state machine does not execute the command; undefined if it does. */
-  readonly skipped?: Exclude<Novelty, "first"> | undefined;
+  readonly skipped?: Exclude<DedupVerdict, "first"> | undefined;
   readonly id?: { readonly member: string; readonly incarnation: number; readonly sequence: number };
   readonly user?: string | undefined;
   /** The arguments. A request of the etcd API has the format of etcd's JSON gateway. */
@@ -55,7 +55,7 @@ export interface WalDump {
   readonly commitIndex: number;
   /** Whether the log has every entry from index 1. If not, a command that a missing entry makes void is not marked as skipped. */
   readonly complete: boolean;
-  readonly snapshots: readonly LogPlace[];
+  readonly snapshots: readonly LogPosition[];
   /** Decoded while they are iterated. */
   readonly entries: Iterable<DumpedEntry>;
 }
@@ -114,8 +114,8 @@ class SkipRecorder extends StateMachine {
     super(new Store({ engine: new MemoryEngine(), leases: lessor, yieldControl: async () => {} }), lessor);
   }
 
-  override admit(id: CommandId): Novelty {
-    const novelty = super.admit(id);
+  override recordCommandId(id: CommandId): DedupVerdict {
+    const novelty = super.recordCommandId(id);
     if (novelty !== "first") this.skipped.set(this.appliedIndex, novelty);
     return novelty;
   }
@@ -130,9 +130,9 @@ function describeEntry(
   skipped: DumpedEntry["skipped"],
 ): Omit<DumpedEntry, "index" | "term" | "committed"> {
   if (type === entryType.normal && data.length === 0) return { kind: "empty" };
-  const change = type === entryType.confChange ? confChangeInLog(data) : undefined;
+  const change = type === entryType.confChange ? decodeConfChangeEntry(data) : undefined;
   if (change !== undefined) return { kind: "memberChange", request: describeMemberChange(change) };
-  const proposed = type === entryType.normal ? proposedInLog(data) : undefined;
+  const proposed = type === entryType.normal ? decodeCommandEntry(data) : undefined;
   if (proposed === undefined) return { kind: "invalid" };
   const { id, command, caller } = proposed;
   return {

@@ -44,7 +44,7 @@ class SuiteHandler implements PeerHandler {
   onSnapshot: PeerHandler["receiveSnapshot"] = async (_message, chunks) => {
     for await (const _ of chunks);
   };
-  onCall: PeerHandler["answer"] = async () => Buffer.alloc(0);
+  onCall: PeerHandler["handleCall"] = async () => Buffer.alloc(0);
 
   receive(messages: readonly Message[]): void {
     this.messages.push(...messages);
@@ -62,7 +62,7 @@ class SuiteHandler implements PeerHandler {
   snapshotSent(peer: bigint, succeeded: boolean): void {
     this.sent.push({ peer, succeeded });
   }
-  answer(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
+  handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
     return this.onCall(from, method, body);
   }
   mustStop({ kind }: StopReason): void {

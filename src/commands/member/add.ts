@@ -45,11 +45,11 @@ Add one member at a time, and only to a healthy cluster; an unsafe change is ref
       return;
     }
     const manner = flags.learner ? " as learner" : "";
-    const isVoterToBe = member.isLearner && !flags.learner;
+    const isPendingVoter = member.isLearner && !flags.learner;
     await out.line(
       `Member ${toHexId(added.member.id)} added${manner} to cluster ${toHexId(added.header.clusterId)}`,
     );
-    if (isVoterToBe) await out.line("It is a learner until it has caught up, and then votes by itself.");
+    if (isPendingVoter) await out.line("It is a learner until it has caught up, and then votes by itself.");
     const variables = Object.entries(environment).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
     await out.line(`\n${variables.join("\n")}\n\nStart it with:\n${command}`);
     if (note !== undefined) out.notice(note);

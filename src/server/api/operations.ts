@@ -98,8 +98,8 @@ export class Operations {
 
   /** `read`, for a caller who may read the range. */
   read<T>(range: KeyRange, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
-    const { access } = this.node;
-    return this.credentials.admit(call, (caller) => access.assertRead(range, caller), read);
+    const { authorizer } = this.node;
+    return this.credentials.admit(call, (caller) => authorizer.assertRead(range, caller), read);
   }
 
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
@@ -136,11 +136,11 @@ export class Operations {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
       return mapResult(this.propose<"txn">(command, call, assertAffordable), answer);
     }
-    const { access } = this.node;
+    const { authorizer } = this.node;
     const permitted = () =>
       this.credentials.admit(
         call,
-        (caller) => access.assertReadTxn(request, caller),
+        (caller) => authorizer.assertReadTxn(request, caller),
         () => {
           call.audit?.setExecuted();
           return read();
@@ -155,29 +155,29 @@ export class Operations {
     call: CallContext,
     assertPossible = (): void => {},
   ): ProposalResult<ApplyResults[K]> {
-    const { access } = this.node;
-    if (!access.users.isEnabled) {
+    const { authorizer } = this.node;
+    if (!authorizer.users.isEnabled) {
       assertPossible();
-      const proposal = this.node.ask<K>(command, undefined, call);
+      const proposal = this.node.submitCommand<K>(command, undefined, call);
       return call.audit?.track(proposal) ?? proposal;
     }
     // Here to spare the log what it would refuse; what counts is what it says itself.
     return this.credentials.admit(
       call,
-      (caller) => access.assertCommand(command, caller),
+      (caller) => authorizer.assertCommand(command, caller),
       (caller): MaybePromise<ApplyResults[K]> => {
         assertPossible();
-        const proposal = this.node.ask<K>(command, caller, call);
+        const proposal = this.node.submitCommand<K>(command, caller, call);
         return call.audit?.track(proposal) ?? proposal.promise();
       },
     ) as ProposalResult<ApplyResults[K]>;
   }
 
   #assertCommand(command: Command, call: CallContext): MaybePromise<void> {
-    const { access } = this.node;
+    const { authorizer } = this.node;
     return this.credentials.admit(
       call,
-      (caller) => access.assertCommand(command, caller),
+      (caller) => authorizer.assertCommand(command, caller),
       () => undefined,
     );
   }
@@ -186,7 +186,7 @@ export class Operations {
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
     call.audit?.setRequest({ id, ttl });
     this.guard.admit(call, false);
-    const check = (caller: Caller | undefined): void => this.node.access.assertKnown(caller);
+    const check = (caller: Caller | undefined): void => this.node.authorizer.assertKnown(caller);
     await this.guard.refuseByQuota(leaseCostBytes, () =>
       this.credentials.admit(call, check, () => undefined),
     );
@@ -212,7 +212,7 @@ export class Operations {
     this.guard.admit(call, false);
     const response = await this.node.leaseTimeToLive(id, keys);
     // The answer may have come from the leader, with keys that this member has not seen yet.
-    await this.#assertOverTurns(call, (caller) => this.node.access.assertReadKeys(response.keys, caller));
+    await this.#assertOverTurns(call, (caller) => this.node.authorizer.assertReadKeys(response.keys, caller));
     return response;
   }
 
@@ -220,7 +220,7 @@ export class Operations {
   async leases(call: CallContext): ReturnType<ServerNode["leases"]> {
     this.guard.admit(call, false);
     const ids = await this.node.leases();
-    await this.#assertOverTurns(call, (caller) => this.node.access.assertReadLeases(ids, caller));
+    await this.#assertOverTurns(call, (caller) => this.node.authorizer.assertReadLeases(ids, caller));
     return ids;
   }
 
@@ -274,14 +274,14 @@ export class Operations {
     if (isLinearizable) await this.node.readBarrier();
     return await this.credentials.admit(
       call,
-      (caller) => this.node.access.assertKnown(caller),
+      (caller) => this.node.authorizer.assertKnown(caller),
       () => this.node.members(),
     );
   }
 
   /** For what does not go through the log, where it would be held against permissions: by what this member knows of them. */
   asRoot<T>(call: CallContext, work: () => MaybePromise<T>): MaybePromise<T> {
-    return this.credentials.admit(call, (caller) => this.node.access.assertRoot(caller), work);
+    return this.credentials.admit(call, (caller) => this.node.authorizer.assertRoot(caller), work);
   }
 
   /**

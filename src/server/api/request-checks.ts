@@ -66,7 +66,7 @@ export class Guard {
    * asked, and what it throws is the refusal: all writes are not to stop at the word of who may not write.
    */
   refuseByQuota(costBytes: number, assertPermitted: () => MaybePromise<void>): Promise<never> | undefined {
-    if (costBytes === 0 || this.#node.admits(costBytes)) return undefined;
+    if (costBytes === 0 || this.#node.fitsQuota(costBytes)) return undefined;
     return this.#refuse(assertPermitted);
   }
 

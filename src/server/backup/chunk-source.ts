@@ -1,5 +1,5 @@
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
-import type { BackupNote, StateChunk, StateMeta } from "../state/index.ts";
+import type { BackupMetadata, StateChunk, StateMeta } from "../state/index.ts";
 import type { SnapshotHeader } from "../storage/index.ts";
 
 /** The content of a backup, which can be read once, from start to end. */
@@ -24,7 +24,7 @@ export interface BackupEnd {
   /** The level of the data's meaning, as etcd counts it; "": it does not say. */
   readonly storageVersion: string;
   /** Undefined if etcd wrote the backup. */
-  readonly note: BackupNote | undefined;
+  readonly note: BackupMetadata | undefined;
 }
 
 const damagedHint =

@@ -1,7 +1,7 @@
 import { StorageFailure } from "../../lib/errors.ts";
 import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
-import { type BackupNote, encodeStateChunk, type StateChunk } from "../state/index.ts";
+import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { asDamage, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
@@ -71,7 +71,7 @@ async function* chunksOf(
   return { ...whole, storageVersion, note };
 }
 
-function noteOf({ productVersion, takenAtMs, memberName }: Origin, storageVersion: string): BackupNote {
+function noteOf({ productVersion, takenAtMs, memberName }: Origin, storageVersion: string): BackupMetadata {
   return { storageVersion, productVersion, takenAtMs, memberName };
 }
 

@@ -182,8 +182,8 @@ export function beginningOf(
       alarms: [],
       members: members.map(memberOf),
       removed: [],
-      clusterMark: "",
-      votersToBe: [],
+      clusterFingerprint: "",
+      pendingVoters: [],
     },
   };
 }

@@ -76,7 +76,7 @@ export class BootstrapCheck {
 
   /** Repeats the check while the node waits for its first leader, because the others may have started later. */
   repeatWhileWaiting(node: MemberNode, clock: Clock): Timer {
-    const isWaiting = (): boolean => node.hasPromisedNothing && node.leaderId === 0n;
+    const isWaiting = (): boolean => node.isPristine && node.leaderId === 0n;
     return clock.every(RECHECK_INTERVAL_MS, () => {
       if (isWaiting()) this.#poll(false, node).catch((error: Error) => isWaiting() && node.fail(error));
     });

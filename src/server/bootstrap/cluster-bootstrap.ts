@@ -1,7 +1,7 @@
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
-import { startedBefore } from "../node/index.ts";
+import { dataLostError } from "../node/index.ts";
 import { type ConfChange, confChangeType } from "../raft/index.ts";
 import { encodePeerUrls, hasStarted } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
@@ -108,13 +108,13 @@ export function refuseSecondBootstrap(
 ): void {
   const byId = members.find(({ id }) => id === own.memberId);
   if (clusterId === own.clusterId && (byId !== undefined || members.length === 0)) {
-    if (byId !== undefined && hasStarted(byId)) throw startedBefore(byId);
+    if (byId !== undefined && hasStarted(byId)) throw dataLostError(byId);
     return;
   }
   const place = members.find((member) => haveSameUrls(member, self));
   if (place !== undefined) {
     // The ids may differ from those that the flags make: after a restore, or where it has replaced a first member.
-    throw hasStarted(place) ? startedBefore(place) : withOtherFlags(clusterId, place, members, named);
+    throw hasStarted(place) ? dataLostError(place) : withOtherFlags(clusterId, place, members, named);
   }
   if (clusterId === own.clusterId) throw noLongerMember(clusterId, self);
   if (!members.some(hasStarted)) throw flaggedApart(clusterId, own);
@@ -202,7 +202,7 @@ async function join(
   const served = answers
     .flatMap(({ members }) => members)
     .find((member) => member.id === self.id && hasStarted(member));
-  if (served !== undefined) throw startedBefore(served);
+  if (served !== undefined) throw dataLostError(served);
   return {
     kind: "join",
     identity: { memberId: self.id, clusterId: remote.clusterId },

@@ -1,7 +1,7 @@
 import type { Member } from "../../codec/index.ts";
 import type { Log } from "../../lib/logger.ts";
 import { ETCD_API_VERSION } from "../api/index.ts";
-import { MemberNode, unknownPast } from "../node/index.ts";
+import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
 import { createPeerNetwork, type SocketPeerNetwork } from "../peer/index.ts";
 import { clusterVersionKnown } from "../state/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../watch/index.ts";
@@ -39,7 +39,7 @@ export function openNetwork(
       members,
       isRemoved: (id) => node()?.isRemoved(id) ?? false,
       clusterVersion: state.clusterVersion,
-      past: node()?.past ?? unknownPast,
+      past: node()?.identityInfo ?? unknownIdentityInfo,
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
       hasLeaderContact: node()?.hasLeaderContact ?? false,
     }),

@@ -2,7 +2,7 @@ import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember } from "../config/index.ts";
 import { type AskMembers, findTwin } from "../peer/index.ts";
-import type { pastInLog } from "../state/index.ts";
+import type { recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
 /** What the flags say of a member when nobody has said anything: it tells nothing. */
@@ -16,14 +16,14 @@ export async function refuseWrongDirectory(
   path: string,
   self: InitialMember,
   identity: MemberIdentity,
-  { members, clusterMark }: ReturnType<typeof pastInLog>,
+  { members, clusterFingerprint }: ReturnType<typeof recoverMembership>,
   askMembers: AskMembers,
 ): Promise<void> {
   refuseDirectoryOfOther(path, self, identity.memberId, members);
   const owner = members.find(({ id }) => id === identity.memberId);
   // Members of many clusters that were begun without flags have the same ids: without a mark nothing is sure.
-  if (owner === undefined || clusterMark === "") return;
-  const url = await findTwin(identity, clusterMark, owner.peerUrls, askMembers);
+  if (owner === undefined || clusterFingerprint === "") return;
+  const url = await findTwin(identity, clusterFingerprint, owner.peerUrls, askMembers);
   if (url !== undefined) throw runsElsewhere(path, owner, url);
 }
 

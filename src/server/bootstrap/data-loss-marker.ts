@@ -1,5 +1,5 @@
 import type { Fs } from "../../lib/fs/fs.ts";
-import { pastForgotten } from "../node/index.ts";
+import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
 
 /**
@@ -19,11 +19,11 @@ export async function markForgottenPast(fs: Fs, { member, dataLossMarker }: Memb
 export async function refuseForgottenPast(
   fs: Fs,
   { member, dataLossMarker }: MemberPaths,
-  self: Parameters<typeof pastForgotten>[0],
+  self: Parameters<typeof supersededError>[0],
   isForced: boolean,
 ): Promise<void> {
   if ((await fs.stat(dataLossMarker)) === undefined) return;
-  if (!isForced) throw pastForgotten(self);
+  if (!isForced) throw supersededError(self);
   await fs.removeTree(dataLossMarker);
   await fs.syncDirectory(member);
 }

@@ -78,7 +78,7 @@ function changesToAlone(members: Membership, memberId: bigint): ConfChange[] {
       "Start the flag on another member, or restore a backup: metastore snapshot restore.",
     );
   }
-  const bare = { peerUrls: [], learnersMax: 0, isVoterToBe: false };
+  const bare = { peerUrls: [], learnersMax: 0, isPendingVoter: false };
   const promotion: ConfChange = {
     type: confChangeType.addNode,
     nodeId: memberId,

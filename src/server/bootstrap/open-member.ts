@@ -4,7 +4,7 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { Log } from "../../lib/logger.ts";
 import type { Config } from "../config/index.ts";
 import type { StoreObserver } from "../mvcc/index.ts";
-import { pastInLog } from "../state/index.ts";
+import { recoverMembership } from "../state/index.ts";
 import { DataDir, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
 import { BootstrapCheck } from "./bootstrap-check.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
@@ -96,7 +96,7 @@ export async function recoverLog(
   }
   const ask = (urls: readonly string[]) => askMembers(urls, TWIN_TIMEOUT_MS);
   const fetchMembers = (urls: readonly string[]) => askMembers(urls, FETCH_TIMEOUT_MS);
-  const past = pastInLog(state, storage.opened.entries, storage.opened.hardState.commit);
+  const past = recoverMembership(state, storage.opened.entries, storage.opened.hardState.commit);
   await refuseWrongDirectory(config.dataDir, config.peers.self, identity, past, ask);
   await refuseForgottenPast(
     fs,

@@ -5,7 +5,7 @@ import type { Log } from "../../lib/logger.ts";
 import {
   assertLoadable,
   type DurableState,
-  isWithoutPromise,
+  isPristineRaftState,
   type StoreCapacity,
   snapshotSizeCheck,
 } from "../node/index.ts";
@@ -113,7 +113,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
     return {
       ...{ identity, opened, snapshots, paths, state, durable, close },
-      hasPromisedNothing: isWithoutPromise(opened.snapshotRecord !== undefined, term),
+      hasPromisedNothing: isPristineRaftState(opened.snapshotRecord !== undefined, term),
       markVersion: (clusterVersion) => directory.raiseFormat(dataFormatOf(clusterVersion)),
       giveUp: () => {
         isGivenUp = true;
@@ -206,7 +206,7 @@ export async function recover(
     await load(state, snapshots, mark, durable === undefined ? capacity : undefined);
     await durable?.sync();
   } else {
-    durable?.assertWhole();
+    durable?.assertConsistent();
   }
 }
 

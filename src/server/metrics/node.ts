@@ -55,7 +55,11 @@ export function registerNodeMetrics(
     "Index of the last applied log entry.",
     () => node.appliedIndex,
   );
-  gauge("etcd_debugging_auth_revision", "Revision of the users and roles.", () => node.access.users.revision);
+  gauge(
+    "etcd_debugging_auth_revision",
+    "Revision of the users and roles.",
+    () => node.authorizer.users.revision,
+  );
   gauge("etcd_server_quota_backend_bytes", "Storage quota in bytes.", () => node.quotaBytes);
   gauge(
     "etcd_server_id",

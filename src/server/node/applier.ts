@@ -7,11 +7,11 @@ import { type ConfChange, type Entry, entryType } from "../raft/index.ts";
 import {
   type Command,
   type CommandId,
-  confChangeInLog,
+  type DedupVerdict,
+  decodeCommandEntry,
+  decodeConfChangeEntry,
   decodeMemberChange,
-  type Novelty,
   type ProposedCommand,
-  proposedInLog,
   type StateMachine,
   sequenceReader,
 } from "../state/index.ts";
@@ -19,15 +19,15 @@ import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /** Commands are gathered until they name so many keys: what does not fit in memory would be gathered again and again. */
-const BATCH_WANTS_MAX = 512;
+const BATCH_PREFETCH_MAX = 512;
 
 /** Commands that are loaded for together. */
 interface Batch {
   /** In step with the entries from which they come. */
   readonly commands: readonly (ProposedCommand | undefined)[];
-  readonly wants: readonly PrefetchRequest[];
+  readonly prefetches: readonly PrefetchRequest[];
   /** In step with the commands: how many of the wants are theirs and of those before them. */
-  readonly wantsUpTo: readonly number[];
+  readonly prefetchEnds: readonly number[];
 }
 
 /** What the applier needs of the member, and tells it. */
@@ -35,11 +35,11 @@ export interface ApplierSink {
   /** Returns whether the proposal that is pending under `sequence` has exactly the bytes `data`. */
   matches(sequence: number, data: Uint8Array): boolean;
   /** What was proposed in this run under that sequence number, where it is still at hand. */
-  proposed(sequence: number): ProposedCommand | undefined;
+  cachedCommand(sequence: number): ProposedCommand | undefined;
   /** What another member has proposed here, where it is still at hand: by the bytes of its entry. */
-  forwarded(data: Uint8Array): ProposedCommand | undefined;
+  takeForwardedCommand(data: Uint8Array): ProposedCommand | undefined;
   /** The proposal of this run with that sequence number was answered by the log. */
-  resolve(sequence: number, answer: unknown): void;
+  resolve(sequence: number, result: unknown): void;
   reject(sequence: number, error: Error): void;
   /** Installs the change in raft; with node id 0 when the state refused it. */
   confChange(change: ConfChange): void;
@@ -63,7 +63,7 @@ export class Applier {
   readonly #state: StateMachine;
   readonly #clock: Clock;
   readonly #log: Log;
-  #run: Omit<CommandId, "sequence">;
+  #incarnation: Omit<CommandId, "sequence">;
   /** The sequence number of an entry that this run has proposed; 0 for any other. */
   #ownSequence: (entry: Uint8Array) => number;
   readonly #slowMs: number;
@@ -78,7 +78,7 @@ export class Applier {
     readonly clock: Clock;
     readonly log: Log;
     /** Tells the commands of this run from those of others, whose waiters are not here. */
-    readonly run: Omit<CommandId, "sequence">;
+    readonly incarnation: Omit<CommandId, "sequence">;
     readonly slowMs: number;
     readonly observer: NodeObserver | undefined;
     readonly sink: ApplierSink;
@@ -86,26 +86,28 @@ export class Applier {
     this.#state = options.state;
     this.#clock = options.clock;
     this.#log = options.log;
-    this.#run = options.run;
-    this.#ownSequence = sequenceReader(options.run);
+    this.#incarnation = options.incarnation;
+    this.#ownSequence = sequenceReader(options.incarnation);
     this.#slowMs = options.slowMs;
     this.#observer = options.observer;
     this.#sink = options.sink;
   }
 
   /** Commands are proposed under another run from now on. */
-  beginRun(run: Omit<CommandId, "sequence">): void {
-    this.#run = run;
-    this.#ownSequence = sequenceReader(run);
+  beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
+    this.#incarnation = incarnation;
+    this.#ownSequence = sequenceReader(incarnation);
   }
 
   /**
    * A promise where the state has to load what the commands touch, or one of them takes many turns; the next call waits for
    * it.
    */
-  apply(entries: readonly Entry[]): MaybePromise<void> {
+  applyEntries(entries: readonly Entry[]): MaybePromise<void> {
     const { loader } = this.#state;
-    return loader === undefined ? this.#applyNow(entries, undefined) : this.#applyLoaded(loader, entries);
+    return loader === undefined
+      ? this.#applyNow(entries, undefined)
+      : this.#applyWithPrefetch(loader, entries);
   }
 
   /** `commands`: those of the entries where they have been decoded, in step with them. `isLoaded`: as for StateMachine.apply. */
@@ -118,32 +120,32 @@ export class Applier {
     this.#state.lessor.observe(nowMs);
     for (const [i, entry] of entries.entries()) {
       const endMs = this.#applyEntry(entry, commands?.[i], nowMs, isLoaded);
-      if (endMs instanceof Promise) return this.#applyRest(endMs, entries, i);
+      if (endMs instanceof Promise) return this.#applyRemaining(endMs, entries, i);
       nowMs = endMs;
     }
   }
 
   /** Goes on when the entry at `at` has ended. */
-  async #applyRest(ended: Promise<unknown>, entries: readonly Entry[], at: number): Promise<void> {
+  async #applyRemaining(ended: Promise<unknown>, entries: readonly Entry[], at: number): Promise<void> {
     await ended;
     const rest = entries.slice(at + 1);
     if (this.#isStopped || rest.length === 0) return;
     const { loader } = this.#state;
     if (loader === undefined) await this.#applyNow(rest, undefined);
     // What was loaded for the rest is gone.
-    else await this.#applyLoaded(loader, rest);
+    else await this.#applyWithPrefetch(loader, rest);
   }
 
   /**
    * Commands that touch single keys are loaded for and applied together, as many as fit in memory. One that reads ranges is
    * alone: what it will find depends on those before it.
    */
-  async #applyLoaded(loader: EngineLoader, entries: readonly Entry[]): Promise<void> {
+  async #applyWithPrefetch(loader: EngineLoader, entries: readonly Entry[]): Promise<void> {
     for (let at = 0; at < entries.length && !this.#isStopped; ) {
       const batch = this.#batchFrom(entries, at);
       const startMs = this.#clock.nowMs();
-      const loaded = await this.#load(loader, batch);
-      if (batch.wants.length > 0) this.#observer?.loaded(this.#clock.nowMs() - startMs);
+      const loaded = await this.#prefetch(loader, batch);
+      if (batch.prefetches.length > 0) this.#observer?.loaded(this.#clock.nowMs() - startMs);
       if (this.#isStopped) return;
       // A single transaction may touch more than fits.
       const count = Math.max(1, loaded);
@@ -155,39 +157,42 @@ export class Applier {
 
   #batchFrom(entries: readonly Entry[], from: number): Batch {
     const commands: (ProposedCommand | undefined)[] = [];
-    const wants: PrefetchRequest[] = [];
-    const wantsUpTo: number[] = [];
-    for (let at = from; at < entries.length && wants.length < BATCH_WANTS_MAX; at++) {
-      const proposed = this.#proposedIn(entries[at] as Entry);
-      const touched =
-        proposed === undefined ? [] : this.#state.wants(proposed.command, this.#isOurs(proposed.id));
+    const prefetches: PrefetchRequest[] = [];
+    const prefetchEnds: number[] = [];
+    for (let at = from; at < entries.length && prefetches.length < BATCH_PREFETCH_MAX; at++) {
+      const proposed = this.#commandOf(entries[at] as Entry);
+      const requests =
+        proposed === undefined
+          ? []
+          : this.#state.prefetchRequests(proposed.command, this.#isOurs(proposed.id));
       const isAlone =
-        !hasOnlyCurrentKeys(touched) || (proposed !== undefined && this.#state.takesTurns(proposed.command));
+        !hasOnlyCurrentKeys(requests) ||
+        (proposed !== undefined && this.#state.isAppliedInSlices(proposed.command));
       if (isAlone && at > from) break;
       commands.push(proposed);
-      for (const want of touched) wants.push(want);
-      wantsUpTo.push(wants.length);
+      for (const request of requests) prefetches.push(request);
+      prefetchEnds.push(prefetches.length);
       // What the commands behind it touch depends on the version.
       if (isAlone || proposed?.command.kind === "clusterVersion") break;
     }
-    return { commands, wants, wantsUpTo };
+    return { commands, prefetches, prefetchEnds };
   }
 
   /**
    * For how many of the commands all is loaded, from the first on. A transaction may turn out to be refused by the number of
    * keys alone: then nothing else of it is loaded.
    */
-  async #load(loader: EngineLoader, { commands, wants, wantsUpTo }: Batch): Promise<number> {
-    if (wants.length === 0) return commands.length;
-    const counts = wants.filter(({ kind }) => kind === "count");
+  async #prefetch(loader: EngineLoader, { commands, prefetches, prefetchEnds }: Batch): Promise<number> {
+    if (prefetches.length === 0) return commands.length;
+    const counts = prefetches.filter(({ kind }) => kind === "count");
     if (counts.length > 0) {
       await loader.load(counts);
-      if (!commands.every((each) => each === undefined || this.#state.isAffordable(each.command)))
+      if (!commands.every((each) => each === undefined || this.#state.isWithinKeyLimit(each.command)))
         return commands.length;
     }
-    const loaded = await loader.load(wants);
-    if (loaded === wants.length) return commands.length;
-    const count = wantsUpTo.findIndex((upTo) => upTo > loaded);
+    const loaded = await loader.load(prefetches);
+    if (loaded === prefetches.length) return commands.length;
+    const count = prefetchEnds.findIndex((upTo) => upTo > loaded);
     // What the state asks first.
     if (count === 0) await loader.load(counts);
     return count;
@@ -205,40 +210,40 @@ export class Applier {
     startMs: number,
     isLoaded: boolean,
   ): MaybePromise<number> {
-    this.#state.enter(entry);
+    this.#state.beginEntry(entry);
     if (entry.type !== entryType.normal) {
-      const change = entry.type === entryType.confChange ? confChangeInLog(entry.data) : undefined;
-      if (change === undefined) this.#sayMeaningless(entry);
+      const change = entry.type === entryType.confChange ? decodeConfChangeEntry(entry.data) : undefined;
+      if (change === undefined) this.#logMalformed(entry);
       else this.#applyConfChange(change, entry.data);
       return this.#clock.nowMs();
     }
-    const proposed = decoded ?? this.#proposedIn(entry);
+    const proposed = decoded ?? this.#commandOf(entry);
     if (proposed === undefined) {
       if (entry.data.length === 0) this.#sink.emptyEntry(entry);
-      else this.#sayMeaningless(entry);
+      else this.#logMalformed(entry);
       return this.#clock.nowMs();
     }
     const { id, command, caller } = proposed;
-    const novelty = this.#state.admit(id);
-    if (novelty !== "first") {
-      this.#passOver(id, novelty);
+    const verdict = this.#state.recordCommandId(id);
+    if (verdict !== "first") {
+      this.#skipCommand(id, verdict);
       return this.#clock.nowMs();
     }
     const succeeded = this.#applyCommand(command, caller, this.#pendingSequence(id, entry.data), isLoaded);
     return succeeded instanceof Promise
-      ? succeeded.then((hasSucceeded) => this.#ended(entry, command, hasSucceeded, startMs))
-      : this.#ended(entry, command, succeeded, startMs);
+      ? succeeded.then((hasSucceeded) => this.#recordApplied(entry, command, hasSucceeded, startMs))
+      : this.#recordApplied(entry, command, succeeded, startMs);
   }
 
   /** Who still waits has lost the answer to a snapshot, or proposes under a run that is over. */
-  #passOver(id: CommandId, novelty: Exclude<Novelty, "first">): void {
+  #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
-    if (novelty === "outdated") this.#sink.outdated();
+    if (verdict === "outdated") this.#sink.outdated();
     else this.#sink.reject(id.sequence, new RequestError("timeoutLeaderFailed"));
   }
 
   /** It changes nothing, on every member alike (state/decode-entry.ts). */
-  #sayMeaningless({ index, term, type, data }: Entry): void {
+  #logMalformed({ index, term, type, data }: Entry): void {
     this.#log.error("the log has an entry that no version can have written; it changes nothing", {
       index,
       term,
@@ -247,7 +252,7 @@ export class Applier {
     });
   }
 
-  #ended(entry: Entry, { kind }: Command, succeeded: boolean, startMs: number): number {
+  #recordApplied(entry: Entry, { kind }: Command, succeeded: boolean, startMs: number): number {
     const endMs = this.#clock.nowMs();
     this.#observer?.applied(kind, succeeded, endMs - startMs);
     if (endMs - startMs > this.#slowMs) {
@@ -261,7 +266,7 @@ export class Applier {
     const { id } = decodeMemberChange(change.context);
     const sequence = this.#pendingSequence(id, data);
     // It has a number among the commands of its run, and raft sees to it that it comes once.
-    if (id.proposer !== 0n) this.#state.admit(id);
+    if (id.proposer !== 0n) this.#state.recordCommandId(id);
     try {
       this.#state.applyConfChange(change);
     } catch (error) {
@@ -276,12 +281,12 @@ export class Applier {
   }
 
   /** The command of an entry, if it holds one that means something. One that this member has proposed need not be decoded again. */
-  #proposedIn({ type, data }: Entry): ProposedCommand | undefined {
+  #commandOf({ type, data }: Entry): ProposedCommand | undefined {
     if (type !== entryType.normal || data.length === 0) return undefined;
     const sequence = this.#ownSequence(data);
     const isPending = sequence > 0 && this.#sink.matches(sequence, data);
-    const atHand = isPending ? this.#sink.proposed(sequence) : this.#sink.forwarded(data);
-    return atHand ?? proposedInLog(data);
+    const cached = isPending ? this.#sink.cachedCommand(sequence) : this.#sink.takeForwardedCommand(data);
+    return cached ?? decodeCommandEntry(data);
   }
 
   /** False: the state refused the command. `sequence` is 0 if no caller on this member waits for it. */
@@ -291,31 +296,31 @@ export class Applier {
     sequence: number,
     isLoaded: boolean,
   ): MaybePromise<boolean> {
-    let answer: unknown;
+    let result: unknown;
     try {
-      answer = this.#state.apply(command, sequence > 0, isLoaded, caller);
+      result = this.#state.apply(command, sequence > 0, isLoaded, caller);
     } catch (error) {
-      return this.#refused(sequence, error);
+      return this.#rejectProposal(sequence, error);
     }
-    return answer instanceof Promise
-      ? answer.then(
-          (value) => this.#answer(command, sequence, value),
-          (error: unknown) => this.#refused(sequence, error),
+    return result instanceof Promise
+      ? result.then(
+          (value) => this.#resolveProposal(command, sequence, value),
+          (error: unknown) => this.#rejectProposal(sequence, error),
         )
-      : this.#answer(command, sequence, answer);
+      : this.#resolveProposal(command, sequence, result);
   }
 
   /** What is the same on every member is an answer. */
-  #refused(sequence: number, error: unknown): false {
+  #rejectProposal(sequence: number, error: unknown): false {
     if (!(error instanceof RequestError) || error.kind !== "request") throw error;
     if (sequence > 0) this.#sink.reject(sequence, error);
     return false;
   }
 
-  #answer(command: Command, sequence: number, answer: unknown): true {
+  #resolveProposal(command: Command, sequence: number, result: unknown): true {
     if (command.kind === "leaseRevoke") this.#sink.leaseRevoked(command.request.id);
     else if (command.kind === "leaseGrant") this.#sink.leaseGranted(command.ttl);
-    if (sequence > 0) this.#sink.resolve(sequence, answer);
+    if (sequence > 0) this.#sink.resolve(sequence, result);
     return true;
   }
 
@@ -328,6 +333,6 @@ export class Applier {
   }
 
   #isOurs(id: CommandId): boolean {
-    return id.runId === this.#run.runId && id.proposer === this.#run.proposer;
+    return id.runId === this.#incarnation.runId && id.proposer === this.#incarnation.proposer;
   }
 }

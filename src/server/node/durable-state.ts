@@ -43,9 +43,9 @@ export class DurableState {
    * Throws StorageFailure when the members that were found are not those of the log index that was found: what is at odds
    * here may be so in the records too. Before anything is applied.
    */
-  assertWhole(): void {
+  assertConsistent(): void {
     if (this.#recordedVoters === undefined || this.#recordedVoters === votersOf(this.#state.position)) return;
-    throw damaged("the members and the log index that it names do not belong together");
+    throw corruptionError("the members and the log index that it names do not belong together");
   }
 
   /** Something has been applied: it is written down soon. */
@@ -71,7 +71,7 @@ export class DurableState {
       value: record === undefined ? undefined : encodeLease(record),
     }));
     // There may be 100,000, and the rest is written with every few commands.
-    const users = this.#state.access.users.takeChange();
+    const users = this.#state.authorizer.users.takeChange();
     if (users !== undefined) changes.push({ name: usersName, value: toBytes(users) });
     return { meta: encodeMeta({ ...this.#state.meta(), auth: EMPTY }, this.#state.position), changes };
   }
@@ -93,7 +93,7 @@ function encodeLease(lease: LeaseRecord): Buffer {
 
 function decodeLease(bytes: Buffer): LeaseRecord {
   const [lease] = decoded(() => decodeStateChunk(bytes).leases);
-  if (lease === undefined) throw damaged(unreadable);
+  if (lease === undefined) throw corruptionError(unreadable);
   return lease;
 }
 
@@ -122,9 +122,10 @@ function decodeMeta(bytes: Buffer): { readonly meta: StateMeta; readonly positio
     position: JSON.parse(bytes.toString("latin1", 0, Math.max(0, end))) as Record<string, unknown>,
   }));
   const { index, term, autoLeave } = position;
-  if (meta === undefined || typeof index !== "number" || typeof term !== "number") throw damaged(unreadable);
+  if (meta === undefined || typeof index !== "number" || typeof term !== "number")
+    throw corruptionError(unreadable);
   const ids = (value: unknown): bigint[] => {
-    if (!Array.isArray(value)) throw damaged(unreadable);
+    if (!Array.isArray(value)) throw corruptionError(unreadable);
     return value.map((id: string) => BigInt(`0x${id}`));
   };
   const confState = {
@@ -141,14 +142,15 @@ function decoded<T>(decode: () => T): T {
   try {
     return decode();
   } catch (error) {
-    if (error instanceof DecodeError || error instanceof SyntaxError) throw damaged(unreadable, error);
+    if (error instanceof DecodeError || error instanceof SyntaxError)
+      throw corruptionError(unreadable, error);
     throw error;
   }
 }
 
 const unreadable = "what it says of the state cannot be read";
 
-function damaged(what: string, cause?: unknown): StorageFailure {
+function corruptionError(what: string, cause?: unknown): StorageFailure {
   return new StorageFailure(
     `the database is damaged: ${what}`,
     "The member stops rather than serve it. Remove the member and add it anew, or restore a snapshot.",

@@ -5,12 +5,12 @@ import type { StateMachine } from "../state/index.ts";
 import { Applier, type ApplierSink } from "./applier.ts";
 
 /** Between two bites others have turns. */
-const BITE_ENTRIES = 1_000;
+const BATCH_ENTRIES = 1_000;
 
-const nobody: ApplierSink = {
+const noopSink: ApplierSink = {
   matches: () => false,
-  proposed: () => undefined,
-  forwarded: () => undefined,
+  cachedCommand: () => undefined,
+  takeForwardedCommand: () => undefined,
   resolve() {},
   reject() {},
   confChange() {},
@@ -38,13 +38,13 @@ export async function replayLog(options: {
     clock,
     log,
     // No member has this id.
-    run: { proposer: 0n, runId: clock.wallMs() },
+    incarnation: { proposer: 0n, runId: clock.wallMs() },
     slowMs: Number.POSITIVE_INFINITY,
     observer: undefined,
-    sink: nobody,
+    sink: noopSink,
   });
   const entries = options.entries.filter(({ index }) => index > state.appliedIndex);
-  for (let at = 0; at < entries.length; at += BITE_ENTRIES) {
-    await applier.apply(entries.slice(at, at + BITE_ENTRIES));
+  for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
+    await applier.applyEntries(entries.slice(at, at + BATCH_ENTRIES));
   }
 }

@@ -19,26 +19,26 @@ import {
   type Snapshot,
   type SnapshotMetadata,
 } from "../raft/index.ts";
-import type { Access, Command, CommandId, StateExtent, StateMachine } from "../state/index.ts";
+import type { Authorizer, Command, CommandId, StateExtent, StateMachine } from "../state/index.ts";
 import { Applier } from "./applier.ts";
 import type { DurableState } from "./durable-state.ts";
-import { DiskStall } from "./leader/disk-stall-detector.ts";
-import { LeaderLoss } from "./leader/fast-election.ts";
-import { Leadership } from "./leader/leader-operations.ts";
-import { QuorumNotice } from "./leader/no-quorum-warning.ts";
-import { answerCall, hashOf } from "./leader/peer-rpc.ts";
-import { VersionAgreement } from "./membership/cluster-version-upgrade.ts";
-import { removedFromCluster, stopError } from "./membership/fatal-errors.ts";
-import { Past } from "./membership/identity-checks.ts";
+import { DiskStallDetector } from "./leader/disk-stall-detector.ts";
+import { FastElection } from "./leader/fast-election.ts";
+import { LeaderOperations } from "./leader/leader-operations.ts";
+import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
+import { handlePeerCall, hashOf } from "./leader/peer-rpc.ts";
+import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
+import { removedError, stopError } from "./membership/fatal-errors.ts";
+import { IdentityChecks } from "./membership/identity-checks.ts";
 import { noPeers, type Peer, type PeerHandler, type PeerNetwork } from "./peer-network.ts";
-import { ForwardedProposals, RUNS_AHEAD_MAX } from "./proposals/forwarded-proposals.ts";
-import { runIdAt } from "./proposals/incarnation-id.ts";
-import { Proposals } from "./proposals/pending-proposals.ts";
+import { ForwardedProposals, INCARNATION_JUMP_MAX } from "./proposals/forwarded-proposals.ts";
+import { incarnationIdAt } from "./proposals/incarnation-id.ts";
+import { PendingProposals } from "./proposals/pending-proposals.ts";
 import { Proposer } from "./proposals/proposer.ts";
-import { Consensus, type LogWriter } from "./raft-loop.ts";
-import { encodeReadContext, readsOfRun } from "./read-context.ts";
-import { ReadQueue } from "./read-index.ts";
-import { SnapshotExchange } from "./snapshots/snapshot-transfer.ts";
+import { type LogWriter, RaftLoop } from "./raft-loop.ts";
+import { decodeOwnReads, encodeReadContext } from "./read-context.ts";
+import { ReadIndexQueue } from "./read-index.ts";
+import { SnapshotTransfer } from "./snapshots/snapshot-transfer.ts";
 import { type SnapshotLog, type SnapshotStore, Snapshotter } from "./snapshots/snapshotter.ts";
 import { assertReceivable, type StoreCapacity, waitForCapacity } from "./store-capacity.ts";
 import type { ApplyResults, ClientCall, MemberAdded, NodeObserver, NodeStats, ServerNode } from "./types.ts";
@@ -121,7 +121,7 @@ const BOOTSTRAP_TERM = 1;
  * Whether a member with no snapshot, or one, at that term has restored nothing and has been in no leader's or candidate's term:
  * without its data directory it would be the same member.
  */
-export function isWithoutPromise(hasSnapshot: boolean, term: number): boolean {
+export function isPristineRaftState(hasSnapshot: boolean, term: number): boolean {
   return !hasSnapshot && term <= BOOTSTRAP_TERM;
 }
 
@@ -139,10 +139,10 @@ export class MemberNode implements ServerNode {
   readonly watchHub: WatchHubContract;
   readonly quotaBytes: number;
   /** What other members are told of the past. */
-  readonly past: Past;
-  quotaRefusals = 0;
+  readonly identityInfo: IdentityChecks;
+  quotaRejections = 0;
   /** Called at each of them. */
-  onQuotaRefused: () => void = () => {};
+  onQuotaRejected: () => void = () => {};
   /** Called after applying entries that made the store larger. */
   onGrown: () => void = () => {};
 
@@ -156,24 +156,24 @@ export class MemberNode implements ServerNode {
   readonly #log: Log;
   readonly #network: PeerNetwork;
   readonly #raw: RawNode;
-  readonly #consensus: Consensus;
-  readonly #diskStall: DiskStall;
+  readonly #consensus: RaftLoop;
+  readonly #diskStall: DiskStallDetector;
   readonly #applier: Applier;
-  readonly #proposals: Proposals;
+  readonly #proposals: PendingProposals;
   readonly #proposer: Proposer;
   readonly #forwarded: ForwardedProposals;
-  readonly #reads: ReadQueue;
-  readonly #leadership: Leadership;
+  readonly #reads: ReadIndexQueue;
+  readonly #leadership: LeaderOperations;
   /** Without pre-vote, wrong news would depose a leader. */
-  readonly #leaderLoss: LeaderLoss | undefined;
-  readonly #quorumNotice: QuorumNotice;
-  readonly #versions: VersionAgreement;
+  readonly #leaderLoss: FastElection | undefined;
+  readonly #quorumNotice: NoQuorumWarning;
+  readonly #versions: ClusterVersionUpgrade;
   readonly #snapshotter: Snapshotter;
-  readonly #exchange: SnapshotExchange;
+  readonly #exchange: SnapshotTransfer;
   readonly #electionTicks: number;
   readonly #timeoutMs: number;
   /** Tells the reads of this run from those of the one before, whose waiters are gone. */
-  readonly #runId: number;
+  readonly #readNonce: number;
   #timers: Timer[] = [];
   #leaderId = 0n;
   #leaderSinceMs = 0;
@@ -201,7 +201,7 @@ export class MemberNode implements ServerNode {
     this.#clock = clock;
     this.#log = log;
     this.#network = options.network ?? noPeers;
-    this.#runId = options.prng.below(0x1_0000_0000);
+    this.#readNonce = options.prng.below(0x1_0000_0000);
     this.#timeoutMs = 5_000 + 2 * options.electionMs;
     this.#electionTicks = Math.max(2, Math.floor(options.electionMs / options.heartbeatMs));
 
@@ -209,29 +209,29 @@ export class MemberNode implements ServerNode {
     if (recovered.snapshot !== undefined) stable.reset(recovered.snapshot.index, recovered.snapshot.term);
     stable.append(recovered.entries);
     const isConnected = (peer: bigint): boolean => this.#network.connectedSinceMs(peer) !== undefined;
-    this.past = new Past({ memberId, state, log: stable, recovered });
+    this.identityInfo = new IdentityChecks({ memberId, state, log: stable, recovered });
     this.#raw = this.#newRaft(stable, recovered.hardState);
-    this.#diskStall = new DiskStall(this.#raw, this.#electionTicks);
-    this.#proposals = new Proposals(clock, {
+    this.#diskStall = new DiskStallDetector(this.#raw, this.#electionTicks);
+    this.#proposals = new PendingProposals(clock, {
       timeoutMs: this.#timeoutMs,
-      patienceMs: options.electionMs / 2,
+      retryAfterMs: options.electionMs / 2,
       countMax: limits.proposalsInFlightMax,
       sizeBytesMax: options.memory?.proposalBytes ?? limits.proposalBytesInFlightMax,
     });
-    const earlierRuns = { memberId, applied: state.runOf(memberId), entries: recovered.entries };
-    const run = { proposer: memberId, runId: runIdAt(clock.wallMs(), earlierRuns) };
+    const earlierRuns = { memberId, applied: state.incarnationOf(memberId), entries: recovered.entries };
+    const run = { proposer: memberId, runId: incarnationIdAt(clock.wallMs(), earlierRuns) };
     this.#proposer = this.#newProposer(run);
     this.#forwarded = this.#newForwarded();
     this.#applier = this.#newApplier(run);
     this.#reads = this.#newReads();
     this.#leadership = this.#newLeadership();
     if (options.isPreVote) this.#leaderLoss = this.#newLeaderLoss();
-    this.#quorumNotice = new QuorumNotice({
+    this.#quorumNotice = new NoQuorumWarning({
       ...{ memberId, clock, log, isConnected },
       members: () => state.membership.list(),
       hasLeader: () => this.#raw.leader !== 0n,
     });
-    this.#versions = new VersionAgreement({
+    this.#versions = new ClusterVersionUpgrade({
       ...{ memberId, raw: this.#raw, state },
       versionKnown: (member) => this.#network.versionKnown(member),
       propose: (version) => this.#proposeAsLeader({ kind: "clusterVersion", version }),
@@ -269,11 +269,11 @@ export class MemberNode implements ServerNode {
     return new Proposer({
       raw: this.#raw,
       proposals: this.#proposals,
-      run,
+      incarnation: run,
       requestSizeBytesMax: this.#options.requestSizeBytesMax,
       appliedIndex: () => this.#state.appliedIndex,
       lastAppliedSequence: (current) => this.#state.lastSequenceOf(current),
-      isAuthenticated: () => this.#state.access.users.isEnabled,
+      isAuthenticated: () => this.#state.authorizer.users.isEnabled,
       wake: () => this.#consensus.wake(),
       isEnded: () => this.#isEnded,
       isSuspended: () => this.#isSuspended,
@@ -285,19 +285,26 @@ export class MemberNode implements ServerNode {
       ...{ memberId: this.memberId, clock: this.#clock, log: this.#log },
       isLeader: () => this.#raw.isLeader,
       isMember: (id) => this.#state.membership.get(id) !== undefined,
-      runOf: (member) => this.#state.runOf(member),
-      isAwaited: (id) => this.#proposer.isAwaited(id),
+      incarnationOf: (member) => this.#state.incarnationOf(member),
+      isPending: (id) => this.#proposer.isPending(id),
     });
   }
 
   #newApplier(run: Omit<CommandId, "sequence">): Applier {
     const { observer, slowApplyMs } = this.#options;
     return new Applier({
-      ...{ state: this.#state, clock: this.#clock, log: this.#log, run, slowMs: slowApplyMs, observer },
+      ...{
+        state: this.#state,
+        clock: this.#clock,
+        log: this.#log,
+        incarnation: run,
+        slowMs: slowApplyMs,
+        observer,
+      },
       sink: {
         matches: (sequence, data) => this.#proposals.matches(sequence, data),
-        proposed: (sequence) => this.#proposals.proposed(sequence),
-        forwarded: (data) => this.#forwarded.take(data),
+        cachedCommand: (sequence) => this.#proposals.proposed(sequence),
+        takeForwardedCommand: (data) => this.#forwarded.take(data),
         resolve: (sequence, answer) => this.#proposals.resolve(sequence, answer),
         reject: (sequence, error) => this.#proposals.reject(sequence, error),
         confChange: (change) => this.#raw.applyConfChange(change),
@@ -309,7 +316,7 @@ export class MemberNode implements ServerNode {
         },
         leaseRevoked: (id) => {
           this.#leasesRevoked++;
-          this.#leadership.leases.applied(id);
+          this.#leadership.leases.revokeApplied(id);
         },
         outdated: () => this.#beginRun(),
         applied: () => this.#stateApplied(),
@@ -317,19 +324,19 @@ export class MemberNode implements ServerNode {
     });
   }
 
-  #newReads(): ReadQueue {
-    return new ReadQueue({
+  #newReads(): ReadIndexQueue {
+    return new ReadIndexQueue({
       clock: this.#clock,
-      ask: (context) => this.#raw.readIndex(encodeReadContext(this.#runId, context)),
+      requestReadIndex: (context) => this.#raw.readIndex(encodeReadContext(this.#readNonce, context)),
       appliedIndex: () => this.#state.appliedIndex,
       wake: () => this.#consensus.wake(),
       timeoutMs: this.#timeoutMs,
     });
   }
 
-  #newLeadership(): Leadership {
+  #newLeadership(): LeaderOperations {
     const { reconfiguration, newMemberId, heartbeatMs, requestSizeBytesMax } = this.#options;
-    return new Leadership({
+    return new LeaderOperations({
       ...{ memberId: this.memberId, state: this.#state, clock: this.#clock, log: this.#log },
       ...{ raw: this.#raw, network: this.#network, proposer: this.#proposer },
       ...{ reconfiguration, newMemberId, heartbeatMs, requestSizeBytesMax },
@@ -344,11 +351,11 @@ export class MemberNode implements ServerNode {
     });
   }
 
-  #newLeaderLoss(): LeaderLoss {
-    return new LeaderLoss({
+  #newLeaderLoss(): FastElection {
+    return new FastElection({
       ...{ memberId: this.memberId, raw: this.#raw, clock: this.#clock },
       wake: () => this.#consensus.wake(),
-      turnMs: this.#options.heartbeatMs,
+      slotMs: this.#options.heartbeatMs,
     });
   }
 
@@ -372,15 +379,15 @@ export class MemberNode implements ServerNode {
     });
   }
 
-  #newExchange(): SnapshotExchange {
+  #newExchange(): SnapshotTransfer {
     const { snapshots, wal, durable, memory } = this.#options;
-    return new SnapshotExchange({
+    return new SnapshotTransfer({
       ...{ log: this.#log, network: this.#network, state: this.#state, store: snapshots, wal },
       snapshotter: this.#snapshotter,
       open: () => this.#openState(),
       committed: () => this.#raw.committed,
       term: () => this.#raw.term,
-      objectionTo: (message) => this.#raw.objectionTo(message),
+      validateMessage: (message) => this.#raw.objectionTo(message),
       step: (message) => this.#consensus.receive([message]),
       onRestored: () => this.#restored(),
       sync: () => durable?.sync() ?? Promise.resolve(),
@@ -390,11 +397,11 @@ export class MemberNode implements ServerNode {
     });
   }
 
-  #newConsensus(stable: MemoryLog, { hardState, entries }: NodeOptions["recovered"]): Consensus {
+  #newConsensus(stable: MemoryLog, { hardState, entries }: NodeOptions["recovered"]): RaftLoop {
     const { wal, catchUpEntries, beforeApply, beforeReady, memory, durable } = this.#options;
     const applyNow = (committed: readonly Entry[]): MaybePromise<void> => {
       const bytesBefore = this.usedBytes;
-      return andThen(this.#applier.apply(committed), () => {
+      return andThen(this.#applier.applyEntries(committed), () => {
         this.#reads.applied();
         this.#snapshotter.applied(committed);
         if (this.usedBytes > bytesBefore) this.onGrown();
@@ -406,7 +413,7 @@ export class MemberNode implements ServerNode {
         : andThen(waitForCapacity(this.#state, memory), () =>
             this.#isEnded ? undefined : applyNow(committed),
           );
-    return new Consensus({
+    return new RaftLoop({
       ...{ raw: this.#raw, stable, writer: wal, clock: this.#clock, memberId: this.memberId },
       durableCommit: hardState.commit,
       changeIndex: entries.findLast(({ type }) => type !== entryType.normal)?.index ?? 0,
@@ -418,9 +425,9 @@ export class MemberNode implements ServerNode {
           beforeApply === undefined
             ? apply
             : (committed) => andThen(beforeApply(committed), () => apply(committed)),
-        confirmed: (states) => this.#reads.confirmed(readsOfRun(this.#runId, states)),
+        confirmed: (states) => this.#reads.confirmed(decodeOwnReads(this.#readNonce, states)),
         leaderChanged: () => this.#leaderChanged(),
-        beforeTurn: () => this.#beforeTurn(),
+        beforeCycle: () => this.#beforeTurn(),
         beforeReady,
         send: (messages) => this.#network.send(messages),
         sendSnapshot: (message) => this.#exchange.send(message),
@@ -485,8 +492,8 @@ export class MemberNode implements ServerNode {
     return this.#state.store;
   }
 
-  get access(): Access {
-    return this.#state.access;
+  get authorizer(): Authorizer {
+    return this.#state.authorizer;
   }
 
   /**
@@ -508,17 +515,17 @@ export class MemberNode implements ServerNode {
       this.#untilAnswered(() => this.propose({ kind: "memberAttributes", memberId, name, clientUrls })),
     );
     const endMs = this.#clock.nowMs() + this.#timeoutMs;
-    while (this.#state.membership.isVoterToBe(memberId) && !this.#isEnded && this.#clock.nowMs() < endMs) {
+    while (this.#state.membership.isPendingVoter(memberId) && !this.#isEnded && this.#clock.nowMs() < endMs) {
       await this.#delay(this.#options.heartbeatMs);
     }
   }
 
   /**
    * Whoever is known to have served has had its cluster's first command on its disk, the one that tells the cluster from others
-   * (PeerPast.markHeld): nothing is applied before. In a new cluster it is a transaction that does nothing.
+   * (IdentityInfo.markHeld): nothing is applied before. In a new cluster it is a transaction that does nothing.
    */
   async #holdFirstCommand(): Promise<void> {
-    if (!this.#state.isAtBeginning) return;
+    if (!this.#state.isBeforeFirstCommand) return;
     const request = { compare: [], success: [], failure: [] };
     await this.#untilAnswered(async () => void (await this.propose({ kind: "txn", request }, memberItself)));
   }
@@ -560,7 +567,7 @@ export class MemberNode implements ServerNode {
     ];
     // What the log holds is applied first; then a lone voter need not wait for an election timeout. Where applying takes
     // time, a change among it may bring in others.
-    this.#consensus.turn();
+    this.#consensus.runCycle();
     while (this.#isAlone() && this.#raw.leader === 0n && !this.#isEnded) {
       if (this.#raw.role === role.follower && this.#state.appliedIndex >= this.#raw.committed)
         this.#raw.campaign();
@@ -584,24 +591,24 @@ export class MemberNode implements ServerNode {
     return this.#raw.isInLease;
   }
 
-  /** See isWithoutPromise. */
-  get hasPromisedNothing(): boolean {
-    return isWithoutPromise(this.#isRestored, this.#raw.term);
+  /** See isPristineRaftState. */
+  get isPristine(): boolean {
+    return isPristineRaftState(this.#isRestored, this.#raw.term);
   }
 
   /** Before this member goes: hands leadership over, if it has it and somebody can take it. Never rejects. */
   async resign(timeoutMs: number): Promise<void> {
     if (this.#isEnded) return;
     try {
-      await this.#leadership.handOver(timeoutMs);
+      await this.#leadership.transferAway(timeoutMs);
     } catch (error) {
       this.#log.warn("leadership could not be handed over", { error });
     }
   }
 
   /** Resolves when all commands that were given to this member are answered, and their answers made; or after `msMax`. */
-  async allAnswered(msMax: number): Promise<void> {
-    await this.#proposals.allAnswered(msMax);
+  async drainProposals(msMax: number): Promise<void> {
+    await this.#proposals.drain(msMax);
     await yieldToEventLoop(this.#clock);
   }
 
@@ -613,7 +620,7 @@ export class MemberNode implements ServerNode {
     this.#leaderLoss?.stop();
     this.#leadership.leases.stop();
     this.#reads.stop();
-    this.#proposals.abandon(new RequestError("stopped"));
+    this.#proposals.rejectAll(new RequestError("stopped"));
     this.#consensus.stop();
     this.#applier.stop();
     await this.#consensus.settled();
@@ -628,24 +635,24 @@ export class MemberNode implements ServerNode {
     return this.#proposer.propose(command, false, caller, call) as Promise<ApplyResults[K]>;
   }
 
-  ask<K extends Command["kind"]>(
+  submitCommand<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
     call?: ClientCall,
   ): Pending<ApplyResults[K]> {
-    return this.#proposer.ask(command, false, caller, call) as Pending<ApplyResults[K]>;
+    return this.#proposer.submitCommand(command, false, caller, call) as Pending<ApplyResults[K]>;
   }
 
   readBarrier(): Promise<void> {
-    return this.#isSuspended ? Promise.reject(new RequestError("noLeader")) : this.#reads.wait();
+    return this.#isSuspended ? Promise.reject(new RequestError("noLeader")) : this.#reads.waitForReadIndex();
   }
 
-  admits(costBytes: number): boolean {
+  fitsQuota(costBytes: number): boolean {
     if (costBytes === 0 || this.quotaBytes === Number.POSITIVE_INFINITY) return true;
     const isAdmitted = this.#chargedBytes + costBytes < this.quotaBytes && this.quotaUsedRatio < 1;
     if (!isAdmitted) {
-      this.quotaRefusals++;
-      this.onQuotaRefused();
+      this.quotaRejections++;
+      this.onQuotaRejected();
     }
     return isAdmitted;
   }
@@ -665,7 +672,7 @@ export class MemberNode implements ServerNode {
 
   /** On the leader: lets the cluster version go up where all members know a newer one. */
   raiseClusterVersion(): void {
-    this.#versions.look();
+    this.#versions.proposeIfSupported();
   }
 
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
@@ -764,7 +771,7 @@ export class MemberNode implements ServerNode {
     this.#failure = error;
     this.#consensus.stop();
     this.#applier.stop();
-    this.#proposals.abandon(new RequestError("stopped"));
+    this.#proposals.rejectAll(new RequestError("stopped"));
     this.#reads.stop();
     this.#options.onFatal(error);
   }
@@ -812,19 +819,19 @@ export class MemberNode implements ServerNode {
       peerUrls: this.#state.membership.get(this.memberId)?.peerUrls ?? [],
     });
     return {
-      receive: (messages) => this.#consensus.receive(this.#forwarded.admitted(messages)),
+      receive: (messages) => this.#consensus.receive(this.#forwarded.filterMessages(messages)),
       receiveSnapshot: (message, chunks, contentBytes) =>
         this.#exchange.receive(message, chunks, contentBytes),
       unreachable: (peer) => {
         this.#raw.reportUnreachable(peer);
         this.#consensus.wake();
       },
-      gone: (peer) => this.#leaderLoss?.gone(peer),
+      gone: (peer) => this.#leaderLoss?.onPeerGone(peer),
       snapshotSent: (peer, succeeded) => {
         this.#raw.reportSnapshot(peer, succeeded);
         this.#consensus.wake();
       },
-      answer: (_from, method, body) => answerCall(work, method, body),
+      handleCall: (_from, method, body) => handlePeerCall(work, method, body),
       mustStop: (reason) => {
         if (reason.kind === "suspended") return this.#suspend(reason.durationMs);
         const isRefuted = reason.kind === "removed" && this.#isWithLeader;
@@ -835,10 +842,10 @@ export class MemberNode implements ServerNode {
 
   #tick(): void {
     this.#consensus.tick();
-    this.#quorumNotice.look();
-    this.#leadership.look();
-    if (this.#proposals.hasLeaderless) this.#consensus.wake();
-    if (this.#diskStall.look(this.#consensus.ticksWithoutWrite)) void this.#leaveToOthers();
+    this.#quorumNotice.tick();
+    this.#leadership.tick();
+    if (this.#proposals.hasQueued) this.#consensus.wake();
+    if (this.#diskStall.tick(this.#consensus.ticksWithoutWrite)) void this.#leaveToOthers();
   }
 
   /**
@@ -854,13 +861,13 @@ export class MemberNode implements ServerNode {
   #lookAtUnanswered(): void {
     this.#proposals.expire((sinceMs) => this.#timeoutReason(sinceMs));
     if (this.#raw.leader === 0n || this.#raw.isLeader) return;
-    this.#proposals.repeatLost(this.#raw.term);
-    if (this.#proposals.hasLeaderless) this.#consensus.wake();
+    this.#proposals.requeueLost(this.#raw.term);
+    if (this.#proposals.hasQueued) this.#consensus.wake();
   }
 
   #beforeTurn(): void {
-    this.#proposer.offerKept();
-    this.#reads.start();
+    this.#proposer.proposeQueued();
+    this.#reads.startNextRound();
   }
 
   /**
@@ -874,8 +881,8 @@ export class MemberNode implements ServerNode {
   }
 
   #repeatLost(): void {
-    this.#proposals.repeatFor(this.#raw.term);
-    if (this.#proposals.hasLeaderless) this.#consensus.wake();
+    this.#proposals.requeueFromEarlierTerms(this.#raw.term);
+    if (this.#proposals.hasQueued) this.#consensus.wake();
   }
 
   /**
@@ -883,10 +890,11 @@ export class MemberNode implements ServerNode {
    * find the same, so the run is drawn, and no command of the one passes for one of the other.
    */
   #beginRun(): void {
-    const runId = this.#state.runOf(this.memberId) + 1 + this.#options.prng.below(RUNS_AHEAD_MAX);
+    const runId =
+      this.#state.incarnationOf(this.memberId) + 1 + this.#options.prng.below(INCARNATION_JUMP_MAX);
     const run = { proposer: this.memberId, runId };
-    this.#applier.beginRun(run);
-    this.#proposer.beginRun(run);
+    this.#applier.beginIncarnation(run);
+    this.#proposer.beginIncarnation(run);
   }
 
   #membersChanged(): void {
@@ -899,7 +907,7 @@ export class MemberNode implements ServerNode {
   }
 
   #removed(): void {
-    if (!this.#isEnded) this.fail(removedFromCluster());
+    if (!this.#isEnded) this.fail(removedError());
   }
 
   #openState(earlier?: StateExtent) {
@@ -982,6 +990,6 @@ function syncedStore(durable: DurableState, files: SnapshotStore): SnapshotStore
       return 0;
     },
     open: (metadata) => files.open(metadata),
-    removeBefore: (index, pace) => files.removeBefore(index, pace),
+    removeBefore: (index, throttle) => files.removeBefore(index, throttle),
   };
 }

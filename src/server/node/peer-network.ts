@@ -65,7 +65,7 @@ export interface PeerHandler {
   /** Whether the peer has the whole snapshot that was sent to it. */
   snapshotSent(peer: bigint, succeeded: boolean): void;
   /** The answer to another member's `call`. Rejections with RequestError travel back to it. */
-  answer(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
+  handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
   /** A handshake has shown that this member must stop. It may be called repeatedly. */
   mustStop(reason: StopReason): void;
 }
@@ -86,14 +86,14 @@ export type StopReason =
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /** What members tell each other of the past before they speak, asked anew each time. */
-export interface PeerPast {
+export interface IdentityInfo {
   /** Tells the cluster from another one with the same ids; "": not known. */
-  readonly clusterMark: string;
+  readonly clusterFingerprint: string;
   /**
    * The same by the first command on this member's disk, whether or not that is known to be committed. Undefined: there is none
    * yet, only what its own start, or a restore, has made.
    */
-  readonly markHeld: string | undefined;
+  readonly fingerprintOnDisk: string | undefined;
   /** Without a command it is a restore that has made its data: whoever knows it may be of an earlier restore of the same backup. */
   readonly isRestored: boolean;
   /** The index of the last entry in its log. */
@@ -110,10 +110,10 @@ export interface PeerPast {
 }
 
 /** Of a member that has not read its log yet. */
-export const unknownPast: PeerPast = {
+export const unknownIdentityInfo: IdentityInfo = {
   ...{
-    clusterMark: "",
-    markHeld: "",
+    clusterFingerprint: "",
+    fingerprintOnDisk: "",
     isRestored: false,
     lastIndex: 0,
     isReplayed: false,

@@ -13,7 +13,7 @@ import {
   type ReadState,
   type SnapshotMetadata,
 } from "../raft/index.ts";
-import { LogHolds } from "./snapshots/log-retention.ts";
+import { LogRetention } from "./snapshots/log-retention.ts";
 
 /**
  * What the loop needs of the write-ahead log. `done` runs once the batch is durable, in order; for a commit index that
@@ -31,13 +31,13 @@ export interface LogWriter {
 }
 
 /** What the loop tells the member. Called synchronously from the loop. */
-export interface ConsensusSink {
+export interface RaftLoopSink {
   /** Committed entries in log order; each exactly once. Not called again before a promise it gave is settled. */
   apply(entries: readonly Entry[]): MaybePromise<void>;
   confirmed(states: readonly ReadState[]): void;
   leaderChanged(): void;
   /** Called at the start of each turn, so that what has gathered since the last is asked in one go. */
-  beforeTurn(): void;
+  beforeCycle(): void;
   /** A failpoint before each Ready. Until its promise resolves the loop stands still, and its ticks too. */
   readonly beforeReady?: (() => Promise<void> | undefined) | undefined;
   /** Messages to other members. */
@@ -49,35 +49,35 @@ export interface ConsensusSink {
 }
 
 /** A turn that has worked this long lets waiting I/O in before it goes on. */
-const TURN_BUDGET_MS = 8;
+const CYCLE_BUDGET_MS = 8;
 
 /**
  * The loop around raft: takes each Ready and does the duties that RawNode names. Inputs only mark that there is
  * work; one turn per pass of the event loop does it, so that all that came in together shares one log write and one
  * message to each peer.
  */
-export class Consensus {
+export class RaftLoop {
   readonly #raw: RawNode;
   readonly #stable: MemoryLog;
   readonly #writer: LogWriter;
   readonly #clock: Clock;
-  readonly #sink: ConsensusSink;
+  readonly #sink: RaftLoopSink;
   readonly #memberId: bigint;
   readonly #entriesKept: () => number;
   readonly #appliedLogBytesMax: number;
-  readonly #holds: LogHolds;
+  readonly #retention: LogRetention;
   readonly #onFailure: (error: Error) => void;
   #isWoken = false;
-  #isInTurn = false;
+  #isInCycle = false;
   #isStopped = false;
-  /** Where the next Ready is with ConsensusSink.beforeReady. */
+  /** Where the next Ready is with RaftLoopSink.beforeReady. */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
-  #writesUnderWay = 0;
+  #writesInFlight = 0;
   #ticksWithoutWrite = 0;
   /** The newest hard state that nobody waits for: it rides with the next write. */
   #hardStateWaiting: HardState | undefined;
   /** Writes that came while a snapshot was being installed, in order; undefined while none is. */
-  #behindSnapshot: Message[] | undefined;
+  #writesAfterSnapshot: Message[] | undefined;
   /** The newest hard state of all; and the highest commit index that is durable. */
   #lastHardState: HardState | undefined;
   #durableCommit: number;
@@ -97,7 +97,7 @@ export class Consensus {
     readonly stable: MemoryLog;
     readonly writer: LogWriter;
     readonly clock: Clock;
-    readonly sink: ConsensusSink;
+    readonly sink: RaftLoopSink;
     readonly memberId: bigint;
     /** What was found on disk: the commit index, and where the last membership change is (0: nowhere). */
     readonly durableCommit: number;
@@ -122,7 +122,7 @@ export class Consensus {
     this.#entriesKept = options.entriesKept;
     this.#appliedLogBytesMax = options.appliedLogBytesMax;
     this.#onFailure = options.onFailure;
-    this.#holds = new LogHolds({
+    this.#retention = new LogRetention({
       clock: options.clock,
       log: options.stable,
       bytesMax: options.catchUpLogBytesMax ?? Number.POSITIVE_INFINITY,
@@ -137,12 +137,12 @@ export class Consensus {
 
   /** A snapshot of another member is being made this one's state. */
   get isInstalling(): boolean {
-    return this.#behindSnapshot !== undefined;
+    return this.#writesAfterSnapshot !== undefined;
   }
 
   tick(): void {
     if (this.#isStopped || this.#failpoint === "holding") return;
-    if (this.#writesUnderWay > 0) this.#ticksWithoutWrite++;
+    if (this.#writesInFlight > 0) this.#ticksWithoutWrite++;
     this.#raw.tick();
     if (this.#raw.hasReady()) this.wake();
   }
@@ -163,24 +163,24 @@ export class Consensus {
   wake(): void {
     if (this.#isWoken || this.#isStopped) return;
     this.#isWoken = true;
-    this.#clock.defer(() => this.turn());
+    this.#clock.defer(() => this.runCycle());
   }
 
   stop(): void {
     this.#isStopped = true;
   }
 
-  turn(): void {
+  runCycle(): void {
     this.#isWoken = false;
-    if (this.#isStopped || this.#isInTurn) return;
-    this.#isInTurn = true;
+    if (this.#isStopped || this.#isInCycle) return;
+    this.#isInCycle = true;
     try {
-      this.#sink.beforeTurn();
-      const endMs = this.#clock.nowMs() + TURN_BUDGET_MS;
-      while (this.#raw.hasReady() && !this.#isHeldUp()) {
+      this.#sink.beforeCycle();
+      const endMs = this.#clock.nowMs() + CYCLE_BUDGET_MS;
+      while (this.#raw.hasReady() && !this.#isPausedByFailpoint()) {
         const ready = this.#raw.ready();
         if (ready.softState !== undefined) this.#sink.leaderChanged();
-        this.#work(ready.messages);
+        this.#handleReadyMessages(ready.messages);
         if (ready.readStates.length > 0) this.#sink.confirmed(ready.readStates);
         if (this.#clock.nowMs() >= endMs) {
           if (this.#raw.hasReady()) this.wake();
@@ -190,17 +190,17 @@ export class Consensus {
     } catch (error) {
       this.#fail(error);
     } finally {
-      this.#isInTurn = false;
+      this.#isInCycle = false;
     }
   }
 
-  #isHeldUp(): boolean {
+  #isPausedByFailpoint(): boolean {
     if (this.#failpoint === "holding") return true;
     const held = this.#failpoint === "ahead" ? this.#sink.beforeReady?.() : undefined;
     this.#failpoint = held === undefined ? "ahead" : "holding";
     void held?.then(() => {
       this.#failpoint = "passed";
-      this.turn();
+      this.runCycle();
     });
     return held !== undefined;
   }
@@ -214,9 +214,9 @@ export class Consensus {
    * What goes to others goes before the own disk is asked: both work at the same time (Raft thesis 10.2.1). But a
    * candidate asks for votes when its own is durable: one that forgets it could lead the same term again.
    */
-  #work(messages: readonly Message[]): void {
-    for (const message of messages) if (message.to === LOCAL_APPEND) this.#note(message);
-    const isHeld = this.#isChangeUnsure();
+  #handleReadyMessages(messages: readonly Message[]): void {
+    for (const message of messages) if (message.to === LOCAL_APPEND) this.#trackAppend(message);
+    const isHeld = this.#isChangeCommitVolatile();
     let outgoing: Message[] | undefined;
     let voteRequests: Message[] | undefined;
     for (const message of messages) {
@@ -236,18 +236,18 @@ export class Consensus {
       if (message.to !== LOCAL_APPEND) continue;
       const responses =
         voteRequests === undefined ? message.responses : message.responses.concat(voteRequests);
-      this.#persist(voteRequests === undefined ? message : { ...message, responses });
+      this.#persistEntries(voteRequests === undefined ? message : { ...message, responses });
     }
-    if (isHeld) this.#awaitCommit();
-    for (const message of messages) if (message.to === LOCAL_APPLY) this.#apply(message);
+    if (isHeld) this.#persistCommitIndex();
+    for (const message of messages) if (message.to === LOCAL_APPLY) this.#applyOrHold(message);
   }
 
   #sendSnapshot(message: Message): void {
-    this.#holds.begin(message.to, message.snapshot?.metadata.index ?? 0);
+    this.#retention.begin(message.to, message.snapshot?.metadata.index ?? 0);
     this.#sink.sendSnapshot(message);
   }
 
-  #note({ hardState, entries }: Message): void {
+  #trackAppend({ hardState, entries }: Message): void {
     if (hardState !== undefined) this.#lastHardState = hardState;
     for (const { type, index } of entries) {
       if (type !== entryType.normal && index > this.#changeIndex) this.#changeIndex = index;
@@ -258,43 +258,43 @@ export class Consensus {
    * A membership change is committed, and only memory knows. It is neither told nor applied before the disk knows too:
    * a member that crashed then would come back with the members of before, and ask one that has gone for its vote.
    */
-  #isChangeUnsure(): boolean {
+  #isChangeCommitVolatile(): boolean {
     const committed = this.#lastHardState?.commit ?? 0;
     return this.#changeIndex > this.#durableCommit && committed >= this.#changeIndex;
   }
 
-  #awaitCommit(): void {
+  #persistCommitIndex(): void {
     // A snapshot that is being installed stands for the change, and its mark for the commit index.
-    if (this.#isCommitAwaited || this.#behindSnapshot !== undefined) return;
+    if (this.#isCommitAwaited || this.#writesAfterSnapshot !== undefined) return;
     this.#isCommitAwaited = true;
     this.#hardStateWaiting = undefined;
-    this.#write({ hardState: this.#lastHardState, entries: [], isCommitAwaited: true }, () => {
+    this.#appendToWal({ hardState: this.#lastHardState, entries: [], isCommitAwaited: true }, () => {
       this.#isCommitAwaited = false;
-      this.#release();
+      this.#releaseHeld();
     });
   }
 
-  #release(): void {
+  #releaseHeld(): void {
     const messages = this.#messagesHeld;
     const applies = this.#appliesHeld;
     this.#messagesHeld = [];
     this.#appliesHeld = [];
     if (messages.length > 0) this.#sink.send(this.#raw.outgoing(messages));
-    for (const message of applies) this.#apply(message);
+    for (const message of applies) this.#applyOrHold(message);
   }
 
-  #apply(message: Message): void {
+  #applyOrHold(message: Message): void {
     const change = message.entries.findLast(({ type }) => type !== entryType.normal);
-    const isUnsure = change !== undefined && change.index > this.#durableCommit;
-    if (!isUnsure && this.#appliesHeld.length === 0) {
-      this.#applyNow(message);
+    const isCommitVolatile = change !== undefined && change.index > this.#durableCommit;
+    if (!isCommitVolatile && this.#appliesHeld.length === 0) {
+      this.#applyOrQueue(message);
       return;
     }
     this.#appliesHeld.push(message);
-    this.#awaitCommit();
+    this.#persistCommitIndex();
   }
 
-  #applyNow(message: Message): void {
+  #applyOrQueue(message: Message): void {
     if (this.#applying !== undefined) {
       this.#appliesWaiting.push(message);
       return;
@@ -306,7 +306,7 @@ export class Consensus {
 
   #applied(message: Message): void {
     for (const response of message.responses) this.#raw.step(response);
-    this.#cutLog(message.entries[message.entries.length - 1]!.index);
+    this.#compactLog(message.entries[message.entries.length - 1]!.index);
   }
 
   /** Never rejects. */
@@ -317,9 +317,9 @@ export class Consensus {
       if (this.#isStopped) return;
       this.#applied(message);
       while (this.#applying === undefined && this.#appliesWaiting.length > 0) {
-        this.#applyNow(this.#appliesWaiting.shift() as Message);
+        this.#applyOrQueue(this.#appliesWaiting.shift() as Message);
       }
-      this.turn();
+      this.runCycle();
     } catch (error) {
       this.#applying = undefined;
       this.#fail(error);
@@ -331,9 +331,9 @@ export class Consensus {
     while (this.#applying !== undefined) await this.#applying;
   }
 
-  #persist(message: Message): void {
-    if (this.#behindSnapshot !== undefined) {
-      this.#behindSnapshot.push(message);
+  #persistEntries(message: Message): void {
+    if (this.#writesAfterSnapshot !== undefined) {
+      this.#writesAfterSnapshot.push(message);
       return;
     }
     if (message.snapshot !== undefined) {
@@ -348,17 +348,17 @@ export class Consensus {
       return;
     }
     this.#hardStateWaiting = undefined;
-    this.#write({ hardState, entries: message.entries }, () => {
+    this.#appendToWal({ hardState, entries: message.entries }, () => {
       this.#stable.append(message.entries);
-      this.#respond(message.responses);
+      this.#deliverResponses(message.responses);
     });
   }
 
   /** Runs `done`, then a turn, once the batch is durable. */
-  #write(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
-    this.#writesUnderWay++;
+  #appendToWal(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
+    this.#writesInFlight++;
     this.#writer.append(batch, () => {
-      this.#writesUnderWay--;
+      this.#writesInFlight--;
       this.#ticksWithoutWrite = 0;
       if (this.#isStopped) return;
       try {
@@ -370,7 +370,7 @@ export class Consensus {
         this.#fail(error);
         return;
       }
-      this.turn();
+      this.runCycle();
     });
   }
 
@@ -379,7 +379,7 @@ export class Consensus {
    * to be applied: raft hears that this is over, and hands out no more until the snapshot is in place.
    */
   #install(message: Message, metadata: SnapshotMetadata): void {
-    this.#behindSnapshot = [];
+    this.#writesAfterSnapshot = [];
     const replaced = [...this.#appliesWaiting, ...this.#appliesHeld];
     this.#appliesWaiting = [];
     this.#appliesHeld = [];
@@ -391,14 +391,14 @@ export class Consensus {
         try {
           this.#stable.reset(metadata.index, metadata.term);
           this.#durableCommit = Math.max(this.#durableCommit, metadata.index);
-          const behind = this.#behindSnapshot ?? [];
-          this.#behindSnapshot = undefined;
+          const behind = this.#writesAfterSnapshot ?? [];
+          this.#writesAfterSnapshot = undefined;
           for (const { responses } of replaced) for (const response of responses) this.#raw.step(response);
-          this.#persist({ ...message, snapshot: undefined });
-          for (const next of behind) this.#persist(next);
-          if (this.#isChangeUnsure()) this.#awaitCommit();
-          else this.#release();
-          this.turn();
+          this.#persistEntries({ ...message, snapshot: undefined });
+          for (const next of behind) this.#persistEntries(next);
+          if (this.#isChangeCommitVolatile()) this.#persistCommitIndex();
+          else this.#releaseHeld();
+          this.runCycle();
         } catch (error) {
           this.#fail(error);
         }
@@ -414,7 +414,7 @@ export class Consensus {
   }
 
   /** What waited for the write: answers to this member itself, and to others. */
-  #respond(responses: readonly Message[]): void {
+  #deliverResponses(responses: readonly Message[]): void {
     let outgoing: Message[] | undefined;
     for (const response of responses) {
       if (response.to === this.#memberId) this.#raw.step(response);
@@ -425,17 +425,17 @@ export class Consensus {
   }
 
   /** In strides of what is kept, so that cutting costs little per entry; large entries go one by one. */
-  #cutLog(applied: number): void {
+  #compactLog(applied: number): void {
     const kept = this.#entriesKept();
     const held = applied - this.#stable.firstIndex();
-    if (kept > 0 ? held >= 2 * kept : held > CUT_ENTRIES_MIN) {
-      this.#stable.compact(this.#holds.droppable(applied - kept));
+    if (kept > 0 ? held >= 2 * kept : held > COMPACT_ENTRIES_MIN) {
+      this.#stable.compact(this.#retention.droppable(applied - kept));
     }
     if (this.#stable.sizeBytes > this.#appliedLogBytesMax) {
-      this.#stable.trim(this.#appliedLogBytesMax, this.#holds.droppable(applied));
+      this.#stable.trim(this.#appliedLogBytesMax, this.#retention.droppable(applied));
     }
   }
 }
 
 /** The stride where none are kept. Few, so that entries of a lone member die before the garbage collector has copied them twice. */
-const CUT_ENTRIES_MIN = 100;
+const COMPACT_ENTRIES_MIN = 100;

@@ -9,7 +9,7 @@ export interface ConfirmedRead {
 }
 
 /** What a read round asks of raft: false while no leader is known. */
-export type AskReadIndex = (context: number) => boolean;
+export type RequestReadIndex = (context: number) => boolean;
 
 interface Round {
   readonly done: Deferred<void>;
@@ -17,7 +17,7 @@ interface Round {
   readonly contexts: Set<number>;
   readonly deadlineMs: number;
   /** Whether raft took the last attempt; false while there was no leader to ask. */
-  isAsked: boolean;
+  isRequested: boolean;
   index: number | undefined;
 }
 
@@ -28,9 +28,9 @@ const RETRY_MS = 500;
  * way wait for the next, since its read index may be older than they are. Every attempt asks under a context of
  * its own, so that an answer to an old attempt can never serve a newer round.
  */
-export class ReadQueue {
+export class ReadIndexQueue {
   readonly #clock: Clock;
-  readonly #ask: AskReadIndex;
+  readonly #requestReadIndex: RequestReadIndex;
   readonly #appliedIndex: () => number;
   readonly #wake: () => void;
   readonly #timeoutMs: number;
@@ -45,28 +45,28 @@ export class ReadQueue {
 
   constructor(options: {
     readonly clock: Clock;
-    readonly ask: AskReadIndex;
+    readonly requestReadIndex: RequestReadIndex;
     readonly appliedIndex: () => number;
     /** Called when a round waits to be started: the loop calls start() as its turn begins. */
     readonly wake: () => void;
     readonly timeoutMs: number;
   }) {
     this.#clock = options.clock;
-    this.#ask = options.ask;
+    this.#requestReadIndex = options.requestReadIndex;
     this.#appliedIndex = options.appliedIndex;
     this.#wake = options.wake;
     this.#timeoutMs = options.timeoutMs;
   }
 
   /** Resolves when local state is at or beyond the read index. Rejects with timeout, leaderChanged or stopped. */
-  wait(): Promise<void> {
+  waitForReadIndex(): Promise<void> {
     if (this.#isStopped) return Promise.reject(new RequestError("stopped"));
     if (this.#next === undefined) {
       this.#next = {
         done: createDeferred<void>(),
         contexts: new Set(),
         deadlineMs: this.#clock.nowMs() + this.#timeoutMs,
-        isAsked: false,
+        isRequested: false,
         index: undefined,
       };
       this.#wake();
@@ -75,7 +75,7 @@ export class ReadQueue {
   }
 
   /** Starts the waiting round when none is under way. */
-  start(): void {
+  startNextRound(): void {
     if (this.#current !== undefined || this.#next === undefined) return;
     this.#current = this.#next;
     this.#next = undefined;
@@ -107,7 +107,7 @@ export class ReadQueue {
   leaderChanged(): void {
     const round = this.#current;
     if (round === undefined) return;
-    if (!round.isAsked) {
+    if (!round.isRequested) {
       this.#retry?.cancel();
       this.#attempt(round);
       return;
@@ -130,7 +130,7 @@ export class ReadQueue {
   #attempt(round: Round): void {
     const context = ++this.#contextLast;
     round.contexts.add(context);
-    round.isAsked = this.#ask(context);
+    round.isRequested = this.#requestReadIndex(context);
     this.#retry = this.#clock.after(RETRY_MS, () => this.#overdue(round));
   }
 

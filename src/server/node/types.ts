@@ -14,7 +14,7 @@ import type { Pending } from "../../lib/async/pending.ts";
 import type { Caller } from "../auth/index.ts";
 import type { KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
-import type { Access, Command, StateView } from "../state/index.ts";
+import type { Authorizer, Command, StateView } from "../state/index.ts";
 
 /** What applying a command answers; headers hold the revision only, the services complete them. */
 export interface ApplyResults {
@@ -60,7 +60,7 @@ export interface ServerNode {
   readonly clusterVersion: number;
   readonly kv: KvReader;
   /** Who may do what, as the log has it that is applied here. */
-  readonly access: Access;
+  readonly authorizer: Authorizer;
   readonly watchHub: WatchHubContract;
   readonly quotaBytes: number;
 
@@ -78,7 +78,7 @@ export interface ServerNode {
    * The same without a promise, for what comes often. What is refused at once (requestTooLarge, tooManyRequests, stopped) is
    * thrown.
    */
-  ask<K extends Command["kind"]>(
+  submitCommand<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
     call?: ClientCall,
@@ -90,9 +90,9 @@ export interface ServerNode {
   /** The used share of the quota, or of the memory for stored data if that is higher, as it can be with RocksDB and many leases. */
   readonly quotaUsedRatio: number;
   /** Whether `costBytes` more would fit in the quota (semantics-kv-mvcc 10). */
-  admits(costBytes: number): boolean;
+  fitsQuota(costBytes: number): boolean;
   /** How often admits() said no. */
-  readonly quotaRefusals: number;
+  readonly quotaRejections: number;
   alarms(): AlarmMember[];
   members(): Member[];
   /**

@@ -245,7 +245,7 @@ export class PeerServer {
       return jsonAnswer(200, encodeMembers(status.members()), {
         [CLUSTER_HEADER]: hexId(identity.clusterId),
         [FROM_HEADER]: hexId(identity.memberId),
-        [FINGERPRINT_HEADER]: status.past.clusterMark,
+        [FINGERPRINT_HEADER]: status.past.clusterFingerprint,
       });
     }
     return status.isHealthy

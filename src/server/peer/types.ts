@@ -3,7 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import type { PeerPast } from "../node/index.ts";
+import type { IdentityInfo } from "../node/index.ts";
 import type { PeerLimits } from "./limits.ts";
 
 export interface PeerIdentity {
@@ -30,7 +30,7 @@ export interface PeerStatus {
   isRemoved(id: bigint): boolean;
   /** What all members know: an index of clusterVersions. Who knows less is refused. */
   readonly clusterVersion: number;
-  readonly past: PeerPast;
+  readonly past: IdentityInfo;
   /** GET /health. */
   readonly isHealthy: boolean;
   /** This member leads, or has heard from its leader within the election timeout. */

@@ -1,7 +1,7 @@
 import { isDiskFull } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
 import type { MemberStorage, StartContext } from "../bootstrap/index.ts";
-import { AutoCompactor, CorruptionCheck, type MemberNode, QuotaKeeper } from "../node/index.ts";
+import { AutoCompactor, CorruptionCheck, type MemberNode, QuotaMonitor } from "../node/index.ts";
 import { QuotaMark } from "./quota-marker.ts";
 
 export interface Housekeeping {
@@ -22,7 +22,7 @@ export async function startHousekeeping(
     autoCompaction.kind === "off"
       ? undefined
       : new AutoCompactor(node, autoCompaction, clock, log.forModule("compactor"));
-  const quota = new QuotaKeeper(node, {
+  const quota = new QuotaMonitor(node, {
     ...{ clock, log: quotaLog, memory },
     isClearing: config.isQuotaAlarmClearing,
   });

@@ -99,7 +99,7 @@ export class HttpDoors {
   #app(surface: HttpSurface) {
     const { operations, methods, config, metrics, auditLog, clock, log } = this.#options;
     const isCertificateUser = (): boolean =>
-      config.authentication.isCertificateUser && operations.node.access.users.isEnabled;
+      config.authentication.isCertificateUser && operations.node.authorizer.users.isEnabled;
     const isKeys = surface === "keys";
     const hosts = isKeys ? [...config.keyApiHosts, hostname()] : config.hostWhitelist;
     const keys = {

@@ -7,13 +7,13 @@ import type { Lessor } from "../lease/index.ts";
 import type { Command } from "./command.ts";
 
 /** Leases of which something is known, and what is known of each by grants: beyond so many all is looked up again. */
-const KNOWN_LEASES_MAX = 10_000;
+const CACHED_LEASES_MAX = 10_000;
 const WRITERS_PER_LEASE_MAX = 100;
 /** Keys that are looked at in one turn: a millisecond or two. */
-const KEYS_PER_TURN = 5_000;
+const KEYS_PER_SLICE = 5_000;
 
 /** Who may write all keys of a lease: it may have a million, and each put and renewal asks. */
-interface KnownLease {
+interface LeaseCacheEntry {
   readonly authRevision: number;
   /** Lessor.lastAttachmentTo: the keys up to there are looked at. */
   attachment: number;
@@ -26,12 +26,12 @@ interface KnownLease {
  * authentication is off it lets all pass. Refusals are RequestErrors userEmpty, userNotFound, permissionDenied and
  * authRevisionOld.
  */
-export class Access {
+export class Authorizer {
   readonly users = new AuthStore();
   readonly #lessor: Lessor;
-  readonly #known = new Map<bigint, KnownLease>();
+  readonly #leaseCache = new Map<bigint, LeaseCacheEntry>();
   /** What the command may attach to leases of which all is known up to there. */
-  #attaching: { readonly lease: bigint; readonly key: ByteString; readonly known: KnownLease }[] = [];
+  #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
 
   constructor(lessor: Lessor) {
     this.#lessor = lessor;
@@ -72,12 +72,12 @@ export class Access {
   /** The command that was asked for last has been applied: of what it has attached, it is known who may write it. */
   applied(): void {
     if (this.#attaching.length === 0) return;
-    for (const { lease, key, known } of this.#attaching) {
-      known.attachment = this.#lessor.lastAttachmentTo(lease);
+    for (const { lease, key, cached } of this.#attaching) {
+      cached.attachment = this.#lessor.lastAttachmentTo(lease);
       if (this.#lessor.keysOf(lease)?.has(key) !== true) continue;
-      for (const [writable, outside] of known.unwritable)
+      for (const [writable, outside] of cached.unwritable)
         if (outside === undefined && !writable.covers({ key, rangeEnd: EMPTY }))
-          known.unwritable.set(writable, key);
+          cached.unwritable.set(writable, key);
     }
     this.#attaching = [];
   }
@@ -113,10 +113,10 @@ export class Access {
     if (!this.users.isEnabled || this.users.isRoot(caller)) return;
     let count = 0;
     for (const keys of lists) {
-      if (++count % KEYS_PER_TURN === 0) yield;
+      if (++count % KEYS_PER_SLICE === 0) yield;
       for (const key of keys) {
         this.assertRead({ key, rangeEnd: EMPTY }, caller);
-        if (++count % KEYS_PER_TURN === 0) yield;
+        if (++count % KEYS_PER_SLICE === 0) yield;
       }
     }
   }
@@ -132,7 +132,7 @@ export class Access {
     const writable = this.users.writable(caller);
     const keys = this.#lessor.keysOf(id);
     if (writable === undefined || keys === undefined) return;
-    const { unwritable } = this.#knownOf(id) ?? this.#know(id);
+    const { unwritable } = this.#validCacheEntry(id) ?? this.#newCacheEntry(id);
     let outside = unwritable.get(writable);
     // The key may have been deleted since.
     if (!unwritable.has(writable) || (outside !== undefined && !keys.has(outside))) {
@@ -144,19 +144,19 @@ export class Access {
   }
 
   /** Undefined: a key has been attached that was not looked at, or users have changed. */
-  #knownOf(id: bigint): KnownLease | undefined {
-    const known = this.#known.get(id);
+  #validCacheEntry(id: bigint): LeaseCacheEntry | undefined {
+    const cached = this.#leaseCache.get(id);
     const isCurrent =
-      known?.authRevision === this.users.revision && known.attachment === this.#lessor.lastAttachmentTo(id);
-    return isCurrent ? known : undefined;
+      cached?.authRevision === this.users.revision && cached.attachment === this.#lessor.lastAttachmentTo(id);
+    return isCurrent ? cached : undefined;
   }
 
-  #know(id: bigint): KnownLease {
-    if (this.#known.size >= KNOWN_LEASES_MAX) this.#known.clear();
+  #newCacheEntry(id: bigint): LeaseCacheEntry {
+    if (this.#leaseCache.size >= CACHED_LEASES_MAX) this.#leaseCache.clear();
     const attachment = this.#lessor.lastAttachmentTo(id);
-    const known = { authRevision: this.users.revision, attachment, unwritable: new Map() };
-    this.#known.set(id, known);
-    return known;
+    const cached = { authRevision: this.users.revision, attachment, unwritable: new Map() };
+    this.#leaseCache.set(id, cached);
+    return cached;
   }
 
   #assertPut({ key, lease, prevKv }: PutRequest, caller: Caller | undefined): void {
@@ -164,8 +164,8 @@ export class Access {
     if (prevKv) this.users.assertReads(caller, { key, rangeEnd: EMPTY });
     if (lease === 0n) return;
     this.assertLease(lease, caller);
-    const known = this.#knownOf(lease);
-    if (known !== undefined) this.#attaching.push({ lease, key, known });
+    const cached = this.#validCacheEntry(lease);
+    if (cached !== undefined) this.#attaching.push({ lease, key, cached });
   }
 
   #assertDelete(request: KeyRange & { readonly prevKv: boolean }, caller: Caller | undefined): void {

@@ -1,5 +1,5 @@
 /** Metadata that a backup records about its own origin. */
-export interface BackupNote {
+export interface BackupMetadata {
   /** The level of the data's meaning, as etcd counts it. */
   readonly storageVersion: string;
   /** The version of MetaStore that made it. */

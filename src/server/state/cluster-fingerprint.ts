@@ -1,7 +1,7 @@
 import type { CommandId } from "./command-codec.ts";
 
 /** The mark of a cluster whose first command was proposed under this id: when its proposer's process began is part of it. */
-export function clusterMarkOf({ proposer, runId }: CommandId): string {
+export function clusterFingerprintOf({ proposer, runId }: CommandId): string {
   return `${proposer.toString(16)}-${runId.toString(36)}`;
 }
 
@@ -9,7 +9,7 @@ export function clusterMarkOf({ proposer, runId }: CommandId): string {
  * Tells a cluster from another one that the same flags, or the same backup, have begun: their ids are equal. It is made of the
  * first command that the log holds, so nothing needs to enter the log for it.
  */
-export class ClusterMark {
+export class ClusterFingerprint {
   #text = "";
 
   get text(): string {
@@ -17,12 +17,12 @@ export class ClusterMark {
   }
 
   /** No command was applied since the cluster began. */
-  get isDue(): boolean {
+  get isUnset(): boolean {
     return this.#text === "";
   }
 
-  admit(id: CommandId): void {
-    if (this.isDue) this.#text = clusterMarkOf(id);
+  setIfUnset(id: CommandId): void {
+    if (this.isUnset) this.#text = clusterFingerprintOf(id);
   }
 
   /** Sets the mark from a snapshot. It is empty if the cluster is new or was just restored from a backup. */

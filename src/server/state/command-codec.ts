@@ -40,7 +40,7 @@ export interface ProposedCommand {
 }
 
 const PROPOSER_TAG = 0x08;
-const RUN_TAG = 0x10;
+const INCARNATION_TAG = 0x10;
 const SEQUENCE_TAG = 0x18;
 const MEMBER_ATTRIBUTES_TAG = 0x6a;
 
@@ -52,7 +52,7 @@ export const encodeProposed = encoder((writer: Writer, { id, command, caller }: 
   writer.message(0x82, caller, writeCaller);
   writeCommand(writer, command);
   writer.int64(SEQUENCE_TAG, id.sequence);
-  writer.int64(RUN_TAG, id.runId);
+  writer.int64(INCARNATION_TAG, id.runId);
   writer.bigUint64(PROPOSER_TAG, id.proposer);
 });
 
@@ -65,8 +65,8 @@ export function encodeCommand(id: CommandId, command: Command): Buffer {
  * Finds the commands of one run of one member among log entries without decoding them: the function gives the sequence
  * number of one of them, and 0 for any other entry.
  */
-export function sequenceReader(run: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
-  const prefix = encodeRun(run).subarray(0, -1);
+export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
+  const prefix = encodeIncarnationPrefix(incarnation).subarray(0, -1);
   return (entry) => {
     if (entry.length < prefix.length) return 0;
     for (let i = 0; i < prefix.length; i++) if (entry[i] !== prefix[i]) return 0;
@@ -83,11 +83,13 @@ export function sequenceReader(run: Omit<CommandId, "sequence">): (entry: Uint8A
 }
 
 /** How a command of the run begins: all that is before the value of its sequence number. */
-const encodeRun = encoder((writer: Writer, { proposer, runId }: Omit<CommandId, "sequence">) => {
-  writer.presentInt64(SEQUENCE_TAG, 0);
-  writer.int64(RUN_TAG, runId);
-  writer.bigUint64(PROPOSER_TAG, proposer);
-});
+const encodeIncarnationPrefix = encoder(
+  (writer: Writer, { proposer, runId }: Omit<CommandId, "sequence">) => {
+    writer.presentInt64(SEQUENCE_TAG, 0);
+    writer.int64(INCARNATION_TAG, runId);
+    writer.bigUint64(PROPOSER_TAG, proposer);
+  },
+);
 
 /** Returns whether a log entry publishes a member's name and client URLs, without decoding the entry. */
 export function isMemberAttributes(entry: Uint8Array): boolean {
@@ -96,7 +98,7 @@ export function isMemberAttributes(entry: Uint8Array): boolean {
 
 function kindTagOf(entry: Uint8Array): number | undefined {
   let at = 0;
-  while (entry[at] === PROPOSER_TAG || entry[at] === RUN_TAG || entry[at] === SEQUENCE_TAG) {
+  while (entry[at] === PROPOSER_TAG || entry[at] === INCARNATION_TAG || entry[at] === SEQUENCE_TAG) {
     at++;
     while ((entry[at] as number) >= 0x80) at++;
     at++;
@@ -162,7 +164,7 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
       case PROPOSER_TAG:
         proposer = reader.bigUint64();
         break;
-      case RUN_TAG:
+      case INCARNATION_TAG:
         runId = reader.uint64();
         break;
       case SEQUENCE_TAG:

@@ -4,7 +4,7 @@ import type { CommandId } from "./command-codec.ts";
 const MISSING_RANGES_MAX = 1_000;
 
 /** What one member has proposed in its present run: all up to `last` is applied but what is missing. */
-export interface Session {
+export interface AppliedSequences {
   readonly proposer: bigint;
   readonly runId: number;
   readonly last: number;
@@ -13,9 +13,9 @@ export interface Session {
 }
 
 /** first: to be applied. repeated: it was. outdated: of an earlier run, whose process is gone and waits for nothing. */
-export type Novelty = "first" | "repeated" | "outdated";
+export type DedupVerdict = "first" | "repeated" | "outdated";
 
-interface OpenSession {
+interface MutableSequences {
   runId: number;
   last: number;
   missing: number[];
@@ -25,63 +25,63 @@ interface OpenSession {
  * What was applied of each member's commands, so that one that comes into the log twice is applied once: members pass on
  * what waits when the leader changes, and what the old leader held may turn up behind it.
  */
-export class Sessions {
-  readonly #sessions = new Map<bigint, OpenSession>();
+export class CommandDedup {
+  readonly #byMember = new Map<bigint, MutableSequences>();
 
   /** Takes note of a command that is about to be applied. */
-  admit(proposer: bigint, runId: number, sequence: number): Novelty {
-    const session = this.#sessions.get(proposer);
-    if (session === undefined || runId > session.runId) {
+  record(proposer: bigint, runId: number, sequence: number): DedupVerdict {
+    const applied = this.#byMember.get(proposer);
+    if (applied === undefined || runId > applied.runId) {
       const missing = sequence > 1 ? [1, sequence - 1] : [];
-      this.#sessions.set(proposer, { runId, last: sequence, missing });
+      this.#byMember.set(proposer, { runId, last: sequence, missing });
       return "first";
     }
-    if (runId < session.runId) return "outdated";
-    if (sequence === session.last + 1) {
-      session.last = sequence;
+    if (runId < applied.runId) return "outdated";
+    if (sequence === applied.last + 1) {
+      applied.last = sequence;
       return "first";
     }
-    if (sequence > session.last) {
-      session.missing.push(session.last + 1, sequence - 1);
-      if (session.missing.length > 2 * MISSING_RANGES_MAX) session.missing.splice(0, 2);
-      session.last = sequence;
+    if (sequence > applied.last) {
+      applied.missing.push(applied.last + 1, sequence - 1);
+      if (applied.missing.length > 2 * MISSING_RANGES_MAX) applied.missing.splice(0, 2);
+      applied.last = sequence;
       return "first";
     }
-    return takeOut(session.missing, sequence) ? "first" : "repeated";
+    return removeMissing(applied.missing, sequence) ? "first" : "repeated";
   }
 
   /** Of the newest run of the member that has had a command applied; 0: none. */
-  runOf(proposer: bigint): number {
-    return this.#sessions.get(proposer)?.runId ?? 0;
+  incarnationOf(proposer: bigint): number {
+    return this.#byMember.get(proposer)?.runId ?? 0;
   }
 
   /** Returns the highest sequence number of the run that has been applied, or 0 if it is not the member's newest run. */
   lastSequenceOf({ proposer, runId }: Omit<CommandId, "sequence">): number {
-    const session = this.#sessions.get(proposer);
-    return session?.runId === runId ? session.last : 0;
+    const applied = this.#byMember.get(proposer);
+    return applied?.runId === runId ? applied.last : 0;
   }
 
   /** The member was removed, and its id does not come back. */
-  end(proposer: bigint): void {
-    this.#sessions.delete(proposer);
+  removeMember(proposer: bigint): void {
+    this.#byMember.delete(proposer);
   }
 
-  /** `underWay`: a command that was admitted, and of whose changes nothing counts yet. */
-  list(underWay?: CommandId): Session[] {
-    return [...this.#sessions]
+  /** `inProgress`: a command that was admitted, and of whose changes nothing counts yet. */
+  list(inProgress?: CommandId): AppliedSequences[] {
+    return [...this.#byMember]
       .map(([proposer, { runId, last, missing }]) => ({
         proposer,
         runId,
         last,
-        missing: proposer === underWay?.proposer ? withMissing(missing, underWay.sequence) : [...missing],
+        missing: proposer === inProgress?.proposer ? withMissing(missing, inProgress.sequence) : [...missing],
       }))
       .sort((left, right) => (left.proposer < right.proposer ? -1 : 1));
   }
 
-  restore(sessions: readonly Session[]): void {
-    this.#sessions.clear();
-    for (const { proposer, runId, last, missing } of sessions)
-      this.#sessions.set(proposer, { runId, last, missing: [...missing] });
+  restore(all: readonly AppliedSequences[]): void {
+    this.#byMember.clear();
+    for (const { proposer, runId, last, missing } of all)
+      this.#byMember.set(proposer, { runId, last, missing: [...missing] });
   }
 }
 
@@ -91,7 +91,7 @@ function withMissing(missing: readonly number[], sequence: number): number[] {
 }
 
 /** False: the number is in none of the stretches. */
-function takeOut(missing: number[], sequence: number): boolean {
+function removeMissing(missing: number[], sequence: number): boolean {
   for (let at = missing.length - 2; at >= 0; at -= 2) {
     const from = missing[at] as number;
     const to = missing[at + 1] as number;

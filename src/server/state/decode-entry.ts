@@ -13,19 +13,19 @@ import { UnknownFieldError } from "./unknown-field.ts";
  */
 
 /** Undefined: it means nothing. Throws DecodeError for a command of a newer version. */
-export function proposedInLog(data: Uint8Array): ProposedCommand | undefined {
-  return inLog(proposedIn, data, data);
+export function decodeCommandEntry(data: Uint8Array): ProposedCommand | undefined {
+  return decodeOrIgnore(decodeValidCommand, data, data);
 }
 
 /** Undefined: it means nothing. Throws DecodeError for a change of a newer version. */
-export function confChangeInLog(data: Uint8Array): ConfChange | undefined {
-  return inLog(changeOf, data, data.subarray(CONTEXT_AT));
+export function decodeConfChangeEntry(data: Uint8Array): ConfChange | undefined {
+  return decodeOrIgnore(decodeValidChange, data, data.subarray(CONTEXT_OFFSET));
 }
 
 /** Where raft's part of a membership change ends, and ours begins. */
-const CONTEXT_AT = 9;
+const CONTEXT_OFFSET = 9;
 
-function proposedIn(data: Uint8Array): ProposedCommand {
+function decodeValidCommand(data: Uint8Array): ProposedCommand {
   const proposed = decodeCommand(data);
   const { command } = proposed;
   if (command.kind === "leaseGrant" && (command.id === 0n || command.ttl <= 0)) {
@@ -34,13 +34,17 @@ function proposedIn(data: Uint8Array): ProposedCommand {
   return proposed;
 }
 
-function changeOf(data: Uint8Array): ConfChange {
+function decodeValidChange(data: Uint8Array): ConfChange {
   const change = decodeConfChange(data);
   decodeMemberChange(change.context);
   return change;
 }
 
-function inLog<T>(decode: (data: Uint8Array) => T, data: Uint8Array, message: Uint8Array): T | undefined {
+function decodeOrIgnore<T>(
+  decode: (data: Uint8Array) => T,
+  data: Uint8Array,
+  message: Uint8Array,
+): T | undefined {
   try {
     return decode(data);
   } catch (error) {

@@ -1,10 +1,10 @@
 /** Deterministic application of the log to MVCC, leases and alarms. */
-export type { Access } from "./authorizer.ts";
+export type { Authorizer } from "./authorizer.ts";
 export * from "./backup-metadata.ts";
 export * from "./cluster-version.ts";
 export * from "./command.ts";
 export * from "./command-codec.ts";
-export type { Novelty, Session } from "./command-dedup.ts";
+export type { AppliedSequences, DedupVerdict } from "./command-dedup.ts";
 export * from "./decode-entry.ts";
 export * from "./member-change.ts";
 export { hasStarted, type Membership, type MembershipState } from "./membership.ts";

@@ -14,14 +14,14 @@ export interface MemberChange {
   /** How many learners there may be, as its proposer was told; 0: not checked. In the log, so that all members agree. */
   readonly learnersMax: number;
   /** A learner of which the leader makes a voter by itself, once it has caught up. */
-  readonly isVoterToBe: boolean;
+  readonly isPendingVoter: boolean;
 }
 
-const nobody: CommandId = { proposer: 0n, runId: 0, sequence: 0 };
+const noCommandId: CommandId = { proposer: 0n, runId: 0, sequence: 0 };
 
 /** The bytes of a change (proto/metastore.proto, MemberChange). */
 export const encodeMemberChange = encoder((writer: Writer, change: MemberChange) => {
-  writer.bool(0x38, change.isVoterToBe);
+  writer.bool(0x38, change.isPendingVoter);
   writer.int64(0x30, change.learnersMax);
   writer.bool(0x28, change.isPromotion);
   writer.texts(0x22, change.peerUrls);
@@ -38,7 +38,7 @@ export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
   const peerUrls: string[] = [];
   let isPromotion = false;
   let learnersMax = 0;
-  let isVoterToBe = false;
+  let isPendingVoter = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x08) proposer = reader.bigUint64();
@@ -47,17 +47,17 @@ export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
     else if (tag === 0x22) peerUrls.push(reader.text());
     else if (tag === 0x28) isPromotion = reader.bool();
     else if (tag === 0x30) learnersMax = reader.int64();
-    else if (tag === 0x38) isVoterToBe = reader.bool();
+    else if (tag === 0x38) isPendingVoter = reader.bool();
     else throw new UnknownFieldError("a member change", tag);
   }
-  return { id: { proposer, runId, sequence }, peerUrls, isPromotion, learnersMax, isVoterToBe };
+  return { id: { proposer, runId, sequence }, peerUrls, isPromotion, learnersMax, isPendingVoter };
 });
 
 /**
  * The bytes of a change that another member asks for. Throws DecodeError also for what none can have meant: few bytes that a
  * stranger has sent are enough for a change, and a voter that nobody can reach stops the cluster.
  */
-export function decodeAskedChange({ type, nodeId, context }: ConfChange): MemberChange {
+export function decodeForwardedChange({ type, nodeId, context }: ConfChange): MemberChange {
   const change = decodeMemberChange(context);
   if (nodeId === NONE || nodeId === LOCAL_APPEND || nodeId === LOCAL_APPLY) {
     throw new DecodeError("a membership change is of no member");
@@ -71,10 +71,10 @@ export function decodeAskedChange({ type, nodeId, context }: ConfChange): Member
 
 /** A change that nobody waits for yet: who puts it into the log says who does. */
 export function encodeProposedChange(change: Omit<MemberChange, "id">): Uint8Array {
-  return encodeMemberChange({ ...change, id: nobody });
+  return encodeMemberChange({ ...change, id: noCommandId });
 }
 
 /** Of the first members of a cluster. */
 export function encodePeerUrls(peerUrls: readonly string[]): Uint8Array {
-  return encodeProposedChange({ peerUrls, isPromotion: false, learnersMax: 0, isVoterToBe: false });
+  return encodeProposedChange({ peerUrls, isPromotion: false, learnersMax: 0, isPendingVoter: false });
 }

@@ -7,7 +7,7 @@ import { decodeMemberChange, type MemberChange } from "./member-change.ts";
 export interface MembershipState {
   readonly members: readonly Member[];
   readonly removed: readonly bigint[];
-  readonly votersToBe: readonly bigint[];
+  readonly pendingVoters: readonly bigint[];
 }
 
 /** A member tells its name and client URLs once it serves. */
@@ -21,7 +21,7 @@ export class Membership {
   /** An id never comes back: messages of the member that had it may still be under way. */
   readonly #removed = new Set<bigint>();
   /** Learners that were added as voters: the leader promotes each once it has caught up. */
-  readonly #votersToBe = new Set<bigint>();
+  readonly #pendingVoters = new Set<bigint>();
 
   get size(): number {
     return this.#members.size;
@@ -45,12 +45,12 @@ export class Membership {
   }
 
   /** In order of id. */
-  get votersToBe(): bigint[] {
-    return ascending(this.#votersToBe);
+  get pendingVoters(): bigint[] {
+    return ascending(this.#pendingVoters);
   }
 
-  isVoterToBe(id: bigint): boolean {
-    return this.#votersToBe.has(id);
+  isPendingVoter(id: bigint): boolean {
+    return this.#pendingVoters.has(id);
   }
 
   isRemoved(id: bigint): boolean {
@@ -67,7 +67,7 @@ export class Membership {
     const details = decodeMemberChange(change.context);
     this.check(change.type, nodeId, details);
     const known = this.#members.get(nodeId);
-    if (change.type !== confChangeType.updateNode) this.#votersToBe.delete(nodeId);
+    if (change.type !== confChangeType.updateNode) this.#pendingVoters.delete(nodeId);
     switch (change.type) {
       case confChangeType.removeNode:
         this.#members.delete(nodeId);
@@ -85,7 +85,7 @@ export class Membership {
           peerUrls: known?.peerUrls ?? [...details.peerUrls],
           isLearner: change.type === confChangeType.addLearnerNode,
         });
-        if (details.isVoterToBe) this.#votersToBe.add(nodeId);
+        if (details.isPendingVoter) this.#pendingVoters.add(nodeId);
     }
   }
 
@@ -114,7 +114,7 @@ export class Membership {
       }
     }
     if (type === confChangeType.addLearnerNode && learnersMax > 0) {
-      const isCounted = (member: Member): boolean => member.isLearner && !this.#votersToBe.has(member.id);
+      const isCounted = (member: Member): boolean => member.isLearner && !this.#pendingVoters.has(member.id);
       const learners = [...this.#members.values()].filter(isCounted).length;
       if (learners >= learnersMax) throw new RequestError("learnerTooMany");
     }
@@ -134,17 +134,17 @@ export class Membership {
     return {
       members: this.list(),
       removed: ascending(this.#removed),
-      votersToBe: this.votersToBe,
+      pendingVoters: this.pendingVoters,
     };
   }
 
-  restore({ members, removed, votersToBe }: MembershipState): void {
+  restore({ members, removed, pendingVoters }: MembershipState): void {
     this.#members.clear();
     this.#removed.clear();
-    this.#votersToBe.clear();
+    this.#pendingVoters.clear();
     for (const member of members) this.#members.set(member.id, member);
     for (const id of removed) this.#removed.add(id);
-    for (const id of votersToBe) this.#votersToBe.add(id);
+    for (const id of pendingVoters) this.#pendingVoters.add(id);
   }
 }
 

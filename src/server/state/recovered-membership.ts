@@ -1,44 +1,48 @@
 import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { confChangeType, type Entry, entryType } from "../raft/index.ts";
-import { clusterMarkOf } from "./cluster-fingerprint.ts";
+import { clusterFingerprintOf } from "./cluster-fingerprint.ts";
 import { type CommandId, isMemberAttributes } from "./command-codec.ts";
-import { confChangeInLog, proposedInLog } from "./decode-entry.ts";
+import { decodeCommandEntry, decodeConfChangeEntry } from "./decode-entry.ts";
 import { decodeMemberChange } from "./member-change.ts";
 import { Membership } from "./membership.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /** What a member that starts knows of its cluster before its log is applied, and whatever of it turns out to be committed. */
-export interface LoggedPast {
+export interface RecoveredMembership {
   /**
    * With the names that the log's end tells: whoever has told one has served, though nobody may know that it is committed. Who is
    * removed there may stay, and is named.
    */
   readonly members: readonly Member[];
   /** "": none that is sure. */
-  readonly clusterMark: string;
+  readonly clusterFingerprint: string;
 }
 
 /** `entries`: the log behind the snapshot, as it was found; committed up to `commit`, as far as is known. */
-export function pastInLog(state: StateMachine, entries: readonly Entry[], commit: number): LoggedPast {
-  const isUnsure = ({ type, data, index }: Entry): boolean =>
+export function recoverMembership(
+  state: StateMachine,
+  entries: readonly Entry[],
+  commit: number,
+): RecoveredMembership {
+  const isUncommittedRemoval = ({ type, data, index }: Entry): boolean =>
     index > commit &&
     type === entryType.confChange &&
-    confChangeInLog(data)?.type === confChangeType.removeNode;
+    decodeConfChangeEntry(data)?.type === confChangeType.removeNode;
   const members = membershipInLog(
     state,
-    entries.filter((entry) => !isUnsure(entry)),
+    entries.filter((entry) => !isUncommittedRemoval(entry)),
   ).list();
-  if (!state.isAtBeginning) return { members, clusterMark: state.clusterMark };
+  if (!state.isBeforeFirstCommand) return { members, clusterFingerprint: state.clusterFingerprint };
   const committed = entries.filter(({ index }) => index > state.appliedIndex && index <= commit);
-  return { members, clusterMark: firstMarkIn(committed) ?? "" };
+  return { members, clusterFingerprint: firstFingerprintIn(committed) ?? "" };
 }
 
 /** The mark of a cluster whose log begins with these entries; undefined: they hold no command. */
-export function firstMarkIn(entries: readonly Entry[]): string | undefined {
+export function firstFingerprintIn(entries: readonly Entry[]): string | undefined {
   for (const entry of entries) {
-    const id = proposerOf(entry);
-    if (id !== undefined) return clusterMarkOf(id);
+    const id = commandIdOf(entry);
+    if (id !== undefined) return clusterFingerprintOf(id);
   }
   return undefined;
 }
@@ -59,17 +63,17 @@ export function membershipInLog(
 }
 
 /** Whose command the entry is; undefined for what no member has proposed. */
-function proposerOf({ type, data }: Entry): CommandId | undefined {
+function commandIdOf({ type, data }: Entry): CommandId | undefined {
   if (data.length === 0) return undefined;
-  if (type === entryType.normal) return proposedInLog(data)?.id;
-  const change = type === entryType.confChange ? confChangeInLog(data) : undefined;
+  if (type === entryType.normal) return decodeCommandEntry(data)?.id;
+  const change = type === entryType.confChange ? decodeConfChangeEntry(data) : undefined;
   if (change === undefined) return undefined;
   const { id } = decodeMemberChange(change.context);
   return id.proposer === 0n ? undefined : id;
 }
 
 function applyChange(membership: Membership, { data }: Entry): void {
-  const change = confChangeInLog(data);
+  const change = decodeConfChangeEntry(data);
   try {
     if (change !== undefined) membership.applyConfChange(change);
   } catch (error) {
@@ -78,7 +82,7 @@ function applyChange(membership: Membership, { data }: Entry): void {
 }
 
 function applyAttributes(membership: Membership, { data }: Entry): void {
-  const command = proposedInLog(data)?.command;
+  const command = decodeCommandEntry(data)?.command;
   if (command?.kind === "memberAttributes") {
     membership.setAttributes(command.memberId, command.name, command.clientUrls);
   }

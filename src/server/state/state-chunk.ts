@@ -13,7 +13,7 @@ import {
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { LeaseRecord } from "../lease/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
-import type { Session } from "./command-dedup.ts";
+import type { AppliedSequences } from "./command-dedup.ts";
 
 /** What a state snapshot says beside leases and records; the first chunk carries it. */
 export interface StateMeta {
@@ -26,11 +26,11 @@ export interface StateMeta {
   /** Ids of members that were removed. */
   readonly removed: readonly bigint[];
   readonly clusterVersion: number;
-  readonly sessions: readonly Session[];
-  /** ClusterMark; "": none. */
-  readonly clusterMark: string;
+  readonly appliedSequences: readonly AppliedSequences[];
+  /** ClusterFingerprint; "": none. */
+  readonly clusterFingerprint: string;
   /** Ids of learners that are to vote once they have caught up. */
-  readonly votersToBe: readonly bigint[];
+  readonly pendingVoters: readonly bigint[];
   /** AuthRecords, encoded; empty: none. */
   readonly auth: ByteString;
 }
@@ -74,9 +74,9 @@ export const decodeStateChunk = decoder((reader: Reader): StateChunk => {
 
 function writeMeta(writer: Writer, meta: StateMeta): void {
   writer.bytes(0x62, meta.auth);
-  writer.packedBigInt64(0x5a, meta.votersToBe.map(toSigned));
-  writer.text(0x52, meta.clusterMark);
-  writer.messages(0x4a, meta.sessions, writeSession);
+  writer.packedBigInt64(0x5a, meta.pendingVoters.map(toSigned));
+  writer.text(0x52, meta.clusterFingerprint);
+  writer.messages(0x4a, meta.appliedSequences, writeAppliedSequences);
   writer.int64(0x40, meta.clusterVersion);
   writer.packedBigInt64(0x3a, meta.removed.map(toSigned));
   writer.messages(0x32, meta.members, writeMember);
@@ -98,9 +98,9 @@ function readMeta(reader: Reader): StateMeta {
     members: [] as Member[],
     removed: [] as bigint[],
     clusterVersion: 0,
-    sessions: [] as Session[],
-    clusterMark: "",
-    votersToBe: [] as bigint[],
+    sessions: [] as AppliedSequences[],
+    clusterFingerprint: "",
+    pendingVoters: [] as bigint[],
     auth: EMPTY,
   };
   while (reader.hasMore) {
@@ -134,16 +134,16 @@ function readMeta(reader: Reader): StateMeta {
         meta.clusterVersion = reader.int64();
         break;
       case 0x4a:
-        meta.sessions.push(reader.message(readSession));
+        meta.sessions.push(reader.message(readAppliedSequences));
         break;
       case 0x52:
-        meta.clusterMark = reader.text();
+        meta.clusterFingerprint = reader.text();
         break;
       case 0x58:
-        meta.votersToBe.push(reader.bigUint64());
+        meta.pendingVoters.push(reader.bigUint64());
         break;
       case 0x5a:
-        reader.packed(meta.votersToBe, readUint64);
+        reader.packed(meta.pendingVoters, readUint64);
         break;
       case 0x62:
         meta.auth = reader.bytes();
@@ -163,24 +163,24 @@ function readUint64(reader: Reader): bigint {
   return reader.bigUint64();
 }
 
-function writeSession(writer: Writer, session: Session): void {
-  writer.packedBigInt64(0x22, session.missing.map(BigInt));
-  writer.int64(0x18, session.last);
-  writer.int64(0x10, session.runId);
-  writer.bigUint64(0x08, session.proposer);
+function writeAppliedSequences(writer: Writer, applied: AppliedSequences): void {
+  writer.packedBigInt64(0x22, applied.missing.map(BigInt));
+  writer.int64(0x18, applied.last);
+  writer.int64(0x10, applied.runId);
+  writer.bigUint64(0x08, applied.proposer);
 }
 
-function readSession(reader: Reader): Session {
-  const session = { proposer: 0n, runId: 0, last: 0, missing: [] as number[] };
+function readAppliedSequences(reader: Reader): AppliedSequences {
+  const applied = { proposer: 0n, runId: 0, last: 0, missing: [] as number[] };
   while (reader.hasMore) {
     const tag = reader.tag();
-    if (tag === 0x08) session.proposer = reader.bigUint64();
-    else if (tag === 0x10) session.runId = reader.int64();
-    else if (tag === 0x18) session.last = reader.int64();
-    else if (tag === 0x22) reader.packed(session.missing, readNumber);
+    if (tag === 0x08) applied.proposer = reader.bigUint64();
+    else if (tag === 0x10) applied.runId = reader.int64();
+    else if (tag === 0x18) applied.last = reader.int64();
+    else if (tag === 0x22) reader.packed(applied.missing, readNumber);
     else reader.skip(tag);
   }
-  return session;
+  return applied;
 }
 
 function readNumber(reader: Reader): number {

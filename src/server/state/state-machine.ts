@@ -31,12 +31,12 @@ import {
   type VersionedRecord,
 } from "../storage/index.ts";
 import { Alarms } from "./alarms.ts";
-import { Access } from "./authorizer.ts";
-import { ClusterMark } from "./cluster-fingerprint.ts";
+import { Authorizer } from "./authorizer.ts";
+import { ClusterFingerprint } from "./cluster-fingerprint.ts";
 import { assertClusterVersionKnown, clusterVersionBaseline } from "./cluster-version.ts";
 import type { Command } from "./command.ts";
 import type { CommandId } from "./command-codec.ts";
-import { type Novelty, Sessions } from "./command-dedup.ts";
+import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import { Membership } from "./membership.ts";
 import { decodeStateChunk, encodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
 
@@ -92,13 +92,13 @@ export interface StateRestore {
   /** After the last chunk, before finish(): may take long. */
   prepare(): MaybePromise<void>;
   /** `place`: where the snapshot stands in the log. Throws AssertionError when no chunk held the meta data. */
-  finish(place?: LogPlace): void;
+  finish(position?: LogPosition): void;
 }
 
 /** An entry of the log. */
-export type LogPlace = Pick<SnapshotMetadata, "index" | "term">;
+export type LogPosition = Pick<SnapshotMetadata, "index" | "term">;
 
-const beforeLog: LogPlace = { index: 0, term: 0 };
+const beforeLog: LogPosition = { index: 0, term: 0 };
 
 /**
  * Everything that the log determines: keys, leases, alarms, members. Commands are applied one after the other, to
@@ -109,41 +109,41 @@ const beforeLog: LogPlace = { index: 0, term: 0 };
 export class StateMachine {
   readonly store: Store;
   readonly lessor: Lessor;
-  readonly access: Access;
+  readonly authorizer: Authorizer;
   readonly alarms = new Alarms();
   readonly membership = new Membership();
-  readonly #sessions = new Sessions();
-  readonly #mark = new ClusterMark();
+  readonly #dedup = new CommandDedup();
+  readonly #fingerprint = new ClusterFingerprint();
   #clusterVersion = clusterVersionBaseline;
   /** The last entry, and the one before it, at which the state stands until a command of many turns has ended. */
-  #place = beforeLog;
-  #placeBefore = beforeLog;
+  #lastEntry = beforeLog;
+  #previousEntry = beforeLog;
   #isTorn = false;
   /** The last command of a session. */
-  #admitted: CommandId | undefined;
-  readonly #noteFailure = (error: unknown): void => {
+  #lastRecordedId: CommandId | undefined;
+  readonly #markTornUnlessRejection = (error: unknown): void => {
     if (!(error instanceof RequestError)) this.#isTorn = true;
   };
 
   constructor(store: Store, lessor: Lessor) {
     this.store = store;
     this.lessor = lessor;
-    this.access = new Access(lessor);
+    this.authorizer = new Authorizer(lessor);
   }
 
   /** Of the last entry that is applied to its end; 0: none. */
   get appliedIndex(): number {
-    return this.#appliedPlace.index;
+    return this.#appliedEntry.index;
   }
 
   /** Where the state stands, and who votes there. */
   get position(): SnapshotMetadata {
-    const { index, term } = this.#appliedPlace;
+    const { index, term } = this.#appliedEntry;
     return { index, term, confState: this.membership.confState() };
   }
 
-  get #appliedPlace(): LogPlace {
-    return this.store.isWriting ? this.#placeBefore : this.#place;
+  get #appliedEntry(): LogPosition {
+    return this.store.isWriting ? this.#previousEntry : this.#lastEntry;
   }
 
   /** A command ended with what is no answer: the state may hold half of it, and must not be kept. */
@@ -157,13 +157,13 @@ export class StateMachine {
   }
 
   /** Tells the cluster from another one with the same ids; "": nothing is known. */
-  get clusterMark(): string {
-    return this.#mark.text;
+  get clusterFingerprint(): string {
+    return this.#fingerprint.text;
   }
 
   /** No command was applied since the cluster began, or was restored. */
-  get isAtBeginning(): boolean {
-    return this.#mark.isDue;
+  get isBeforeFirstCommand(): boolean {
+    return this.#fingerprint.isUnset;
   }
 
   /** Keys and values with their history. */
@@ -191,10 +191,10 @@ export class StateMachine {
   /**
    * What applying the command will touch: to be loaded before, where there is a loader. To be asked when all commands
    * before it have been applied, but for those whose wants are loaded together with these: a put before a revoke
-   * attaches no other key than it wants itself. `isAwaited`: as for apply. Where there are counts among them, isAffordable is
+   * attaches no other key than it wants itself. `isAwaited`: as for apply. Where there are counts among them, isWithinKeyLimit is
    * to be asked as soon as these are loaded: what it says no to needs nothing more.
    */
-  wants(command: Command, isAwaited = true): readonly PrefetchRequest[] {
+  prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
     switch (command.kind) {
       case "put":
         return readSetOfPut(command.request);
@@ -209,39 +209,41 @@ export class StateMachine {
         });
       }
       case "leaseRevoke":
-        return this.takesTurns(command) ? [] : readSetOfKeys(this.lessor.keysOf(command.request.id) ?? []);
+        return this.isAppliedInSlices(command)
+          ? []
+          : readSetOfKeys(this.lessor.keysOf(command.request.id) ?? []);
       default:
         return [];
     }
   }
 
   /** Whether the command that was proposed under this id is to be applied: it may have been, or come too late. */
-  admit(id: CommandId): Novelty {
-    this.#mark.admit(id);
+  recordCommandId(id: CommandId): DedupVerdict {
+    this.#fingerprint.setIfUnset(id);
     // Its session has ended: what comes of it now may have been applied.
     if (this.membership.isRemoved(id.proposer)) return "outdated";
-    this.#admitted = id;
-    return this.#sessions.admit(id.proposer, id.runId, id.sequence);
+    this.#lastRecordedId = id;
+    return this.#dedup.record(id.proposer, id.runId, id.sequence);
   }
 
   /** The newest run of the member of which a command was applied; 0: none. */
-  runOf(proposer: bigint): number {
-    return this.#sessions.runOf(proposer);
+  incarnationOf(proposer: bigint): number {
+    return this.#dedup.incarnationOf(proposer);
   }
 
   /** Returns the highest sequence number of the run that has been applied, or 0. */
-  lastSequenceOf(run: Omit<CommandId, "sequence">): number {
-    return this.#sessions.lastSequenceOf(run);
+  lastSequenceOf(incarnation: Omit<CommandId, "sequence">): number {
+    return this.#dedup.lastSequenceOf(incarnation);
   }
 
   /** The entry at `place` is applied now, in this turn: whatever it changes belongs to it. */
-  enter(place: LogPlace): void {
-    this.#placeBefore = this.#place;
-    this.#place = place;
+  beginEntry(position: LogPosition): void {
+    this.#previousEntry = this.#lastEntry;
+    this.#lastEntry = position;
   }
 
   /** Returns false for a transaction that would read more than `limits.txnKeysMax` keys. */
-  isAffordable(command: Command): boolean {
+  isWithinKeyLimit(command: Command): boolean {
     return command.kind !== "txn" || this.store.isAffordable(command.request);
   }
 
@@ -249,7 +251,7 @@ export class StateMachine {
    * Whether the command is too large to be loaded for at once, and loads what it touches as it goes. It is to be applied
    * alone: what was loaded for others is gone then.
    */
-  takesTurns(command: Command): boolean {
+  isAppliedInSlices(command: Command): boolean {
     if (command.kind !== "leaseRevoke") return false;
     return this.store.loadsKeys(this.lessor.keysOf(command.request.id)?.size ?? 0);
   }
@@ -266,12 +268,12 @@ export class StateMachine {
    */
   apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
     try {
-      this.access.assertCommand(command, caller);
-      const answer = tapError(this.#apply(command, isAwaited, isLoaded), this.#noteFailure);
-      this.access.applied();
-      return answer;
+      this.authorizer.assertCommand(command, caller);
+      const result = tapError(this.#apply(command, isAwaited, isLoaded), this.#markTornUnlessRejection);
+      this.authorizer.applied();
+      return result;
     } catch (error) {
-      this.#noteFailure(error);
+      this.#markTornUnlessRejection(error);
       throw error;
     }
   }
@@ -279,26 +281,26 @@ export class StateMachine {
   #apply(command: Command, isAwaited: boolean, isLoaded: boolean): unknown {
     switch (command.kind) {
       case "put":
-        this.#refuseWhenCorrupt();
-        this.#refuseWhenFull();
+        this.#assertCorruptAlarmOff();
+        this.#assertNoSpaceAlarmOff();
         return this.store.put(command.request);
       case "deleteRange":
-        this.#refuseWhenCorrupt();
+        this.#assertCorruptAlarmOff();
         return this.store.deleteRange(command.request, limits.previousBytesMax);
       case "txn":
-        this.#refuseWhenCorrupt();
+        this.#assertCorruptAlarmOff();
         return this.#txn(command, isAwaited, isLoaded);
       case "compaction":
-        this.#refuseWhenCorrupt();
+        this.#assertCorruptAlarmOff();
         this.store.compact(command.request.revision);
         return { header: this.#header() };
       case "leaseGrant":
-        this.#refuseWhenCorrupt();
-        this.#refuseWhenFull();
+        this.#assertCorruptAlarmOff();
+        this.#assertNoSpaceAlarmOff();
         this.lessor.grant(command.id, command.ttl, command.leaseTimeMs);
         return { header: this.#header(), id: command.id, ttl: command.ttl, error: "" };
       case "leaseRevoke":
-        this.#refuseWhenCorrupt();
+        this.#assertCorruptAlarmOff();
         return this.#revoke(command.request.id);
       case "leaseTick":
         this.lessor.tick(command);
@@ -312,7 +314,7 @@ export class StateMachine {
         this.membership.setAttributes(command.memberId, command.name, command.clientUrls);
         return undefined;
       case "auth":
-        this.access.users.apply(command.change);
+        this.authorizer.users.apply(command.change);
         return { header: this.#header() };
       case "clusterVersion":
         assertClusterVersionKnown(command.version);
@@ -323,7 +325,7 @@ export class StateMachine {
 
   applyConfChange(change: ConfChange): void {
     this.membership.applyConfChange(change);
-    if (change.type === confChangeType.removeNode) this.#sessions.end(change.nodeId);
+    if (change.type === confChangeType.removeNode) this.#dedup.removeMember(change.nodeId);
   }
 
   /** Everything but leases and records. */
@@ -337,15 +339,15 @@ export class StateMachine {
       alarms: this.alarms.list(),
       ...this.membership.state(),
       clusterVersion: this.#clusterVersion,
-      sessions: this.#sessions.list(this.store.isWriting ? this.#admitted : undefined),
-      clusterMark: this.#mark.text,
-      auth: this.access.users.encoded(),
+      appliedSequences: this.#dedup.list(this.store.isWriting ? this.#lastRecordedId : undefined),
+      clusterFingerprint: this.#fingerprint.text,
+      auth: this.authorizer.users.encoded(),
     };
   }
 
   /** Becomes the state of which the store's engine has the records already. Before anything is applied. */
   recover(
-    place: LogPlace,
+    position: LogPosition,
     meta: StateMeta,
     leases: readonly LeaseRecord[],
     attachments: readonly { readonly lease: bigint; readonly key: ByteString }[],
@@ -356,10 +358,10 @@ export class StateMachine {
     this.alarms.restore(meta.alarms);
     this.membership.restore(meta);
     this.#clusterVersion = meta.clusterVersion;
-    this.#sessions.restore(meta.sessions);
-    this.#mark.restore(meta.clusterMark);
-    this.access.users.restore(meta.auth);
-    this.#place = place;
+    this.#dedup.restore(meta.appliedSequences);
+    this.#fingerprint.restore(meta.clusterFingerprint);
+    this.authorizer.users.restore(meta.auth);
+    this.#lastEntry = position;
     this.store.recover(meta);
   }
 
@@ -391,8 +393,8 @@ export class StateMachine {
       isContinued,
       chunks: flatMap(
         pages,
-        (page) => chunks.take(page),
-        () => chunks.rest(),
+        (page) => chunks.add(page),
+        () => chunks.finish(),
       ),
       close,
     };
@@ -421,16 +423,16 @@ export class StateMachine {
         return records.append(chunk.records);
       },
       prepare: () => records?.prepare(),
-      finish: (place = beforeLog) => {
+      finish: (position = beforeLog) => {
         assert(meta !== undefined && records !== undefined, "a state snapshot holds its meta data");
         this.lessor.restore({ leaseTimeMs: meta.leaseTimeMs, leases });
         this.alarms.restore(meta.alarms);
         this.membership.restore(meta);
         this.#clusterVersion = meta.clusterVersion;
-        this.#sessions.restore(meta.sessions);
-        this.#mark.restore(meta.clusterMark);
-        this.access.users.restore(meta.auth);
-        this.#place = place;
+        this.#dedup.restore(meta.appliedSequences);
+        this.#fingerprint.restore(meta.clusterFingerprint);
+        this.authorizer.users.restore(meta.auth);
+        this.#lastEntry = position;
         records.finish();
       },
     };
@@ -447,15 +449,15 @@ export class StateMachine {
   #txn(command: Command & { kind: "txn" }, isAwaited: boolean, isLoaded: boolean): unknown {
     const { request } = command;
     if (this.alarms.isActive(alarmType.noSpace) && txnCost(request) > 0) throw new RequestError("noSpace");
-    if (!this.isAffordable(command)) throw new RequestError("txnKeysTooMany");
+    if (!this.isWithinKeyLimit(command)) throw new RequestError("txnKeysTooMany");
     return this.store.txn(request, isAwaited, isLoaded);
   }
 
-  #refuseWhenFull(): void {
+  #assertNoSpaceAlarmOff(): void {
     if (this.alarms.isActive(alarmType.noSpace)) throw new RequestError("noSpace");
   }
 
-  #refuseWhenCorrupt(): void {
+  #assertCorruptAlarmOff(): void {
     if (this.alarms.isActive(alarmType.corrupt)) throw new RequestError("corrupt");
   }
 
@@ -479,7 +481,7 @@ class ChunkWriter {
   }
 
   /** The chunks that are complete with these records. */
-  *take(records: readonly VersionedRecord[]): Generator<Buffer> {
+  *add(records: readonly VersionedRecord[]): Generator<Buffer> {
     yield* this.#takeHead();
     for (const record of records) {
       this.#records.push(record);
@@ -489,7 +491,7 @@ class ChunkWriter {
   }
 
   /** The chunks that are left when there are no more records. */
-  *rest(): Generator<Buffer> {
+  *finish(): Generator<Buffer> {
     yield* this.#takeHead();
     if (this.#records.length > 0) yield this.#encode();
   }
@@ -499,14 +501,14 @@ class ChunkWriter {
     const { meta, leases } = this.#head;
     this.#head = undefined;
     yield encodeStateChunk({ meta, leases: [], records: [] });
-    let gathered: LeaseRecord[] = [];
+    let batch: LeaseRecord[] = [];
     for (const lease of leases) {
-      gathered.push(lease);
-      if (gathered.length < LEASES_PER_CHUNK) continue;
-      yield encodeStateChunk({ meta: undefined, leases: gathered, records: [] });
-      gathered = [];
+      batch.push(lease);
+      if (batch.length < LEASES_PER_CHUNK) continue;
+      yield encodeStateChunk({ meta: undefined, leases: batch, records: [] });
+      batch = [];
     }
-    if (gathered.length > 0) yield encodeStateChunk({ meta: undefined, leases: gathered, records: [] });
+    if (batch.length > 0) yield encodeStateChunk({ meta: undefined, leases: batch, records: [] });
   }
 
   #encode(): Buffer {

@@ -3,7 +3,7 @@
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
-import { type PeerHandler, unknownPast } from "../../../src/server/node/index.ts";
+import { type PeerHandler, unknownIdentityInfo } from "../../../src/server/node/index.ts";
 import {
   createPeerNetwork,
   type PeerObserver,
@@ -45,7 +45,7 @@ class Receiver implements PeerHandler {
   snapshotSent(): void {
     this.onSnapshotSent();
   }
-  async answer(_from: bigint, _method: string, body: Uint8Array): Promise<Uint8Array> {
+  async handleCall(_from: bigint, _method: string, body: Uint8Array): Promise<Uint8Array> {
     return body;
   }
   mustStop(): void {}
@@ -65,7 +65,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
     versionKnown: 1,
     status: () => ({
       ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-      ...{ past: unknownPast, isHealthy: true, hasLeaderContact: true },
+      ...{ past: unknownIdentityInfo, isHealthy: true, hasLeaderContact: true },
     }),
     observer,
   });

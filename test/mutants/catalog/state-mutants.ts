@@ -69,15 +69,15 @@ export const stateMutants: readonly Mutant[] = [
     number: 410,
     rule: "the state stands at an entry only when all that it changes is there",
     file: "state-machine.ts",
-    from: "return this.store.isWriting ? this.#placeBefore : this.#place;",
+    from: "return this.store.isWriting ? this.#previousEntry : this.#place;",
     to: "return this.#place;",
   },
   {
     number: 411,
     rule: "what was applied of a member's commands outlives a snapshot",
     file: "state-machine.ts",
-    from: "        this.#sessions.restore(meta.sessions);\n        this.#mark.restore(",
-    to: "        this.#mark.restore(",
+    from: "        this.#sessions.restore(meta.sessions);\n        this.#fingerprint.restore(",
+    to: "        this.#fingerprint.restore(",
   },
   {
     number: 412,

@@ -1,5 +1,9 @@
 import type { Member } from "../../../src/codec/index.ts";
-import { type PeerHandler, type PeerPast, unknownPast } from "../../../src/server/node/peer-network.ts";
+import {
+  type IdentityInfo,
+  type PeerHandler,
+  unknownIdentityInfo,
+} from "../../../src/server/node/peer-network.ts";
 import type { Admission } from "../../../src/server/peer/admission/admission.ts";
 import { type Message, messageType } from "../../../src/server/raft/index.ts";
 import type { FaultCounts } from "../fault-counts.ts";
@@ -39,7 +43,7 @@ export interface Voice {
   readonly url: string;
   readonly clusterId: bigint;
   readonly members: () => readonly Member[];
-  readonly past: () => PeerPast;
+  readonly past: () => IdentityInfo;
   readonly hasLeaderContact: () => boolean;
 }
 
@@ -48,7 +52,7 @@ export const namelessVoice: Voice = {
   url: "",
   clusterId: 1n,
   members: () => [],
-  past: () => unknownPast,
+  past: () => unknownIdentityInfo,
   hasLeaderContact: () => false,
 };
 

@@ -203,7 +203,7 @@ export class SimNetwork {
           const { clusterId, members, past } = target.voice;
           const answer = {
             ...{ clusterId, memberId: target.id, members: members() },
-            ...{ clusterMark: past().clusterMark },
+            ...{ clusterFingerprint: past().clusterFingerprint },
           };
           process.post(latencyMs, `members of ${url}`, () => {
             timer.cancel();
@@ -352,7 +352,7 @@ export class SimNetwork {
         const target = this.endpoint(to);
         if (target === undefined || this.link(from.id, to).isBlocked) return;
         target.process.run(() => {
-          target.handler.answer(from.id, method, body).then(
+          target.handler.handleCall(from.id, method, body).then(
             (answer) => answered(target, () => resolve(answer)),
             (error: Error) => answered(target, () => reject(error)),
           );

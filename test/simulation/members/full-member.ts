@@ -11,20 +11,20 @@ import type { InitialMembers } from "../../../src/server/config/sections/members
 import { Lessor } from "../../../src/server/lease/index.ts";
 import { Store } from "../../../src/server/mvcc/index.ts";
 import {
+  ClusterVersionMonitor,
   CorruptionCheck,
   DurableState,
+  type IdentityInfo,
   MemberNode,
-  type PeerPast,
-  unknownPast,
-  VersionKeeper,
+  unknownIdentityInfo,
 } from "../../../src/server/node/index.ts";
 import type { ClusterMembers } from "../../../src/server/peer/index.ts";
 import type { SnapshotMetadata } from "../../../src/server/raft/index.ts";
 import {
   type Command,
   clusterVersionKnown,
-  type LogPlace,
-  pastInLog,
+  type LogPosition,
+  recoverMembership,
   StateMachine,
   type StateRestore,
 } from "../../../src/server/state/index.ts";
@@ -111,7 +111,7 @@ export class WorldMember {
         readonly client: ClientSide;
         readonly state: StateMachine;
         readonly storage: MemberStorage;
-        readonly versions: VersionKeeper;
+        readonly versions: ClusterVersionMonitor;
         readonly comparison: CorruptionCheck;
       }
     | undefined;
@@ -201,7 +201,7 @@ export class WorldMember {
     const isEmpty = found.snapshot === undefined && found.entries.length === 0;
     if (isEmpty) begin ??= await decide();
     const self = seams.self?.(flags.self) ?? flags.self;
-    const logged = pastInLog(state, opened.entries, opened.hardState.commit);
+    const logged = recoverMembership(state, opened.entries, opened.hardState.commit);
     await refuseWrongDirectory(DATA_DIR, self, identity, logged, seams.ask?.(this.#ask) ?? this.#ask);
     this.#options.onOpened(identity);
     const { invariants, golden, tripwire } = this.#observers;
@@ -229,7 +229,8 @@ export class WorldMember {
     const observedLog = new ObservedLog(opened.wal, id, this.#observers);
     const log2 = seams.log?.(observedLog) ?? observedLog;
     const { versionKnown, network } = this.#options;
-    const past = (): PeerPast => (node === undefined ? unknownPast : (seams.past?.(node.past) ?? node.past));
+    const past = (): IdentityInfo =>
+      node === undefined ? unknownIdentityInfo : (seams.past?.(node.identityInfo) ?? node.identityInfo);
     const plainNetwork = network.connect(
       identity.memberId,
       process,
@@ -280,10 +281,10 @@ export class WorldMember {
       slowApplyMs: 1_000,
       onFatal: this.#options.onFatal,
     });
-    const versions = new VersionKeeper(node, {
+    const versions = new ClusterVersionMonitor(node, {
       clock,
       log,
-      markData: (version) => storage.markVersion(version),
+      recordVersion: (version) => storage.markVersion(version),
     });
     const differ = (text: string, fields?: LogFields): void =>
       tripwire.fail("members that are compared hold the same", `${text} ${JSON.stringify(fields)}`);
@@ -527,14 +528,14 @@ class ObservedState extends StateMachine {
     while (this.#next <= index) this.#applied(0);
   }
 
-  override enter(place: LogPlace): void {
+  override beginEntry(place: LogPosition): void {
     this.reached(place.index - 1);
-    super.enter(place);
+    super.beginEntry(place);
   }
 
   /** Every member gives the whole answer, also where nobody waits for it: they are compared. */
-  override wants(command: Command): readonly PrefetchRequest[] {
-    return super.wants(command);
+  override prefetchRequests(command: Command): readonly PrefetchRequest[] {
+    return super.prefetchRequests(command);
   }
 
   override apply(command: Command, _isAwaited?: boolean, isLoaded?: boolean): unknown {

@@ -46,13 +46,13 @@ export class LogMember {
       state,
       clock: new SimClock(),
       log: silentLogger,
-      run,
+      incarnation: run,
       slowMs: 1_000,
       observer: undefined,
       sink: {
         matches: () => true,
-        proposed: () => undefined,
-        forwarded: () => undefined,
+        cachedCommand: () => undefined,
+        takeForwardedCommand: () => undefined,
         resolve: (sequence, answer) => this.#answers.push([sequence, answer]),
         reject: (sequence, error) => this.#answers.push([sequence, error.message]),
         confChange: none,
@@ -89,11 +89,11 @@ export class LogMember {
   }
 
   async apply(entries: readonly Entry[]): Promise<void> {
-    await this.#applier.apply(entries);
+    await this.#applier.applyEntries(entries);
   }
 
   beginRun(run: Run): void {
-    this.#applier.beginRun(run);
+    this.#applier.beginIncarnation(run);
   }
 
   /** The process has ended: nothing is applied any more. */

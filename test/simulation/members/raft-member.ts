@@ -224,7 +224,7 @@ export class CoreMember implements PeerHandler {
     this.pump();
   }
 
-  answer(): Promise<Uint8Array> {
+  handleCall(): Promise<Uint8Array> {
     return Promise.reject(new Error("nobody asks here"));
   }
 

@@ -327,7 +327,7 @@ export class ScriptedCluster {
             return;
           }
           this.clock.after(timeoutMs, () => reject(new RequestError("timeout")));
-          this.member(to).take(() => handler.answer(from.id, method, body).then(resolve, reject));
+          this.member(to).take(() => handler.handleCall(from.id, method, body).then(resolve, reject));
         }),
       connectedSinceMs: (to) => {
         const peer = this.members.find((each) => each.id === to && each.run > 0);
@@ -373,7 +373,11 @@ export class ScriptedCluster {
       status: () => {
         const { node } = member;
         return {
-          ...{ members: () => node.members(), isRemoved: (peer) => node.isRemoved(peer), past: node.past },
+          ...{
+            members: () => node.members(),
+            isRemoved: (peer) => node.isRemoved(peer),
+            past: node.identityInfo,
+          },
           ...{
             clusterVersion: node.clusterVersion,
             isHealthy: true,

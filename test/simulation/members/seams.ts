@@ -2,7 +2,7 @@ import type { Fs } from "../../../src/lib/fs/fs.ts";
 import type { InitialMember } from "../../../src/server/config/sections/members.ts";
 import type { Lessor } from "../../../src/server/lease/index.ts";
 import type { CommitListener } from "../../../src/server/mvcc/index.ts";
-import type { NodeOptions, PeerNetwork, PeerPast, ServerNode } from "../../../src/server/node/index.ts";
+import type { IdentityInfo, NodeOptions, PeerNetwork, ServerNode } from "../../../src/server/node/index.ts";
 import type { AskMembers } from "../../../src/server/peer/index.ts";
 import type { StateMachine } from "../../../src/server/state/index.ts";
 
@@ -37,7 +37,7 @@ export interface Seams {
   readonly log?: (log: MemberLog) => MemberLog;
   readonly recovered?: (recovered: NodeOptions["recovered"]) => NodeOptions["recovered"];
   readonly network?: (network: PeerNetwork, memberId: bigint) => PeerNetwork;
-  readonly past?: (past: PeerPast) => PeerPast;
+  readonly past?: (past: IdentityInfo) => IdentityInfo;
   /** As whom the flags name this member, when they are held against its directory. */
   readonly self?: (self: InitialMember) => InitialMember;
   /** Asks where another process runs as the same member. */

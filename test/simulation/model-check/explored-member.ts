@@ -1,6 +1,6 @@
 import type { Clock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { Consensus, type LogWriter } from "../../../src/server/node/raft-loop.ts";
+import { type LogWriter, RaftLoop } from "../../../src/server/node/raft-loop.ts";
 import {
   type ConfState,
   confChangeOf,
@@ -73,7 +73,7 @@ export class ExploredMember {
   readonly id: bigint;
   readonly disk: SmallDisk;
   readonly raw: WatchedRaw;
-  readonly #consensus: Consensus;
+  readonly #consensus: RaftLoop;
   readonly #invariants: RaftInvariants;
   readonly #send: (messages: readonly Message[]) => void;
   readonly #nextTurn: () => Turn;
@@ -133,7 +133,7 @@ export class ExploredMember {
     this.#consensus.wake();
   }
 
-  #createConsensus(stable: MemoryLog): Consensus {
+  #createConsensus(stable: MemoryLog): RaftLoop {
     const never = (): never => {
       throw new Error("the consensus loop has no timers");
     };
@@ -144,7 +144,7 @@ export class ExploredMember {
       every: never,
       defer: (fn) => this.#deferred.push(fn),
     };
-    return new Consensus({
+    return new RaftLoop({
       raw: this.raw,
       stable,
       clock,
@@ -158,7 +158,7 @@ export class ExploredMember {
         apply: (entries) => this.#begin(entries),
         confirmed: () => {},
         leaderChanged: () => {},
-        beforeTurn: () => {},
+        beforeCycle: () => {},
         send: (messages) => this.#tell(messages),
         sendSnapshot: (message) => this.#tell([message]),
         install: (metadata) => this.#install(metadata),

@@ -38,7 +38,7 @@ describe("a voter that is added to a single one", () => {
     added.catch(() => {});
     await cluster.until(() => first.state.membership.get(4n) !== undefined);
     assert.deepEqual(first.state.position.confState.voters, [1n]);
-    assert.deepEqual(first.state.membership.votersToBe, [4n]);
+    assert.deepEqual(first.state.membership.pendingVoters, [4n]);
     await cluster.settle(put(first, "a"));
   });
 });

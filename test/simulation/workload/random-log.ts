@@ -106,7 +106,7 @@ export class RandomLog {
       peerUrls: [`http://${random.below(MEMBERS)}:1`],
       isPromotion: type === confChangeType.addNode && random.chance(0.5),
       learnersMax: 1,
-      isVoterToBe: type === confChangeType.addLearnerNode && random.chance(0.3),
+      isPendingVoter: type === confChangeType.addLearnerNode && random.chance(0.3),
     });
     return encodeConfChange({ type, nodeId: BigInt(random.between(2, MEMBERS)), context });
   }

@@ -48,7 +48,7 @@ export class Credentials {
     { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser }: AuthenticationSettings,
     clock: Clock,
   ): Credentials {
-    const { users } = node.access;
+    const { users } = node.authorizer;
     const tokens = jwt === undefined ? new SimpleTokens(users, clock, tokenTtlMs) : new JwtTokens(jwt, clock);
     const passwords = new Passwords(bcryptCost);
     return new Credentials({ node, tokens, passwords, passwordLengthMin, isCertificateUser });
@@ -72,7 +72,7 @@ export class Credentials {
 
   #identify(call: Pick<CallContext, "metadata" | "commonName">): MaybePromise<Caller | undefined> {
     const { node, tokens, isCertificateUser } = this.#options;
-    if (!node.access.users.isEnabled) return undefined;
+    if (!node.authorizer.users.isEnabled) return undefined;
     const token = tokenOf(call.metadata);
     if (token === undefined) {
       const name = isCertificateUser ? call.commonName : undefined;
@@ -88,7 +88,7 @@ export class Credentials {
     const caller = await tokens.verify(token);
     if (caller !== undefined && this.#isCurrent(caller)) return caller;
     await node.readBarrier();
-    if (!node.access.users.isEnabled) return undefined;
+    if (!node.authorizer.users.isEnabled) return undefined;
     const later = caller ?? (await tokens.verify(token));
     if (later === undefined || !this.#isCurrent(later)) throw new RequestError("authTokenInvalid");
     return later;
@@ -96,7 +96,7 @@ export class Credentials {
 
   /** Whether the user is there, with the password that the token was given for. */
   #isCurrent({ user, checkedAt }: Caller): boolean {
-    const since = this.#options.node.access.users.user(user)?.since;
+    const since = this.#options.node.authorizer.users.user(user)?.since;
     return since !== undefined && since <= checkedAt;
   }
 
@@ -109,7 +109,7 @@ export class Credentials {
     check: (caller: Caller | undefined) => void,
     next: (caller: Caller | undefined) => MaybePromise<T>,
   ): MaybePromise<T> {
-    if (!this.#options.node.access.users.isEnabled) return next(undefined);
+    if (!this.#options.node.authorizer.users.isEnabled) return next(undefined);
     return andThen(this.callerOf(call), (caller) => {
       try {
         check(caller);
@@ -139,7 +139,7 @@ export class Credentials {
   async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
     const { node, tokens, passwords } = this.#options;
     await node.readBarrier();
-    const { users } = node.access;
+    const { users } = node.authorizer;
     for (;;) {
       if (!users.isEnabled) throw new RequestError("authNotEnabled");
       // Those that came with a backup of etcd have none.

@@ -78,15 +78,15 @@ function guarded({ path, access }: RpcRow, handler: MethodHandler, operations: O
   if (access === "anyone" || access === "request") return handler;
   const { node, credentials } = operations;
   const check = (caller: Caller | undefined): void => {
-    if (access === "root") node.access.assertRoot(caller);
-    else node.access.assertKnown(caller);
+    if (access === "root") node.authorizer.assertRoot(caller);
+    else node.authorizer.assertKnown(caller);
   };
   switch (handler.kind) {
     case "unary":
       return {
         kind: "unary",
         handle: (request, call) => {
-          if (!node.access.users.isEnabled) return handler.handle(request, call);
+          if (!node.authorizer.users.isEnabled) return handler.handle(request, call);
           return Promise.resolve(credentials.admit(call, check, () => undefined)).then(
             async () => await await handler.handle(request, call),
           );
@@ -96,7 +96,7 @@ function guarded({ path, access }: RpcRow, handler: MethodHandler, operations: O
       return {
         kind: "serverStream",
         handle: (request, stream) => {
-          if (!node.access.users.isEnabled) {
+          if (!node.authorizer.users.isEnabled) {
             handler.handle(request, stream);
             return;
           }

@@ -41,8 +41,8 @@ export function createAuthService(context: ServiceContext): Record<string, Metho
 }
 
 function questions({ node, guard, credentials }: ServiceContext): Record<string, UnaryHandler> {
-  const { access } = node;
-  const { users } = access;
+  const { authorizer } = node;
+  const { users } = authorizer;
   const header = () => headerAt(node.kv.currentRevision, node);
   const answered =
     (answer: (request: Buffer, caller: Caller | undefined, call: CallContext) => Buffer): UnaryHandler =>
@@ -69,7 +69,7 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
     },
     UserGet: answered((bytes, caller, call) => {
       const { name } = recorded(nameRequest.decode(bytes), call);
-      if (name !== caller?.user) access.assertRoot(caller);
+      if (name !== caller?.user) authorizer.assertRoot(caller);
       const user = users.user(name);
       if (user === undefined) throw new RequestError("userNotFound");
       return rolesResponse.encode({ header: header(), roles: [...user.roles] });
@@ -78,7 +78,7 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
     RoleGet: answered((bytes, caller, call) => {
       const { role: name } = recorded(roleRequest.decode(bytes), call);
       const isOwn = users.user(caller?.user ?? "")?.roles.includes(name) === true;
-      if (!isOwn) access.assertRoot(caller);
+      if (!isOwn) authorizer.assertRoot(caller);
       const role = users.role(name);
       if (role === undefined) throw new RequestError("roleNotFound");
       const perm = name === ROOT ? [rootPermission] : [...role.permissions];

@@ -108,10 +108,10 @@ async function readFacts(bolt: BoltReader): Promise<EtcdFacts> {
       alarms: await alarmsIn(bolt),
       members,
       removed: (await pairsIn(bolt, bucketName.membersRemoved)).map(([key]) => idOf(textOf(key))),
-      votersToBe: [],
+      pendingVoters: [],
       clusterVersion: await clusterVersionIn(bolt),
-      sessions: [],
-      clusterMark: "",
+      appliedSequences: [],
+      clusterFingerprint: "",
       auth: authRecordsOf({
         auth: await pairsIn(bolt, bucketName.auth),
         authRoles: await pairsIn(bolt, bucketName.authRoles),

@@ -4,7 +4,12 @@ import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { createDigest, digestBytes } from "../../../lib/hash/sha256.ts";
 import type { LeaseView } from "../../lease/index.ts";
 import { encodedBytesMax, encodeRecord, FIRST_REVISION } from "../../mvcc/index.ts";
-import { type BackupNote, clusterVersionText, type StateMeta, type StateView } from "../../state/index.ts";
+import {
+  type BackupMetadata,
+  clusterVersionText,
+  type StateMeta,
+  type StateView,
+} from "../../state/index.ts";
 import { contentBytesOf, type SnapshotHeader, type VersionedRecord } from "../../storage/index.ts";
 import { type BoltBucket, type BoltEntry, type BoltFile, bytesEntry, encodeBolt } from "../bolt/index.ts";
 import { authBuckets } from "./auth.ts";
@@ -38,7 +43,7 @@ const leaseKeyBytes = 8;
 export interface BackupContent {
   readonly header: SnapshotHeader;
   readonly state: StateView;
-  readonly note: BackupNote;
+  readonly note: BackupMetadata;
 }
 
 /**
@@ -98,7 +103,7 @@ async function* withDigest(
 function metaPairs(
   { clusterId, memberId, metadata }: SnapshotHeader,
   meta: StateMeta,
-  note: BackupNote,
+  note: BackupMetadata,
 ): Pair[] {
   const { index, term, confState } = metadata;
   const { currentRevision: revision, compactRevision, finishedCompactRevision, leaseTimeMs } = meta;

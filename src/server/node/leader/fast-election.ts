@@ -4,13 +4,13 @@ import { type RawNode, role } from "../../raft/index.ts";
 /** Rounds in which every voter has its turn, before the election time-out alone decides. */
 const ROUNDS_MAX = 3;
 
-export interface LeaderLossOptions {
+export interface FastElectionOptions {
   readonly memberId: bigint;
   readonly raw: RawNode;
   readonly clock: Clock;
   readonly wake: () => void;
   /** Between the turns of two voters: a heartbeat, within which an election is over. */
-  readonly turnMs: number;
+  readonly slotMs: number;
 }
 
 /**
@@ -19,28 +19,28 @@ export interface LeaderLossOptions {
  * member that still hears the leader refuses its pre-vote (Raft thesis 9.6), and the next heartbeat of a leader that
  * lives after all is followed again.
  */
-export class LeaderLoss {
-  readonly #options: LeaderLossOptions;
+export class FastElection {
+  readonly #options: FastElectionOptions;
   #timer: Timer | undefined;
   #roundsLeft = 0;
 
-  constructor(options: LeaderLossOptions) {
+  constructor(options: FastElectionOptions) {
     this.#options = options;
   }
 
   /** Nothing happens unless `peer` is the leader that this member follows. */
-  gone(peer: bigint): void {
-    const { raw, clock, wake, memberId, turnMs } = this.#options;
+  onPeerGone(peer: bigint): void {
+    const { raw, clock, wake, memberId, slotMs } = this.#options;
     if (raw.leader !== peer || peer === memberId) return;
     raw.forgetLeader();
     wake();
     const { voters, votersOutgoing } = raw.confState;
     const others = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== peer).sort(byId);
-    const turn = others.indexOf(memberId);
-    if (turn < 0) return;
+    const slot = others.indexOf(memberId);
+    if (slot < 0) return;
     this.stop();
     this.#roundsLeft = ROUNDS_MAX;
-    this.#timer = clock.after(turn * turnMs, () => this.#stand(others.length * turnMs));
+    this.#timer = clock.after(slot * slotMs, () => this.#campaign(others.length * slotMs));
   }
 
   stop(): void {
@@ -48,7 +48,7 @@ export class LeaderLoss {
     this.#timer = undefined;
   }
 
-  #stand(roundMs: number): void {
+  #campaign(roundMs: number): void {
     const { raw, clock, wake } = this.#options;
     this.#timer = undefined;
     if (raw.leader !== 0n) return;
@@ -56,7 +56,7 @@ export class LeaderLoss {
     if (raw.role === role.follower || raw.role === role.preCandidate) raw.campaign();
     wake();
     this.#roundsLeft--;
-    if (this.#roundsLeft > 0) this.#timer = clock.after(roundMs, () => this.#stand(roundMs));
+    if (this.#roundsLeft > 0) this.#timer = clock.after(roundMs, () => this.#campaign(roundMs));
   }
 }
 

@@ -3,7 +3,7 @@ import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import type { RawNode } from "../../raft/index.ts";
 import type { ClientCall } from "../types.ts";
 
-export interface LeaderOnlyOptions {
+export interface LeaderForwardingOptions {
   readonly raw: Pick<RawNode, "isLeader" | "leader">;
   readonly clock: Clock;
   /** How long the work is tried, and the pause before the next try. */
@@ -14,12 +14,12 @@ export interface LeaderOnlyOptions {
 }
 
 /** What only the leader can do. */
-export class LeaderOnly {
-  readonly #options: LeaderOnlyOptions;
+export class LeaderForwarding {
+  readonly #options: LeaderForwardingOptions;
   /** What is asked of a leader and may be asked of the next, by what gives up to wait for it. */
-  readonly #asked = new Map<() => void, bigint>();
+  readonly #inFlight = new Map<() => void, bigint>();
 
-  constructor(options: LeaderOnlyOptions) {
+  constructor(options: LeaderForwardingOptions) {
     this.#options = options;
   }
 
@@ -27,9 +27,9 @@ export class LeaderOnly {
    * Done here when this member leads, else `there`; again while leadership changes. Rejects with stopped, with timeout,
    * and with what the work rejects with. No attempt begins once `call` is abandoned.
    */
-  async done<T>(
-    here: () => Promise<T>,
-    there: (leader: bigint) => Promise<T>,
+  async run<T>(
+    local: () => Promise<T>,
+    remote: (leader: bigint) => Promise<T>,
     call?: ClientCall,
   ): Promise<T> {
     const { raw, clock, timeoutMs, retryMs, isEnded } = this.#options;
@@ -38,10 +38,10 @@ export class LeaderOnly {
       if (isEnded()) throw new RequestError("stopped");
       if (call?.isAbandoned) throw new RequestError("timeout");
       try {
-        if (raw.isLeader) return await here();
-        if (raw.leader !== 0n) return await there(raw.leader);
+        if (raw.isLeader) return await local();
+        if (raw.leader !== 0n) return await remote(raw.leader);
       } catch (error) {
-        if (!(error instanceof RequestError) || !isWithoutLeader(error.code)) throw error;
+        if (!(error instanceof RequestError) || !isLeadershipError(error.code)) throw error;
       }
       if (clock.nowMs() >= endMs) throw new RequestError("timeout");
       await new Promise<void>((resolve) => clock.after(retryMs, resolve));
@@ -49,13 +49,13 @@ export class LeaderOnly {
   }
 
   /** As done(), for what may be done twice: a leader that stands still is not waited for once it is deposed. */
-  doneAgain<T>(here: () => Promise<T>, there: (leader: bigint) => Promise<T>): Promise<T> {
-    return this.done(here, (leader) => {
+  runIdempotent<T>(local: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
+    return this.run(local, (leader) => {
       return new Promise<T>((resolve, reject) => {
-        const giveUp = (): void => reject(new RequestError("leaderChanged"));
-        this.#asked.set(giveUp, leader);
-        there(leader)
-          .finally(() => this.#asked.delete(giveUp))
+        const abort = (): void => reject(new RequestError("leaderChanged"));
+        this.#inFlight.set(abort, leader);
+        remote(leader)
+          .finally(() => this.#inFlight.delete(abort))
           .then(resolve, reject);
       });
     });
@@ -64,32 +64,36 @@ export class LeaderOnly {
   /** To be called when another member leads, or none. */
   leaderChanged(): void {
     const { leader } = this.#options.raw;
-    for (const [giveUp, asked] of this.#asked) if (asked !== leader) giveUp();
+    for (const [abort, target] of this.#inFlight) if (target !== leader) abort();
   }
 
   /** As done(), for what must not be done twice. Rejects with timeoutLeaderFailed where the leader that was asked has stopped over it. */
-  doneOnce<T>(here: () => Promise<T>, there: (leader: bigint) => Promise<T>, call?: ClientCall): Promise<T> {
-    const thereOnce = async (leader: bigint): Promise<T> => {
+  runAtMostOnce<T>(
+    local: () => Promise<T>,
+    remote: (leader: bigint) => Promise<T>,
+    call?: ClientCall,
+  ): Promise<T> {
+    const remoteOnce = async (leader: bigint): Promise<T> => {
       try {
-        return await there(leader);
+        return await remote(leader);
       } catch (error) {
         // The next leader may have it in its log.
-        const isUnsure = error instanceof RequestError && error.code === "stopped";
-        throw isUnsure ? new RequestError("timeoutLeaderFailed") : error;
+        const isOutcomeUnknown = error instanceof RequestError && error.code === "stopped";
+        throw isOutcomeUnknown ? new RequestError("timeoutLeaderFailed") : error;
       }
     };
-    return this.done(here, thereOnce, call);
+    return this.run(local, remoteOnce, call);
   }
 
   /** Done here, for another member that asks. Rejects with notLeader where this one does not lead. */
-  async here<T>(work: () => Promise<T>): Promise<T> {
+  async local<T>(work: () => Promise<T>): Promise<T> {
     if (!this.#options.raw.isLeader) throw new RequestError("notLeader");
     return await work();
   }
 }
 
 /** The error says that somebody else leads, or nobody: another try may find who. */
-function isWithoutLeader(code: ErrorName): boolean {
+function isLeadershipError(code: ErrorName): boolean {
   return (
     code === "notLeader" ||
     code === "notPrimaryLessor" ||

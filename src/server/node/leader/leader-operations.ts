@@ -5,22 +5,22 @@ import type { Log } from "../../../lib/logger.ts";
 import { minTtlSeconds } from "../../lease/index.ts";
 import type { ConfChangeType, RawNode } from "../../raft/index.ts";
 import {
-  decodeAskedChange,
+  decodeForwardedChange,
   encodeProposedChange,
   type MemberChange,
   type StateMachine,
 } from "../../state/index.ts";
-import { VotersToBe } from "../membership/learner-auto-promotion.ts";
+import { LearnerAutoPromotion } from "../membership/learner-auto-promotion.ts";
 import { MemberChanges, type MemberChangesOptions } from "../membership/member-changes.ts";
 import type { PeerNetwork } from "../peer-network.ts";
 import type { Proposer } from "../proposals/proposer.ts";
 import type { ClientCall, MemberAdded, ServerNode } from "../types.ts";
-import { LeaderOnly } from "./leader-forwarding.ts";
+import { LeaderForwarding } from "./leader-forwarding.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
-import { LeaseKeeper } from "./lease-manager.ts";
-import { type LeaderWork, RemoteLeader } from "./peer-rpc.ts";
+import { LeaseManager } from "./lease-manager.ts";
+import { type LeaderRpcHandlers, RemoteLeader } from "./peer-rpc.ts";
 
-export interface LeadershipOptions {
+export interface LeaderOperationsOptions {
   readonly memberId: bigint;
   readonly raw: RawNode;
   readonly state: StateMachine;
@@ -45,21 +45,21 @@ export interface LeadershipOptions {
 }
 
 /** What only a leader can do, done here while this member leads, else asked of the one that does: leases, members, handing over. */
-export class Leadership {
-  readonly leases: LeaseKeeper;
-  readonly #options: LeadershipOptions;
+export class LeaderOperations {
+  readonly leases: LeaseManager;
+  readonly #options: LeaderOperationsOptions;
   readonly #changes: MemberChanges;
-  readonly #votersToBe: VotersToBe;
+  readonly #autoPromotion: LearnerAutoPromotion;
   readonly #transfer: LeaderTransfer;
-  readonly #only: LeaderOnly;
+  readonly #forwarding: LeaderForwarding;
   readonly #remote: RemoteLeader;
 
-  constructor(options: LeadershipOptions) {
+  constructor(options: LeaderOperationsOptions) {
     const { memberId, raw, state, network, clock, log, timeoutMs, heartbeatMs, wake, isEnded } = options;
     const { membership } = state;
     const connectedSinceMs = (member: bigint): number | undefined => network.connectedSinceMs(member);
     this.#options = options;
-    this.leases = newLeaseKeeper(options);
+    this.leases = newLeaseManager(options);
     this.#changes = new MemberChanges({
       ...{ memberId, membership, newMemberId: options.newMemberId },
       ...options.reconfiguration,
@@ -68,16 +68,16 @@ export class Leadership {
         return sinceMs === undefined ? undefined : clock.nowMs() - sinceMs;
       },
       raftStatus: () => raw.status(),
-      propose: (type, id, change, call) => this.#askForChange(type, id, change, call),
+      propose: (type, id, change, call) => this.#requestChange(type, id, change, call),
     });
-    this.#votersToBe = new VotersToBe({
+    this.#autoPromotion = new LearnerAutoPromotion({
       ...{ raw, membership, log },
       isConnected: (member) => connectedSinceMs(member) !== undefined,
       promote: (member) => this.#changes.promote(member),
     });
     const pollMs = Math.max(1, Math.floor(heartbeatMs / 10));
     this.#transfer = new LeaderTransfer({ memberId, raw, membership, clock, wake, connectedSinceMs, pollMs });
-    this.#only = new LeaderOnly({ raw, clock, timeoutMs, retryMs: heartbeatMs, isEnded });
+    this.#forwarding = new LeaderForwarding({ raw, clock, timeoutMs, retryMs: heartbeatMs, isEnded });
     this.#remote = new RemoteLeader(network, timeoutMs);
   }
 
@@ -87,21 +87,21 @@ export class Leadership {
 
   /** To be called when another member leads, or none. */
   leaderChanged(): void {
-    this.#only.leaderChanged();
+    this.#forwarding.leaderChanged();
   }
 
   /** Each heartbeat: a learner that is to vote may have caught up. */
-  look(): void {
-    this.#votersToBe.look();
+  tick(): void {
+    this.#autoPromotion.promoteCaughtUp();
   }
 
   /** To the connected voter that has the most of the log; nothing to do without one. Rejects as LeaderTransfer.to. */
-  handOver(timeoutMs: number): Promise<void> {
-    return this.#transfer.away(timeoutMs);
+  transferAway(timeoutMs: number): Promise<void> {
+    return this.#transfer.transferAway(timeoutMs);
   }
 
   moveTo(target: bigint): Promise<void> {
-    return this.#transfer.to(target, this.#options.timeoutMs);
+    return this.#transfer.transferTo(target, this.#options.timeoutMs);
   }
 
   add(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
@@ -115,8 +115,8 @@ export class Leadership {
   async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
     this.#changes.assertRemovable(id);
     if (id === this.#options.raw.leader) {
-      await this.#only.done(
-        () => this.#transfer.away(this.#options.timeoutMs),
+      await this.#forwarding.run(
+        () => this.#transfer.transferAway(this.#options.timeoutMs),
         (leader) => this.#remote.leaderResign(leader),
         call,
       );
@@ -129,7 +129,7 @@ export class Leadership {
   }
 
   promote(id: bigint, call?: ClientCall): Promise<Member[]> {
-    return this.#only.doneOnce(
+    return this.#forwarding.runAtMostOnce(
       () => this.#changes.promote(id, call),
       (leader) => this.#remote.memberPromote(leader, id),
       call,
@@ -137,60 +137,66 @@ export class Leadership {
   }
 
   renewLease(id: bigint): Promise<number> {
-    return this.#only.doneAgain(
+    return this.#forwarding.runIdempotent(
       () => this.leases.renew(id),
       (leader) => this.#remote.leaseRenew(leader, id),
     );
   }
 
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse> {
-    return this.#only.doneAgain(
+    return this.#forwarding.runIdempotent(
       () => this.leases.timeToLive(id, keys),
       (leader) => this.#remote.leaseTimeToLive(leader, id, keys),
     );
   }
 
   /** What other members ask for, who take this one for the leader. */
-  get work(): LeaderWork {
-    const only = this.#only;
+  get work(): LeaderRpcHandlers {
+    const forwarding = this.#forwarding;
     return {
-      leaseRenew: (id) => only.here(() => this.leases.renew(id)),
-      leaseTimeToLive: (id, keys) => only.here(() => this.leases.timeToLive(id, keys)),
-      memberPromote: (id) => only.here(() => this.#changes.promote(id)),
+      leaseRenew: (id) => forwarding.local(() => this.leases.renew(id)),
+      leaseTimeToLive: (id, keys) => forwarding.local(() => this.leases.timeToLive(id, keys)),
+      memberPromote: (id) => forwarding.local(() => this.#changes.promote(id)),
       memberChange: (change) =>
-        only.here(() => this.#proposeChange(change.type, change.nodeId, decodeAskedChange(change))),
-      leaderResign: () => only.here(() => this.#transfer.away(this.#options.timeoutMs)),
+        forwarding.local(() =>
+          this.#proposeChange(change.type, change.nodeId, decodeForwardedChange(change)),
+        ),
+      leaderResign: () => forwarding.local(() => this.#transfer.transferAway(this.#options.timeoutMs)),
     };
   }
 
   /** The leader alone knows whether another change is under way. */
-  async #askForChange(
+  async #requestChange(
     type: ConfChangeType,
     nodeId: bigint,
     change: Omit<MemberChange, "id">,
     call: ClientCall | undefined,
   ): Promise<Member[]> {
-    const here = (): Promise<Member[]> => this.#proposeChange(type, nodeId, change);
+    const local = (): Promise<Member[]> => this.#proposeChange(type, nodeId, change);
     const context = encodeProposedChange(change);
-    return await this.#only.doneOnce(
-      here,
+    return await this.#forwarding.runAtMostOnce(
+      local,
       (leader) => this.#remote.memberChange(leader, { type, nodeId, context }),
       call,
     );
   }
 
-  #proposeChange(wanted: ConfChangeType, nodeId: bigint, as: Omit<MemberChange, "id">): Promise<Member[]> {
-    // A new leader does not know the current membership yet. LeaderOnly retries on this error.
+  #proposeChange(
+    requestedType: ConfChangeType,
+    nodeId: bigint,
+    requested: Omit<MemberChange, "id">,
+  ): Promise<Member[]> {
+    // A new leader does not know the current membership yet. LeaderForwarding retries on this error.
     if (this.#options.raw.isApplyingEarlierTerms) return Promise.reject(new RequestError("leaderChanged"));
-    const { type, change } = this.#changes.asProposed(wanted, nodeId, as);
+    const { type, change } = this.#changes.prepareOnLeader(requestedType, nodeId, requested);
     return this.#options.proposer.proposeChange(type, nodeId, change);
   }
 }
 
-function newLeaseKeeper(options: LeadershipOptions): LeaseKeeper {
+function newLeaseManager(options: LeaderOperationsOptions): LeaseManager {
   const { memberId, raw, state, clock, log, timeoutMs, requestSizeBytesMax } = options;
   const { propose, proposeAsLeader, readBarrier, beforeRenewal, electionTicks, heartbeatMs } = options;
-  return new LeaseKeeper({
+  return new LeaseManager({
     ...{ lessor: state.lessor, clock, log, memberId, timeoutMs, requestSizeBytesMax },
     ...{ propose, proposeAsLeader, readBarrier, beforeRenewal },
     isLeaderOf: (term) => raw.isLeader && raw.term === term,

@@ -36,7 +36,7 @@ export class LeaderTransfer {
    * Resolves when `target` leads. Rejects with notLeader, badLeaderTransferee, and with leaderTransferTimeout as soon as it is
    * given up or another leads.
    */
-  async to(target: bigint, timeoutMs: number): Promise<void> {
+  async transferTo(target: bigint, timeoutMs: number): Promise<void> {
     if (!this.#raw.isLeader) throw new RequestError("notLeader");
     if (this.#membership.get(target)?.isLearner !== false) throw new RequestError("badLeaderTransferee");
     if (target === this.#memberId) return;
@@ -44,20 +44,20 @@ export class LeaderTransfer {
     this.#wake();
     const endMs = this.#clock.nowMs() + timeoutMs;
     while (this.#raw.leader !== target) {
-      if (this.#clock.nowMs() >= endMs || this.#isOver(target))
+      if (this.#clock.nowMs() >= endMs || this.#hasFailed(target))
         throw new RequestError("leaderTransferTimeout");
       await new Promise<void>((resolve) => this.#clock.after(this.#pollMs, resolve));
     }
   }
 
   /** Raft gives it up after an election timeout; a third member may have won the election. */
-  #isOver(target: bigint): boolean {
+  #hasFailed(target: bigint): boolean {
     const { leader, isLeader } = this.#raw;
     return isLeader ? this.#raw.status().leadTransferee !== target : leader !== NONE;
   }
 
   /** Before this member goes: to the connected voter that has the most of the log. Nothing to do without one. */
-  async away(timeoutMs: number): Promise<void> {
+  async transferAway(timeoutMs: number): Promise<void> {
     if (!this.#raw.isLeader) return;
     const candidates = this.#raw
       .status()
@@ -69,7 +69,7 @@ export class LeaderTransfer {
     const best = candidates[0];
     if (best === undefined) return;
     try {
-      await this.to(best.id, timeoutMs);
+      await this.transferTo(best.id, timeoutMs);
     } catch (error) {
       // Whoever leads now, it is another.
       if (this.#raw.isLeader || this.#raw.leader === NONE) throw error;

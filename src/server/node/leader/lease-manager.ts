@@ -13,7 +13,7 @@ const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
 /** With these a tick surely is not in the log; with the last it may be, in a run that is over, and is not applied (Proposer.beginRun). */
-const REFUSALS: ReadonlySet<ErrorName> = new Set([
+const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
   "noLeader",
   "notLeader",
@@ -26,29 +26,29 @@ const ID_COUNT_MASK = (1n << 48n) - 1n;
 const LEASE_IN_COMMAND_BYTES = 25;
 
 /** Leases that a new leader takes over at once: a millisecond or two. */
-const TAKEN_OVER_PER_TURN = 2_000;
+const TAKEOVER_BATCH_SIZE = 2_000;
 
 /** Renewals that wait for one leaseFloat. */
-interface Floats {
+interface FloatBatch {
   readonly ids: Set<bigint>;
   readonly done: Deferred<void>;
 }
 
 /** What is under way between a promotion and the end of that leadership: what comes of it later concerns nobody. */
-interface Reign {
+interface LeadershipEpoch {
   revokesInFlight: number;
   /** Expired, and not being revoked yet. */
   readonly due: bigint[];
   isTicking: boolean;
 }
 
-const newReign = (): Reign => ({ revokesInFlight: 0, due: [], isTicking: false });
+const newEpoch = (): LeadershipEpoch => ({ revokesInFlight: 0, due: [], isTicking: false });
 
 /**
  * The leader's hand on the leases: it turns due deadlines into leaseRevoke commands, keeps the replicated lease
  * clock moving, and answers grants and renewals (lease/DESIGN.md). On other members it does nothing.
  */
-export class LeaseKeeper {
+export class LeaseManager {
   readonly #lessor: Lessor;
   readonly #clock: Clock;
   readonly #log: Log;
@@ -66,10 +66,10 @@ export class LeaseKeeper {
   #timers: Timer[] = [];
   /** Of the last promotion. */
   #term = 0;
-  #reign = newReign();
+  #epoch = newEpoch();
   #idCount: bigint;
   /** Renewals that need their lease to float first; one command takes what gathered in a turn, as far as it has room. */
-  #floats: Floats | undefined;
+  #floatBatch: FloatBatch | undefined;
   /** Those commands that wait for their answer. */
   readonly #floating = new Set<Deferred<void>>();
   /** Renewals that came too late and wait for the revoke. */
@@ -127,9 +127,9 @@ export class LeaseKeeper {
   promote(term: number): void {
     if (this.#lessor.isPrimary && this.#term === term) return;
     this.#term = term;
-    this.#reign = newReign();
+    this.#epoch = newEpoch();
     this.#lessor.promote(this.#clock.nowMs());
-    this.#takeOver(this.#reign);
+    this.#takeOver(this.#epoch);
     this.stop();
     this.#timers = [
       this.#clock.every(EXPIRY_SCAN_MS, () => this.#revokeDue()),
@@ -140,7 +140,7 @@ export class LeaseKeeper {
   /** Whoever waits for what this member alone can do is sent to the next leader. */
   demote(): void {
     this.stop();
-    this.#reign = newReign();
+    this.#epoch = newEpoch();
     this.#lessor.demote();
     const waiting = [...this.#floating, ...this.#expiring.values()];
     this.#floating.clear();
@@ -205,7 +205,7 @@ export class LeaseKeeper {
           await this.#float(id);
           break;
         case "expiring":
-          await this.#revoked(id);
+          await this.#waitForRevoke(id);
           return 0;
       }
     }
@@ -257,7 +257,7 @@ export class LeaseKeeper {
   }
 
   /** A leaseRevoke was applied. */
-  applied(id: bigint): void {
+  revokeApplied(id: bigint): void {
     const waiting = this.#expiring.get(id);
     if (waiting === undefined) return;
     this.#expiring.delete(id);
@@ -276,9 +276,9 @@ export class LeaseKeeper {
   }
 
   /** A bite in each turn: there may be a million. */
-  #takeOver(reign: Reign): void {
-    if (reign !== this.#reign || !this.#lessor.takeOver(TAKEN_OVER_PER_TURN)) return;
-    this.#clock.defer(() => this.#takeOver(reign));
+  #takeOver(epoch: LeadershipEpoch): void {
+    if (epoch !== this.#epoch || !this.#lessor.takeOver(TAKEOVER_BATCH_SIZE)) return;
+    this.#clock.defer(() => this.#takeOver(epoch));
   }
 
   /** Positive and never one that is in use. The count starts at the time, so a later run goes on above this one. */
@@ -291,11 +291,11 @@ export class LeaseKeeper {
   }
 
   #float(id: bigint): Promise<void> {
-    if (this.#floats === undefined || this.#floats.ids.size >= this.#leasesPerCommandMax) {
-      const batch: Floats = { ids: new Set(), done: createDeferred() };
-      this.#floats = batch;
+    if (this.#floatBatch === undefined || this.#floatBatch.ids.size >= this.#leasesPerCommandMax) {
+      const batch: FloatBatch = { ids: new Set(), done: createDeferred() };
+      this.#floatBatch = batch;
       this.#clock.defer(() => {
-        if (this.#floats === batch) this.#floats = undefined;
+        if (this.#floatBatch === batch) this.#floatBatch = undefined;
         this.#floating.add(batch.done);
         this.#proposeAsLeader({ kind: "leaseFloat", ids: [...batch.ids] })
           .then(
@@ -305,11 +305,11 @@ export class LeaseKeeper {
           .finally(() => this.#floating.delete(batch.done));
       });
     }
-    this.#floats.ids.add(id);
-    return this.#floats.done.promise;
+    this.#floatBatch.ids.add(id);
+    return this.#floatBatch.done.promise;
   }
 
-  #revoked(id: bigint): Promise<void> {
+  #waitForRevoke(id: bigint): Promise<void> {
     let waiting = this.#expiring.get(id);
     if (waiting === undefined) {
       const created = createDeferred<void>();
@@ -326,70 +326,71 @@ export class LeaseKeeper {
 
   #revokeDue(): void {
     if (!this.#lessor.isPrimary) return;
-    const { due } = this.#reign;
-    const room = limits.leaseRevokesPerScanMax - due.length;
-    if (room > 0) due.push(...this.#lessor.dueForRevoke(this.#clock.nowMs(), room));
-    this.#revokeNext(this.#reign);
+    const { due } = this.#epoch;
+    const capacity = limits.leaseRevokesPerScanMax - due.length;
+    if (capacity > 0) due.push(...this.#lessor.dueForRevoke(this.#clock.nowMs(), capacity));
+    this.#revokeNext(this.#epoch);
   }
 
-  #revokeNext(reign: Reign): void {
-    while (reign === this.#reign && reign.revokesInFlight < REVOKES_IN_FLIGHT_MAX && reign.due.length > 0) {
-      const id = reign.due.shift()!;
+  #revokeNext(epoch: LeadershipEpoch): void {
+    while (epoch === this.#epoch && epoch.revokesInFlight < REVOKES_IN_FLIGHT_MAX && epoch.due.length > 0) {
+      const id = epoch.due.shift()!;
       // Its client may have revoked it meanwhile, and granted another one under the same id.
       if (!this.#lessor.isExpiring(id)) continue;
-      reign.revokesInFlight++;
+      epoch.revokesInFlight++;
       this.#proposeAsLeader({ kind: "leaseRevoke", request: { id } }, memberItself)
         .then(
           () => {
             this.expiredTotal++;
           },
-          (error: Error) => this.#revokeFailed(id, error, reign),
+          (error: Error) => this.#revokeFailed(id, error, epoch),
         )
         .finally(() => {
-          reign.revokesInFlight--;
-          this.#revokeNext(reign);
+          epoch.revokesInFlight--;
+          this.#revokeNext(epoch);
         });
     }
   }
 
-  #revokeFailed(id: bigint, error: Error, reign: Reign): void {
+  #revokeFailed(id: bigint, error: Error, epoch: LeadershipEpoch): void {
     // Somebody else revoked it first: gone is gone. Or another leader sees to it.
     if (error instanceof RequestError && error.code === "leaseNotFound") return;
-    if (reign !== this.#reign) return;
+    if (epoch !== this.#epoch) return;
     this.#log.warn("revoking an expired lease failed, it will be tried again", {
       lease: id.toString(16),
       error: error.message,
     });
-    this.#giveBackLater(id, reign, this.#loggedIndex());
+    this.#retryRevokeLater(id, epoch, this.#loggedIndex());
   }
 
   /**
    * After a time-out the revoke may still be applied. Until the log is applied that may hold it, up to `loggedIndex`, a second
    * one could come behind a grant of another lease under the same id, and end that.
    */
-  #giveBackLater(id: bigint, reign: Reign, loggedIndex: number): void {
+  #retryRevokeLater(id: bigint, epoch: LeadershipEpoch, loggedIndex: number): void {
     this.#clock.after(this.#timeoutMs, () => {
-      if (reign !== this.#reign) return;
-      if (this.#appliedIndex() < loggedIndex) this.#giveBackLater(id, reign, loggedIndex);
+      if (epoch !== this.#epoch) return;
+      if (this.#appliedIndex() < loggedIndex) this.#retryRevokeLater(id, epoch, loggedIndex);
       else this.#lessor.revokeFailed(id);
     });
   }
 
   #tick(): void {
-    const reign = this.#reign;
-    if (!this.#lessor.isPrimary || reign.isTicking) return;
+    const epoch = this.#epoch;
+    if (!this.#lessor.isPrimary || epoch.isTicking) return;
     const tick = this.#lessor.nextTick(this.#clock.nowMs(), this.#leasesPerCommandMax);
     if (tick === undefined) return;
-    reign.isTicking = true;
+    epoch.isTicking = true;
     this.#proposeAsLeader({ kind: "leaseTick", ...tick })
       .catch((error: Error) => {
         // Only a refusal says that the tick is never applied; after a time-out it may still be.
-        if (reign !== this.#reign) return;
-        if (error instanceof RequestError && REFUSALS.has(error.code)) this.#lessor.tickFailed(tick);
+        if (epoch !== this.#epoch) return;
+        if (error instanceof RequestError && DEFINITE_REJECTIONS.has(error.code))
+          this.#lessor.tickFailed(tick);
         else this.#log.warn("lease clock tick failed", { error: error.message });
       })
       .finally(() => {
-        reign.isTicking = false;
+        epoch.isTicking = false;
       });
   }
 }

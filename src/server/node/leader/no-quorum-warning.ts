@@ -3,9 +3,9 @@ import type { Clock } from "../../../lib/clock.ts";
 import type { Log } from "../../../lib/logger.ts";
 
 /** Elections and restarts of others are over by then. */
-const NOTICE_MS = 10_000;
+const WARNING_INTERVAL_MS = 10_000;
 
-export interface QuorumNoticeOptions {
+export interface NoQuorumWarningOptions {
   readonly memberId: bigint;
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: Log;
@@ -18,22 +18,22 @@ export interface QuorumNoticeOptions {
  * Tells in the log, every ten seconds, that the member waits for a majority, for whom, and what can be done when they do not
  * come back: whoever looks after it finds a server that runs and answers nobody.
  */
-export class QuorumNotice {
-  readonly #options: QuorumNoticeOptions;
+export class NoQuorumWarning {
+  readonly #options: NoQuorumWarningOptions;
   /** Since the last leader, or the last notice. */
   #sinceMs: number;
 
-  constructor(options: QuorumNoticeOptions) {
+  constructor(options: NoQuorumWarningOptions) {
     this.#options = options;
     this.#sinceMs = options.clock.nowMs();
   }
 
   /** To be called often. */
-  look(): void {
+  tick(): void {
     const { clock, log, members, hasLeader, isConnected, memberId } = this.#options;
     const nowMs = clock.nowMs();
     if (hasLeader()) this.#sinceMs = nowMs;
-    if (nowMs - this.#sinceMs < NOTICE_MS) return;
+    if (nowMs - this.#sinceMs < WARNING_INTERVAL_MS) return;
     this.#sinceMs = nowMs;
     const voters = members().filter(({ isLearner }) => !isLearner);
     const missing = voters.filter(({ id }) => id !== memberId && !isConnected(id));

@@ -22,7 +22,7 @@ import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/
 import type { PeerNetwork } from "../peer-network.ts";
 
 /** What only the leader can answer, and other members ask it for. */
-export interface LeaderWork {
+export interface LeaderRpcHandlers {
   leaseRenew(id: bigint): Promise<number>;
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
   memberPromote(id: bigint): Promise<Member[]>;
@@ -33,7 +33,7 @@ export interface LeaderWork {
 }
 
 /** What other members ask of this one. */
-export interface PeerWork extends LeaderWork {
+export interface PeerRpcHandlers extends LeaderRpcHandlers {
   /** HashKV, once what was committed when it was asked for is applied here. */
   hashKv(revision: number): Promise<ContentHash>;
 }
@@ -98,34 +98,38 @@ export async function hashOf(
 }
 
 /** Answers what another member asks of this one. Throws DecodeError for what nobody asks. */
-export async function answerCall(work: PeerWork, method: string, body: Uint8Array): Promise<Uint8Array> {
+export async function handlePeerCall(
+  handlers: PeerRpcHandlers,
+  method: string,
+  body: Uint8Array,
+): Promise<Uint8Array> {
   switch (method) {
     case methods.leaseRenew: {
       const { id } = decodeLeaseKeepAliveRequest(body);
-      return encodeLeaseKeepAliveResponse({ header: undefined, id, ttl: await work.leaseRenew(id) });
+      return encodeLeaseKeepAliveResponse({ header: undefined, id, ttl: await handlers.leaseRenew(id) });
     }
     case methods.leaseTimeToLive: {
       const { id, keys } = decodeLeaseTimeToLiveRequest(body);
-      return encodeLeaseTimeToLiveResponse(await work.leaseTimeToLive(id, keys));
+      return encodeLeaseTimeToLiveResponse(await handlers.leaseTimeToLive(id, keys));
     }
     case methods.memberPromote: {
       const { id } = decodeLeaseKeepAliveRequest(body);
       return encodeMembersResponse({
         header: undefined,
-        members: await work.memberPromote(BigInt.asUintN(64, id)),
+        members: await handlers.memberPromote(BigInt.asUintN(64, id)),
       });
     }
     case methods.memberChange:
       return encodeMembersResponse({
         header: undefined,
-        members: await work.memberChange(decodeConfChange(body)),
+        members: await handlers.memberChange(decodeConfChange(body)),
       });
     case methods.leaderResign:
-      await work.leaderResign();
+      await handlers.leaderResign();
       return new Uint8Array(0);
     case methods.hashKv: {
       const { revision } = decodeHashKvRequest(body);
-      return encodeHashKvResponse({ header: undefined, ...(await work.hashKv(revision)) });
+      return encodeHashKvResponse({ header: undefined, ...(await handlers.hashKv(revision)) });
     }
     default:
       throw new DecodeError(`members do not ask each other for ${method}`);

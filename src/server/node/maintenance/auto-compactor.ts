@@ -15,7 +15,7 @@ const COMPACTIONS_PER_RETENTION = 5;
 /** As etcd; earlier when so many revisions are kept beyond the retention, where a fifth of it is less. */
 const REVISION_COMPACT_MS = 300_000;
 const REVISIONS_BEYOND_MIN = 10_000;
-const REVISION_LOOK_MS = 1_000;
+const REVISION_POLL_MS = 1_000;
 
 type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
   readonly kv: { readonly currentRevision: number; readonly compactRevision: number };
@@ -49,7 +49,7 @@ export class AutoCompactor {
   start(): void {
     const policy = this.#policy;
     if (policy.kind === "revision") {
-      this.#timer = this.#clock.every(REVISION_LOOK_MS, () => this.#look(policy.retentionRevisions));
+      this.#timer = this.#clock.every(REVISION_POLL_MS, () => this.#compactIfDue(policy.retentionRevisions));
       return;
     }
     const everyMs = Math.min(policy.retentionMs, HOUR_MS) / COMPACTIONS_PER_RETENTION;
@@ -70,7 +70,7 @@ export class AutoCompactor {
     this.#compact(this.#samples[0]!);
   }
 
-  #look(retentionRevisions: number): void {
+  #compactIfDue(retentionRevisions: number): void {
     const { currentRevision, compactRevision } = this.#node.kv;
     const revision = currentRevision - retentionRevisions;
     const beyondMax = Math.max(retentionRevisions / COMPACTIONS_PER_RETENTION, REVISIONS_BEYOND_MIN);

@@ -46,8 +46,8 @@ export class CorruptionCheck {
 
   /** Each of the two in milliseconds; 0: not at all. */
   start({ contentMs, compactionMs }: { readonly contentMs: number; readonly compactionMs: number }): void {
-    const every = (ms: number, look: () => Promise<void>): void => {
-      if (ms > 0) this.#timers.push(this.#clock.every(ms, () => void this.#alone(look)));
+    const every = (ms: number, check: () => Promise<void>): void => {
+      if (ms > 0) this.#timers.push(this.#clock.every(ms, () => void this.#runExclusively(check)));
     };
     every(contentMs, () => this.compareContent());
     every(compactionMs, () => this.compareCompaction());
@@ -58,12 +58,12 @@ export class CorruptionCheck {
     this.#timers = [];
   }
 
-  async #alone(look: () => Promise<void>): Promise<void> {
+  async #runExclusively(check: () => Promise<void>): Promise<void> {
     const { leaderId, memberId } = this.#node;
     if (this.#isComparing || leaderId !== memberId) return;
     this.#isComparing = true;
     try {
-      await look();
+      await check();
     } catch (error) {
       // No quorum, or a compaction that went further meanwhile: the next time will do.
       this.#log.warn("members could not be compared", { error });
@@ -88,14 +88,14 @@ export class CorruptionCheck {
   }
 
   /** For a member that is about to serve, whoever leads: throws StorageFailure when it holds something else than most. */
-  async refuseOwnDifference(): Promise<void> {
+  async assertMatchesPeers(): Promise<void> {
     const { memberId, kv } = this.#node;
-    const { revision, compared, memberCount } = await this.#untilAnswered(async () => {
+    const { revision, compared, memberCount } = await this.#retryUntilDone(async () => {
       await this.#node.readBarrier();
       const { currentRevision } = kv;
       return { revision: currentRevision, ...(await this.#hashes(currentRevision, START_HASH_MS_MAX)) };
     });
-    const differing = unlikeMost(compared, memberCount);
+    const differing = findOutliers(compared, memberCount);
     if (!differing.includes(memberId) && !differing.includes(0n)) return;
     throw new StorageFailure(
       `this member holds other data than the others at revision ${revision}`,
@@ -104,7 +104,7 @@ export class CorruptionCheck {
   }
 
   /** Leaders change, and a compaction may come first: neither keeps a member from serving. */
-  async #untilAnswered<T>(work: () => Promise<T>): Promise<T> {
+  async #retryUntilDone<T>(work: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         return await work();
@@ -118,7 +118,7 @@ export class CorruptionCheck {
   /** Whether all members could be compared, or some were found to differ. */
   async #compare(revision: number): Promise<boolean> {
     const { compared, memberCount } = await this.#hashes(revision, HASH_MS_MAX);
-    const differing = unlikeMost(compared, memberCount);
+    const differing = findOutliers(compared, memberCount);
     for (const member of differing) await this.#raise(member, revision, compared);
     return differing.length > 0 || compared.length === memberCount;
   }
@@ -132,12 +132,12 @@ export class CorruptionCheck {
     const compactRevision = kv.compactRevision;
     const own = await kv.hashKv(revision);
     const others = this.#node.members().filter(({ id }) => id !== memberId);
-    const answers = await Promise.all(others.map(({ id }) => this.#hashOf(id, own, timeoutMs)));
+    const responses = await Promise.all(others.map(({ id }) => this.#hashOf(id, own, timeoutMs)));
     // Whatever compaction another member has applied by now is applied here then.
     await this.#node.readBarrier();
     const isOvertaken = kv.compactRevision !== compactRevision && kv.compactRevision >= own.hashRevision;
-    const alike = isOvertaken ? [] : answers.flatMap((answer) => answer ?? []);
-    const compared = [{ member: memberId, hash: own.hash }, ...alike];
+    const comparable = isOvertaken ? [] : responses.flatMap((response) => response ?? []);
+    const compared = [{ member: memberId, hash: own.hash }, ...comparable];
     return { compared, memberCount: others.length + 1 };
   }
 
@@ -162,8 +162,9 @@ export class CorruptionCheck {
     const isGone = memberId !== 0n && !this.#node.members().some(({ id }) => id === memberId);
     if (isRaised || isGone) return;
     const hashes = Object.fromEntries(compared.map(({ member, hash }) => [member.toString(16), hash]));
-    const who = memberId === 0n ? "the members hold different data" : "a member holds other data than most";
-    this.#log.error(`${who}: writes stop (docs/operations/troubleshooting.md)`, {
+    const problem =
+      memberId === 0n ? "the members hold different data" : "a member holds other data than most";
+    this.#log.error(`${problem}: writes stop (docs/operations/troubleshooting.md)`, {
       ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
       ...{ revision, hashes },
     });
@@ -175,11 +176,11 @@ export class CorruptionCheck {
 }
 
 /** Who holds something else than most of `memberCount` members; 0n where no most of them are alike. */
-function unlikeMost(compared: readonly Compared[], memberCount: number): bigint[] {
+function findOutliers(compared: readonly Compared[], memberCount: number): bigint[] {
   const byHash = new Map<number, bigint[]>();
   for (const { member, hash } of compared) byHash.set(hash, [...(byHash.get(hash) ?? []), member]);
   if (byHash.size === 1) return [];
-  const most = [...byHash.values()].find((members) => members.length > memberCount / 2);
-  if (most === undefined) return [0n];
-  return compared.flatMap(({ member }) => (most.includes(member) ? [] : member));
+  const majority = [...byHash.values()].find((members) => members.length > memberCount / 2);
+  if (majority === undefined) return [0n];
+  return compared.flatMap(({ member }) => (majority.includes(member) ? [] : member));
 }

@@ -9,24 +9,24 @@ const CHECK_MS = 1_000;
  * An alarm that goes at once is seen by nobody, and who disarms it himself finds none: it stands for so many looks with room
  * before it goes.
  */
-const LOOKS_WITH_ROOM = 5;
+const CHECKS_BEFORE_CLEAR = 5;
 /** An alarm may be on its way for as long as an election takes, and more: so many looks go by before it is no longer expected. */
-const LOOKS_FOR_ALARM = 60;
+const CHECKS_AWAITING_ALARM = 60;
 /** Shares of the quota: from where on the operator is warned, and below which the alarm goes by itself. */
 const WARNED_SHARE = 0.8;
 const CLEARED_SHARE = 0.9;
 
-type KeptNode = Pick<
+type MonitoredNode = Pick<
   ServerNode,
   | "memberId"
   | "leaderId"
   | "quotaBytes"
   | "usedBytes"
   | "quotaUsedRatio"
-  | "quotaRefusals"
+  | "quotaRejections"
   | "alarms"
   | "propose"
-> & { onQuotaRefused: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
+> & { onQuotaRejected: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
 /** What is remembered over a restart: whether the quota counted as full. */
 export interface QuotaMemory {
@@ -39,8 +39,8 @@ export interface QuotaMemory {
  * that it raised once there is room again, be it that the member was started anew with a larger quota. The leader does so for members
  * that were removed. An alarm that was raised by hand, with room left, stays: somebody wants it.
  */
-export class QuotaKeeper {
-  readonly #node: KeptNode;
+export class QuotaMonitor {
+  readonly #node: MonitoredNode;
   readonly #clock: Clock;
   readonly #log: Log;
   /** Flag --quota-auto-clear. */
@@ -49,17 +49,17 @@ export class QuotaKeeper {
   #timer: Timer | undefined;
   #wasFull: boolean;
   /** Of the node's. What was full between two looks may be empty again at the second. */
-  #refusalsSeen = 0;
+  #rejectionsSeen = 0;
   /** One after the other, at an alarm that could go. */
-  #looksWithRoom = 0;
+  #checksBelowThreshold = 0;
   /** The same, while an alarm is expected. */
-  #looksForAlarm = 0;
+  #checksAwaitingAlarm = 0;
   #isWarned = false;
   #isProposing = false;
   #isRaising = false;
 
   constructor(
-    node: KeptNode,
+    node: MonitoredNode,
     options: {
       readonly clock: Clock;
       readonly log: Log;
@@ -77,7 +77,7 @@ export class QuotaKeeper {
 
   start(): void {
     // Not with the next look: the process may be killed before, and the alarm is raised now.
-    this.#node.onQuotaRefused = () => this.#remember(true);
+    this.#node.onQuotaRejected = () => this.#persistFull(true);
     this.#node.onGrown = () => {
       if (this.#node.quotaUsedRatio >= 1) void this.#raise();
     };
@@ -99,17 +99,18 @@ export class QuotaKeeper {
       });
     }
     this.#isWarned = share >= WARNED_SHARE;
-    const { quotaRefusals } = this.#node;
-    const isRefusing = quotaRefusals > this.#refusalsSeen;
-    if (share >= CLEARED_SHARE || isRefusing) this.#remember(true);
-    this.#refusalsSeen = quotaRefusals;
+    const { quotaRejections } = this.#node;
+    const isRejecting = quotaRejections > this.#rejectionsSeen;
+    if (share >= CLEARED_SHARE || isRejecting) this.#persistFull(true);
+    this.#rejectionsSeen = quotaRejections;
     if (this.#isClearing) this.#clearOfRemoved();
     const isRaised = this.#fullMembers().includes(memberId);
-    const mayGo = share < CLEARED_SHARE && this.#wasFull && this.#isClearing;
-    this.#looksWithRoom = mayGo && isRaised ? this.#looksWithRoom + 1 : 0;
-    this.#looksForAlarm = mayGo && !isRaised && !isRefusing ? this.#looksForAlarm + 1 : 0;
-    if (this.#looksWithRoom >= LOOKS_WITH_ROOM) void this.#clear(memberId, { usedPercent: percentOf(share) });
-    else if (this.#looksForAlarm >= LOOKS_FOR_ALARM) this.#remember(false);
+    const mayClear = share < CLEARED_SHARE && this.#wasFull && this.#isClearing;
+    this.#checksBelowThreshold = mayClear && isRaised ? this.#checksBelowThreshold + 1 : 0;
+    this.#checksAwaitingAlarm = mayClear && !isRaised && !isRejecting ? this.#checksAwaitingAlarm + 1 : 0;
+    if (this.#checksBelowThreshold >= CHECKS_BEFORE_CLEAR)
+      void this.#clear(memberId, { usedPercent: percentOf(share) });
+    else if (this.#checksAwaitingAlarm >= CHECKS_AWAITING_ALARM) this.#persistFull(false);
   }
 
   /**
@@ -120,7 +121,7 @@ export class QuotaKeeper {
     const { memberId, quotaBytes, usedBytes } = this.#node;
     if (this.#isRaising || this.#fullMembers().length > 0) return;
     this.#isRaising = true;
-    this.#remember(true);
+    this.#persistFull(true);
     const request = { action: alarmAction.activate, memberId, alarm: alarmType.noSpace };
     try {
       await this.#node.propose({ kind: "alarm", request }, memberItself);
@@ -148,14 +149,14 @@ export class QuotaKeeper {
     if (removed !== undefined) void this.#clear(removed, { removedMember: removed.toString(16) });
   }
 
-  #remember(isFull: boolean): void {
+  #persistFull(isFull: boolean): void {
     if (this.#wasFull === isFull) return;
     this.#wasFull = isFull;
     this.#memory.set(isFull);
   }
 
   /** Tries again with the next look when it fails. */
-  async #clear(memberId: bigint, why: LogFields): Promise<void> {
+  async #clear(memberId: bigint, logFields: LogFields): Promise<void> {
     if (this.#isProposing) return;
     this.#isProposing = true;
     const request = { action: alarmAction.deactivate, memberId, alarm: alarmType.noSpace };
@@ -163,8 +164,8 @@ export class QuotaKeeper {
       await this.#node.propose({ kind: "alarm", request }, memberItself);
       // One that came meanwhile has raised it again.
       const isOwn = memberId === this.#node.memberId;
-      if (isOwn && this.#node.quotaRefusals === this.#refusalsSeen) this.#remember(false);
-      this.#log.info("there is room in the storage quota again: took back the NOSPACE alarm", why);
+      if (isOwn && this.#node.quotaRejections === this.#rejectionsSeen) this.#persistFull(false);
+      this.#log.info("there is room in the storage quota again: took back the NOSPACE alarm", logFields);
     } catch (error) {
       this.#log.warn("could not take back the NOSPACE alarm, it will be tried again", { error });
     } finally {

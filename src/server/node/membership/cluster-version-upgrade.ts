@@ -1,7 +1,7 @@
 import type { RawNode } from "../../raft/index.ts";
 import { clusterVersionKnown, hasStarted, type StateMachine } from "../../state/index.ts";
 
-export interface VersionAgreementOptions {
+export interface ClusterVersionUpgradeOptions {
   readonly memberId: bigint;
   readonly raw: Pick<RawNode, "isLeader" | "hasPendingConfChange">;
   readonly state: Pick<StateMachine, "clusterVersion" | "membership">;
@@ -17,11 +17,11 @@ export interface VersionAgreementOptions {
  * A disconnected member blocks the change unless it has never started. A new cluster therefore reaches the current version
  * as soon as it has a leader, even if one of its initial members is missing.
  */
-export class VersionAgreement {
-  readonly #options: VersionAgreementOptions;
+export class ClusterVersionUpgrade {
+  readonly #options: ClusterVersionUpgradeOptions;
   #isProposing = false;
 
-  constructor(options: VersionAgreementOptions) {
+  constructor(options: ClusterVersionUpgradeOptions) {
     this.#options = options;
   }
 
@@ -29,21 +29,21 @@ export class VersionAgreement {
    * Looks and proposes in one step. The log has no change of the members then that was not counted here, so whoever is
    * added later is added behind the version, and the door keeps out an older build (peer/door.ts).
    */
-  look(): void {
+  proposeIfSupported(): void {
     const { raw, state, propose } = this.#options;
     if (state.clusterVersion >= clusterVersionKnown || this.#isProposing) return;
     if (!raw.isLeader || raw.hasPendingConfChange) return;
-    const version = this.#knownToAll();
+    const version = this.#supportedByAll();
     if (version <= state.clusterVersion) return;
     this.#isProposing = true;
-    const ended = (): void => {
+    const settled = (): void => {
       this.#isProposing = false;
     };
     // One that fails is tried again with the next look, by whoever leads then.
-    propose(version).then(ended, ended);
+    propose(version).then(settled, settled);
   }
 
-  #knownToAll(): number {
+  #supportedByAll(): number {
     const { memberId, state, versionKnown } = this.#options;
     const others = state.membership.list().filter(({ id }) => id !== memberId);
     const versions = others.map(

@@ -18,19 +18,19 @@ export function stopError(
 ): UsageError {
   switch (reason.kind) {
     case "removed":
-      return removedFromCluster();
+      return removedError();
     case "dataLost":
-      return startedBefore(member);
+      return dataLostError(member);
     case "superseded":
-      return pastForgotten(member);
+      return supersededError(member);
     case "otherCluster":
-      return leftFromOtherCluster(reason.members);
+      return otherClusterError(reason.members);
     case "duplicateProcess":
-      return runsTwice(member.id, reason.peer);
+      return duplicateProcessError(member.id, reason.peer);
   }
 }
 
-export function removedFromCluster(): UsageError {
+export function removedError(): UsageError {
   return new UsageError(
     "the member has been permanently removed from the cluster",
     "To bring the host back: move the data directory away, metastore member add, and start with " +
@@ -40,19 +40,19 @@ export function removedFromCluster(): UsageError {
 }
 
 /** It has served, and comes back without its data: it has forgotten what it promised, and must be replaced. */
-export function startedBefore(member: StartedMember): UsageError {
+export function dataLostError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `Name its --data-dir. If the data is lost: ${replacing(member)} To begin the whole cluster anew, stop all members first and ` +
+    `Name its --data-dir. If the data is lost: ${replaceInstructions(member)} To begin the whole cluster anew, stop all members first and ` +
       "leave none of their data directories.",
   );
 }
 
 /** The same of one that has served alone since, or whose address was that of a member of another cluster with the same ids. */
-export function pastForgotten(member: StartedMember): UsageError {
+export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `If the data is lost: ${replacing(member)} If what the directory holds now is to be kept instead, stop the members that know ` +
+    `If the data is lost: ${replaceInstructions(member)} If what the directory holds now is to be kept instead, stop the members that know ` +
       "this one, and start it once with --force-new-cluster.",
   );
 }
@@ -61,7 +61,7 @@ function bootstrappedText({ id }: StartedMember): string {
   return `member ${hex(id)} has already been bootstrapped, and the data directory does not hold its data`;
 }
 
-function replacing({ id, name, peerUrls }: StartedMember): string {
+function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
   return (
     `move this --data-dir away, then metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ` +
     `${peerUrls.join(",")}, which prints how to start the new one.`
@@ -69,7 +69,7 @@ function replacing({ id, name, peerUrls }: StartedMember): string {
 }
 
 /** Most members form another cluster that has the same ids: the same flags or the same backup have begun it. */
-export function leftFromOtherCluster(others: readonly Member[]): UsageError {
+export function otherClusterError(others: readonly Member[]): UsageError {
   return new UsageError(
     "the data directory is from another cluster than the one that most members form " +
       `(${others.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}): that was begun anew, or restored again, ` +
@@ -80,7 +80,7 @@ export function leftFromOtherCluster(others: readonly Member[]): UsageError {
 }
 
 /** The data directory is a copy, or was copied and the copy has gone on. */
-function runsTwice(memberId: bigint, peer: bigint): UsageError {
+function duplicateProcessError(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
     `another process runs as this member, ${hex(memberId)}: the member ${hex(peer)} is connected with it`,
     "A member runs once. What the other one has acknowledged is not in this data directory: delete it, and for a further " +

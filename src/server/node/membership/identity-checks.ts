@@ -1,16 +1,16 @@
 import type { Member } from "../../../codec/index.ts";
 import type { Entry, MemoryLog } from "../../raft/index.ts";
 import {
-  firstMarkIn,
+  firstFingerprintIn,
   hasStarted,
   type Membership,
   membershipInLog,
-  pastInLog,
+  recoverMembership,
   type StateMachine,
 } from "../../state/index.ts";
-import type { PeerPast } from "../peer-network.ts";
+import type { IdentityInfo } from "../peer-network.ts";
 
-export interface PastOptions {
+export interface IdentityChecksOptions {
   readonly memberId: bigint;
   readonly state: StateMachine;
   /** The durable log. */
@@ -23,37 +23,37 @@ export interface PastOptions {
 }
 
 /** Supplies what peer admission needs to know about this member's log and state (`peer/admission/admission.ts`). */
-export class Past implements PeerPast {
-  readonly #options: Omit<PastOptions, "recovered">;
+export class IdentityChecks implements IdentityInfo {
+  readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
   /** Until the log is applied, which takes a while, and a quorum for its end. */
-  readonly #loggedMark: string;
+  readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
   /**
    * What the log held beyond that when it was found may have been replaced since; until that is applied, members may be looked
    * for where they were before a move.
    */
-  readonly #commitFound: number;
+  readonly #recoveredCommit: number;
 
-  constructor({ recovered, ...options }: PastOptions) {
+  constructor({ recovered, ...options }: IdentityChecksOptions) {
     this.#options = options;
     const { hardState, entries, snapshot } = recovered;
-    const { members, clusterMark } = pastInLog(options.state, entries, hardState.commit);
+    const { members, clusterFingerprint } = recoverMembership(options.state, entries, hardState.commit);
     this.#snapshotIndex = snapshot?.index ?? 0;
-    this.#loggedMark = clusterMark;
-    this.#commitFound = hardState.commit;
+    this.#recoveredFingerprint = clusterFingerprint;
+    this.#recoveredCommit = hardState.commit;
     this.#startedInLog = new Set(members.filter(hasStarted).map(({ id }) => id));
   }
 
-  get clusterMark(): string {
+  get clusterFingerprint(): string {
     const { state } = this.#options;
-    return state.isAtBeginning ? this.#loggedMark : state.clusterMark;
+    return state.isBeforeFirstCommand ? this.#recoveredFingerprint : state.clusterFingerprint;
   }
 
-  get markHeld(): string | undefined {
+  get fingerprintOnDisk(): string | undefined {
     const { state, log } = this.#options;
-    if (!state.isAtBeginning) return state.clusterMark;
-    return firstMarkIn(log.entries(log.firstIndex(), log.lastIndex() + 1, Number.POSITIVE_INFINITY));
+    if (!state.isBeforeFirstCommand) return state.clusterFingerprint;
+    return firstFingerprintIn(log.entries(log.firstIndex(), log.lastIndex() + 1, Number.POSITIVE_INFINITY));
   }
 
   get lastIndex(): number {
@@ -61,7 +61,7 @@ export class Past implements PeerPast {
   }
 
   get isRestored(): boolean {
-    return this.#options.state.isAtBeginning && this.#snapshotIndex > 0;
+    return this.#options.state.isBeforeFirstCommand && this.#snapshotIndex > 0;
   }
 
   /** What has come in since the start counts too before it is known to be committed: its leader may be the one that forgot. */
@@ -70,14 +70,14 @@ export class Past implements PeerPast {
     const isNamed = (member: Member | undefined): boolean => member !== undefined && hasStarted(member);
     // Asked with each call to a peer: the log is looked at only for who has yet to serve.
     if (this.#startedInLog.has(peer) || isNamed(state.membership.get(peer))) return true;
-    const from = Math.max(state.appliedIndex, this.#commitFound) + 1;
+    const from = Math.max(state.appliedIndex, this.#recoveredCommit) + 1;
     const last = log.lastIndex();
     if (from > last) return false;
     return isNamed(membershipInLog(state, log.entries(from, last + 1, Number.POSITIVE_INFINITY)).get(peer));
   }
 
   get isReplayed(): boolean {
-    return this.#options.state.appliedIndex >= this.#commitFound;
+    return this.#options.state.appliedIndex >= this.#recoveredCommit;
   }
 
   get hasRemovedMembers(): boolean {

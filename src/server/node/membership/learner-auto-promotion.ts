@@ -2,7 +2,7 @@ import type { Log } from "../../../lib/logger.ts";
 import type { RaftStatus, RawNode } from "../../raft/index.ts";
 import type { Membership } from "../../state/index.ts";
 
-export interface VotersToBeOptions {
+export interface LearnerAutoPromotionOptions {
   readonly raw: Pick<RawNode, "isLeader" | "hasPendingConfChange" | "committed"> & { status(): RaftStatus };
   readonly membership: Membership;
   readonly isConnected: (member: bigint) => boolean;
@@ -15,31 +15,31 @@ export interface VotersToBeOptions {
  * is mistyped, would stop the cluster for good. So it comes as a learner, and gets its vote here once it serves and has
  * all that was committed at the look before.
  */
-export class VotersToBe {
-  readonly #options: VotersToBeOptions;
+export class LearnerAutoPromotion {
+  readonly #options: LearnerAutoPromotionOptions;
   #committedBefore = Number.POSITIVE_INFINITY;
   #isPromoting = false;
 
-  constructor(options: VotersToBeOptions) {
+  constructor(options: LearnerAutoPromotionOptions) {
     this.#options = options;
   }
 
-  look(): void {
+  promoteCaughtUp(): void {
     const { raw, membership } = this.#options;
-    const waiting = membership.votersToBe;
-    const wanted = this.#committedBefore;
+    const waiting = membership.pendingVoters;
+    const requiredIndex = this.#committedBefore;
     this.#committedBefore = waiting.length > 0 && raw.isLeader ? raw.committed : Number.POSITIVE_INFINITY;
     if (waiting.length === 0 || !raw.isLeader || raw.hasPendingConfChange || this.#isPromoting) return;
     const { peers } = raw.status();
     const ready = waiting.find((id) => {
       const match = peers.find((peer) => peer.id === id)?.match ?? 0;
-      return match >= wanted && this.#serves(id);
+      return match >= requiredIndex && this.#isServing(id);
     });
     if (ready !== undefined) void this.#promote(ready);
   }
 
   /** A member tells its name when clients can reach it: until then its start may still fail. */
-  #serves(id: bigint): boolean {
+  #isServing(id: bigint): boolean {
     const { membership, isConnected } = this.#options;
     return membership.get(id)?.name !== "" && isConnected(id);
   }

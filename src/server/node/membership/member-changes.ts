@@ -49,11 +49,11 @@ export class MemberChanges {
     call?: ClientCall,
   ): Promise<{ member: Member; members: Member[] }> {
     const { newMemberId, learnersMax, membership } = this.#options;
-    if (this.#options.isStrict) this.#assertRoom(isLearner);
+    if (this.#options.isStrict) this.#assertSafeToAdd(isLearner);
     const sorted = [...peerUrls].sort();
     const id = newMemberId(sorted);
     const type = isLearner ? confChangeType.addLearnerNode : confChangeType.addNode;
-    const members = await this.#change(type, id, { ...nothing, peerUrls: sorted, learnersMax }, call);
+    const members = await this.#change(type, id, { ...emptyChange, peerUrls: sorted, learnersMax }, call);
     const member = members.find((each) => each.id === id) ?? membership.get(id);
     return { member: member ?? { id, name: "", peerUrls: sorted, clientUrls: [], isLearner }, members };
   }
@@ -62,7 +62,7 @@ export class MemberChanges {
    * The change as the leader puts it into the log, which alone knows all those before it: a second voter comes as a learner
    * (membership/learner-auto-promotion.ts). Throws what add and remove throw, who may have asked a member that has not heard of them yet.
    */
-  asProposed<Change extends Omit<MemberChange, "id">>(
+  prepareOnLeader<Change extends Omit<MemberChange, "id">>(
     type: ConfChangeType,
     id: bigint,
     change: Change,
@@ -70,13 +70,13 @@ export class MemberChanges {
     if (type === confChangeType.removeNode) this.assertRemovable(id);
     const isAdded = type !== confChangeType.removeNode && type !== confChangeType.updateNode;
     if (isAdded && !change.isPromotion && this.#options.isStrict) {
-      this.#assertRoom(type === confChangeType.addLearnerNode);
+      this.#assertSafeToAdd(type === confChangeType.addLearnerNode);
     }
     const isVoter = type === confChangeType.addNode && !change.isPromotion;
     if (!isVoter || this.#voters().length !== 1) return { type, change };
     return {
       type: confChangeType.addLearnerNode,
-      change: { ...change, isVoterToBe: true, learnersMax: 0 },
+      change: { ...change, isPendingVoter: true, learnersMax: 0 },
     };
   }
 
@@ -84,24 +84,29 @@ export class MemberChanges {
   assertRemovable(id: bigint): void {
     const { membership, isStrict } = this.#options;
     const member = membership.get(id);
-    if (isStrict && member?.isLearner === false) this.#assertDispensable(member);
-    membership.check(confChangeType.removeNode, id, { ...nothing, id: nobody });
+    if (isStrict && member?.isLearner === false) this.#assertSafeToRemove(member);
+    membership.check(confChangeType.removeNode, id, { ...emptyChange, id: noCommandId });
   }
 
   async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
     this.assertRemovable(id);
-    return await this.#change(confChangeType.removeNode, id, nothing, call);
+    return await this.#change(confChangeType.removeNode, id, emptyChange, call);
   }
 
   async update(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
-    return await this.#change(confChangeType.updateNode, id, { ...nothing, peerUrls: [...peerUrls] }, call);
+    return await this.#change(
+      confChangeType.updateNode,
+      id,
+      { ...emptyChange, peerUrls: [...peerUrls] },
+      call,
+    );
   }
 
   /** On the leader, which alone knows how far the learner is. */
   async promote(id: bigint, call?: ClientCall): Promise<Member[]> {
     const { membership, isStrict, raftStatus, memberId, connectedForMs } = this.#options;
-    const change = { ...nothing, isPromotion: true };
-    membership.check(confChangeType.addNode, id, { ...change, id: nobody });
+    const change = { ...emptyChange, isPromotion: true };
+    membership.check(confChangeType.addNode, id, { ...change, id: noCommandId });
     const { peers } = raftStatus();
     const leader = peers.find((peer) => peer.id === memberId);
     const learner = peers.find((peer) => peer.id === id);
@@ -113,10 +118,10 @@ export class MemberChanges {
       const started = voters.filter(isStarted).length + 1;
       if (started < quorum(voters.length + 1)) throw new RequestError("memberNotEnoughStarted");
       // One that was in sync and is away now would raise the quorum, and not help to reach it.
-      const isThere = (member: bigint): boolean =>
+      const isConnected = (member: bigint): boolean =>
         member === memberId || connectedForMs(member) !== undefined;
-      const there = [...voters.map((voter) => voter.id), id].filter(isThere).length;
-      if (there < quorum(voters.length + 1)) throw new RequestError("learnerNotReady");
+      const connected = [...voters.map((voter) => voter.id), id].filter(isConnected).length;
+      if (connected < quorum(voters.length + 1)) throw new RequestError("learnerNotReady");
     }
     const members = await this.#change(confChangeType.addNode, id, change, call);
     this.promotedTotal++;
@@ -130,55 +135,57 @@ export class MemberChanges {
     change: Omit<MemberChange, "id">,
     call?: ClientCall,
   ): Promise<Member[]> {
-    this.#options.membership.check(type, id, { ...change, id: nobody });
+    this.#options.membership.check(type, id, { ...change, id: noCommandId });
     return await this.#options.propose(type, id, change, call);
   }
 
   /** A new voter raises the quorum before it can help to reach it; one that is to vote will have done so. */
-  #assertRoom(isLearner: boolean): void {
+  #assertSafeToAdd(isLearner: boolean): void {
     const { membership } = this.#options;
-    const voters = membership.list().filter(({ id, isLearner }) => !isLearner || membership.isVoterToBe(id));
+    const voters = membership
+      .list()
+      .filter(({ id, isLearner }) => !isLearner || membership.isPendingVoter(id));
     const started = voters.filter(isStarted).length;
     const isFirstPair = started === 1 && voters.length === 1;
     if (!isLearner && !isFirstPair && started < quorum(voters.length + 1)) {
       throw new RequestError("memberNotEnoughStarted");
     }
-    if (voters.length > 1 && this.#healthy(voters) < quorum(voters.length + 1)) {
+    if (voters.length > 1 && this.#countHealthy(voters) < quorum(voters.length + 1)) {
       throw new RequestError("unhealthy");
     }
   }
 
   /** A voter that is down may go; one that is up leaves a quorum of connected ones behind. */
-  #assertDispensable(member: Member): void {
+  #assertSafeToRemove(member: Member): void {
     const voters = this.#voters();
     const left = voters.filter(({ id }) => id !== member.id);
     if (left.filter(isStarted).length < quorum(left.length)) throw new RequestError("memberNotEnoughStarted");
     const { memberId, connectedForMs } = this.#options;
     if (member.id !== memberId && connectedForMs(member.id) === undefined) {
       // It may be back in a moment, and its vote then commits its own removal.
-      const there = left.filter(({ id }) => id === memberId || connectedForMs(id) !== undefined).length;
-      if (there < quorum(left.length)) throw new RequestError("unhealthy");
+      const connected = left.filter(({ id }) => id === memberId || connectedForMs(id) !== undefined).length;
+      if (connected < quorum(left.length)) throw new RequestError("unhealthy");
       return;
     }
-    if (this.#healthy(voters) - 1 < quorum(left.length)) throw new RequestError("unhealthy");
+    if (this.#countHealthy(voters) - 1 < quorum(left.length)) throw new RequestError("unhealthy");
   }
 
   #voters(): Member[] {
     return this.#options.membership.list().filter(({ isLearner }) => !isLearner);
   }
 
-  #healthy(voters: readonly Member[]): number {
+  #countHealthy(voters: readonly Member[]): number {
     const { memberId, connectedForMs } = this.#options;
     return voters.filter(({ id }) => id === memberId || (connectedForMs(id) ?? 0) >= HEALTHY_MS).length;
   }
 }
 
-const nobody = { proposer: 0n, runId: 0, sequence: 0 };
-const nothing: Omit<MemberChange, "id"> = {
+const noCommandId = { proposer: 0n, runId: 0, sequence: 0 };
+const emptyChange: Omit<MemberChange, "id"> = {
   peerUrls: [],
   isPromotion: false,
   learnersMax: 0,
-  isVoterToBe: false,
+  isPendingVoter: false,
 };
 
 function quorum(voters: number): number {

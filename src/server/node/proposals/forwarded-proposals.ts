@@ -8,14 +8,14 @@ import {
   type Command,
   type CommandId,
   clusterVersionKnown,
-  confChangeInLog,
-  decodeAskedChange,
+  decodeCommandEntry,
+  decodeConfChangeEntry,
+  decodeForwardedChange,
   type ProposedCommand,
-  proposedInLog,
 } from "../../state/index.ts";
 
 /** Refusals are named in the log this often at most. */
-const LOG_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 /**
  * Commands that wait to be applied, and the bytes of their entries; beyond that all are forgotten, and decoded again. What raft did
  * not take, while leadership moved, would stay otherwise.
@@ -27,9 +27,9 @@ const DECODED_BYTES_MAX = 16_777_216;
  * How far ahead of this member's clock the run of another may be: runs are wall-clock times in milliseconds, and a computer
  * without a battery begins in 1970. One near the end of the numbers would leave none for the runs after it.
  */
-const RUN_AHEAD_MS_MAX = 2 ** 42;
+const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /** How far the next run of a member may be from its newest, where its clock went back. */
-export const RUNS_AHEAD_MAX = 1_000_000;
+export const INCARNATION_JUMP_MAX = 1_000_000;
 
 export interface ForwardedProposalsOptions {
   readonly memberId: bigint;
@@ -39,9 +39,9 @@ export interface ForwardedProposalsOptions {
   /** As the log says that is applied here: a leader speaks with no others. */
   readonly isMember: (id: bigint) => boolean;
   /** The newest run of the member of which a command is applied. */
-  readonly runOf: (member: bigint) => number;
+  readonly incarnationOf: (member: bigint) => number;
   /** This member has proposed the command and waits: it comes back from one that leads no more. */
-  readonly isAwaited: (id: CommandId) => boolean;
+  readonly isPending: (id: CommandId) => boolean;
 }
 
 /**
@@ -53,8 +53,8 @@ export class ForwardedProposals {
   /** By the bytes of their entries, as these go into this member's log: what was decoded here is applied so. */
   readonly #decoded = new Map<Uint8Array, ProposedCommand>();
   #decodedBytes = 0;
-  #refused = 0;
-  #saidMs = Number.NEGATIVE_INFINITY;
+  #rejectedTotal = 0;
+  #loggedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ForwardedProposalsOptions) {
     this.#options = options;
@@ -71,35 +71,35 @@ export class ForwardedProposals {
   }
 
   /** The messages, without the proposals that may not be made. */
-  admitted(messages: readonly Message[]): readonly Message[] {
+  filterMessages(messages: readonly Message[]): readonly Message[] {
     if (!messages.some(({ type }) => type === messageType.prop)) return messages;
     return messages
-      .map((message) => (message.type === messageType.prop ? this.#admitted(message) : message))
+      .map((message) => (message.type === messageType.prop ? this.#filterEntries(message) : message))
       .filter(({ type, entries }) => type !== messageType.prop || entries.length > 0);
   }
 
-  #admitted(message: Message): Message {
+  #filterEntries(message: Message): Message {
     const entries = message.entries.filter((entry) => {
-      const objection = this.#objectionTo(entry);
-      if (objection !== undefined) this.#refuse(message.from, entry, objection);
-      return objection === undefined;
+      const reason = this.#validateEntry(entry);
+      if (reason !== undefined) this.#logRejection(message.from, entry, reason);
+      return reason === undefined;
     });
     return entries.length === message.entries.length ? message : { ...message, entries };
   }
 
   /** Why the entry may not be proposed for another member; undefined: it may. */
-  #objectionTo({ type, data }: Entry): string | undefined {
+  #validateEntry({ type, data }: Entry): string | undefined {
     try {
       if (type === entryType.confChange) {
-        const change = confChangeInLog(data);
+        const change = decodeConfChangeEntry(data);
         if (change === undefined) return "it is no membership change";
-        return this.#objectionToId(decodeAskedChange(change).id);
+        return this.#validateId(decodeForwardedChange(change).id);
       }
-      const proposed = type === entryType.normal ? proposedInLog(data) : undefined;
+      const proposed = type === entryType.normal ? decodeCommandEntry(data) : undefined;
       if (proposed === undefined) return "it is no command";
-      const objection = this.#objectionToId(proposed.id) ?? objectionToCommand(proposed.command);
-      if (objection === undefined && this.#options.isLeader()) this.#remember(data, proposed);
-      return objection;
+      const reason = this.#validateId(proposed.id) ?? validateCommand(proposed.command);
+      if (reason === undefined && this.#options.isLeader()) this.#cache(data, proposed);
+      return reason;
     } catch (error) {
       if (error instanceof DecodeError || error instanceof RequestError) return error.message;
       throw error;
@@ -110,17 +110,18 @@ export class ForwardedProposals {
    * The state applies only the newest run of each member, each number once: who speaks for another could have its commands
    * passed over. Which member has handed it on says nothing, for a follower may pass on what a third one has sent it.
    */
-  #objectionToId(id: CommandId): string | undefined {
-    const { memberId, clock, isMember, runOf, isAwaited } = this.#options;
+  #validateId(id: CommandId): string | undefined {
+    const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
     const { proposer, runId } = id;
     if (!isMember(proposer)) return "its proposer is no member";
-    if (proposer === memberId) return isAwaited(id) ? undefined : "this member has not proposed it";
+    if (proposer === memberId) return isPending(id) ? undefined : "this member has not proposed it";
     const isPossible =
-      runId <= clock.wallMs() + RUN_AHEAD_MS_MAX || runId <= runOf(proposer) + RUNS_AHEAD_MAX;
+      runId <= clock.wallMs() + INCARNATION_AHEAD_MS_MAX ||
+      runId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
     return isPossible ? undefined : "its run is of the future";
   }
 
-  #remember(data: Uint8Array, proposed: ProposedCommand): void {
+  #cache(data: Uint8Array, proposed: ProposedCommand): void {
     if (this.#decoded.size >= DECODED_MAX || this.#decodedBytes > DECODED_BYTES_MAX) {
       this.#decoded.clear();
       this.#decodedBytes = 0;
@@ -129,23 +130,23 @@ export class ForwardedProposals {
     this.#decodedBytes += data.length;
   }
 
-  #refuse(from: bigint, { type, data }: Entry, reason: string): void {
-    this.#refused++;
+  #logRejection(from: bigint, { type, data }: Entry, reason: string): void {
+    this.#rejectedTotal++;
     const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#saidMs < LOG_MS) return;
-    this.#saidMs = nowMs;
+    if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
+    this.#loggedMs = nowMs;
     this.#options.log.error("refused what a peer has handed on to be proposed", {
       peer: from.toString(16),
       reason,
       type,
       sizeBytes: data.length,
-      refusedTotal: this.#refused,
+      refusedTotal: this.#rejectedTotal,
     });
   }
 }
 
 /** Throws RequestError for what the member that took the request should have refused. */
-function objectionToCommand(command: Command): string | undefined {
+function validateCommand(command: Command): string | undefined {
   switch (command.kind) {
     case "put":
       assertValidPut(command.request);

@@ -1,7 +1,7 @@
 import type { Entry } from "../../raft/index.ts";
 import { sequenceReader } from "../../state/index.ts";
 
-export interface EarlierRuns {
+export interface EarlierIncarnations {
   readonly memberId: bigint;
   /** The newest of which a command was applied. */
   readonly applied: number;
@@ -14,7 +14,10 @@ export interface EarlierRuns {
  * without a battery may show the same time whenever it is switched on, and what the run before had proposed would pass for
  * what this one proposes.
  */
-export function runIdAt(startMs: number, { memberId, applied, entries }: EarlierRuns): number {
+export function incarnationIdAt(
+  startMs: number,
+  { memberId, applied, entries }: EarlierIncarnations,
+): number {
   let runId = startMs;
   while (runId === applied || isIn(entries, memberId, runId)) runId++;
   return runId;

@@ -14,7 +14,7 @@ import {
   type ProposedCommand,
 } from "../../state/index.ts";
 import type { ClientCall } from "../types.ts";
-import type { Proposals } from "./pending-proposals.ts";
+import type { PendingProposals } from "./pending-proposals.ts";
 
 /** Room in a command around the request that it carries: its id and kind. */
 const COMMAND_OVERHEAD_BYTES = 64;
@@ -31,13 +31,13 @@ export interface ProposerOptions {
     | "hasPendingConfChange"
     | "status"
   >;
-  readonly proposals: Proposals;
+  readonly proposals: PendingProposals;
   /** Tells the commands of this run of this member from those of others. */
-  readonly run: Omit<CommandId, "sequence">;
+  readonly incarnation: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
   /** Returns the highest sequence number of `run` that has been applied, or 0. */
-  readonly lastAppliedSequence: (run: Omit<CommandId, "sequence">) => number;
+  readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Authentication is on: who asks for a command goes with it. */
   readonly isAuthenticated: () => boolean;
   /** There is something for raft to do. */
@@ -51,11 +51,11 @@ export interface ProposerOptions {
 /** The way of this member's commands and membership changes into the log. */
 export class Proposer {
   readonly #options: ProposerOptions;
-  #run: Omit<CommandId, "sequence">;
+  #incarnation: Omit<CommandId, "sequence">;
 
   constructor(options: ProposerOptions) {
     this.#options = options;
-    this.#run = options.run;
+    this.#incarnation = options.incarnation;
   }
 
   /**
@@ -63,49 +63,54 @@ export class Proposer {
    * must not reach the log through another member. Throws stopped, noLeader, requestTooLarge, notLeader and tooManyRequests, and
    * timeout if `call` is already abandoned.
    */
-  ask(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Pending<unknown> {
+  submitCommand(
+    command: Command,
+    isForLeaderOnly: boolean,
+    caller?: Caller,
+    call?: ClientCall,
+  ): Pending<unknown> {
     const { raw, proposals, requestSizeBytesMax, appliedIndex, wake, isEnded } = this.#options;
-    const run = this.#run;
+    const incarnation = this.#incarnation;
     if (isEnded()) throw new RequestError("stopped");
     if (this.#options.isSuspended()) throw new RequestError("noLeader");
     if (call?.isAbandoned) throw new RequestError("timeout");
     const sequence = this.#nextSequence();
-    const id = { proposer: run.proposer, runId: run.runId, sequence };
+    const id = { proposer: incarnation.proposer, runId: incarnation.runId, sequence };
     const proposed = this.#options.isAuthenticated() ? { id, command, caller } : { id, command };
     const data = encodeProposed(proposed);
     if (data.length > requestSizeBytesMax + COMMAND_OVERHEAD_BYTES) {
       throw new RequestError("requestTooLarge");
     }
-    proposals.admit(data.length);
+    proposals.assertCapacity(data.length);
     // A follower would send it on, to a leader that knows better.
     if (isForLeaderOnly && !raw.isLeader) throw new RequestError("notLeader");
     const isBehind = raw.committed - appliedIndex() > limits.applyLagEntriesMax;
-    const isLeaderless = raw.leader === 0n || proposals.hasLeaderless;
+    const mustQueue = raw.leader === 0n || proposals.hasQueued;
     let { term } = raw;
-    if (isBehind || isLeaderless || !raw.propose(data)) {
+    if (isBehind || mustQueue || !raw.propose(data)) {
       if (isBehind || !this.#isLeaderAwaited()) {
         proposals.failedTotal++;
         throw new RequestError("tooManyRequests");
       }
       // This one hands over: it leads no more, as far as new commands go.
       if (isForLeaderOnly) throw new RequestError("notLeader");
-      proposals.keep(sequence, data);
+      proposals.queueUntilLeader(sequence, data);
       term = 0;
     }
-    const answer = proposals.wait(sequence, data, {
-      proposed: isOfClient(command) ? proposed : undefined,
-      repeatable: repeatableData(proposed, data, isForLeaderOnly),
+    const pending = proposals.register(sequence, data, {
+      proposed: isClientWrite(command) ? proposed : undefined,
+      retryData: retryDataOf(proposed, data, isForLeaderOnly),
       term,
       call,
     });
     wake();
-    return answer;
+    return pending;
   }
 
   /** The same as a promise, which all of it rejects. */
   propose(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Promise<unknown> {
     try {
-      return this.ask(command, isForLeaderOnly, caller, call).promise();
+      return this.submitCommand(command, isForLeaderOnly, caller, call).promise();
     } catch (error) {
       return Promise.reject(error);
     }
@@ -118,31 +123,31 @@ export class Proposer {
     if (this.#options.isSuspended()) return Promise.reject(new RequestError("noLeader"));
     if (raw.hasPendingConfChange) return Promise.reject(new RequestError("memberChangeUnderWay"));
     const sequence = this.#nextSequence();
-    const context = encodeMemberChange({ ...change, id: { ...this.#run, sequence } });
+    const context = encodeMemberChange({ ...change, id: { ...this.#incarnation, sequence } });
     const confChange = { type, nodeId: id, context };
     if (!raw.proposeConfChange(confChange)) return Promise.reject(new RequestError("noLeader"));
-    const answer = proposals.wait(sequence, encodeConfChange(confChange), { term: raw.term });
+    const pending = proposals.register(sequence, encodeConfChange(confChange), { term: raw.term });
     wake();
-    return answer.promise() as Promise<Member[]>;
+    return pending.promise() as Promise<Member[]>;
   }
 
   /** Whether this member has proposed the command and waits for its answer. */
-  isAwaited({ proposer, runId, sequence }: CommandId): boolean {
-    const isOfRun = proposer === this.#run.proposer && runId === this.#run.runId;
-    return isOfRun && this.#options.proposals.isPending(sequence);
+  isPending({ proposer, runId, sequence }: CommandId): boolean {
+    const isOfIncarnation = proposer === this.#incarnation.proposer && runId === this.#incarnation.runId;
+    return isOfIncarnation && this.#options.proposals.isPending(sequence);
   }
 
   /** Gives raft what waits for a leader, where there is one. */
-  offerKept(): void {
+  proposeQueued(): void {
     const { raw, proposals } = this.#options;
-    if (!proposals.hasLeaderless || raw.leader === 0n) return;
-    proposals.offer(raw.term, (data) => raw.propose(data));
+    if (!proposals.hasQueued || raw.leader === 0n) return;
+    proposals.flushQueued(raw.term, (data) => raw.propose(data));
   }
 
   /** Commands are proposed under another run from now on; none of the one before is applied any more. */
-  beginRun(run: Omit<CommandId, "sequence">): void {
-    this.#run = run;
-    this.#options.proposals.abandon(new RequestError("leaderChanged"));
+  beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
+    this.#incarnation = incarnation;
+    this.#options.proposals.rejectAll(new RequestError("leaderChanged"));
   }
 
   /**
@@ -151,13 +156,13 @@ export class Proposer {
    */
   #nextSequence(): number {
     const { proposals, lastAppliedSequence } = this.#options;
-    return Math.max(proposals.nextSequence, lastAppliedSequence(this.#run) + 1);
+    return Math.max(proposals.nextSequence, lastAppliedSequence(this.#incarnation) + 1);
   }
 
   /** No leader is known, or this one hands over: commands wait for the next. */
   #isLeaderAwaited(): boolean {
     const { raw, proposals } = this.#options;
-    return proposals.hasLeaderless || raw.leader === 0n || raw.status().leadTransferee !== 0n;
+    return proposals.hasQueued || raw.leader === 0n || raw.status().leadTransferee !== 0n;
   }
 }
 
@@ -165,7 +170,7 @@ export class Proposer {
  * What the next leader may be given under the same id, where this one has lost `data`. Of what only a leader may propose that is
  * a grant, without its lease time: the next leader's lease clock shows another, and this one's would move it.
  */
-function repeatableData(
+function retryDataOf(
   { command, ...proposed }: ProposedCommand,
   data: Uint8Array,
   isForLeaderOnly: boolean,
@@ -176,6 +181,6 @@ function repeatableData(
 }
 
 /** What a client has asked for, as it was decoded: nothing here changes it. */
-function isOfClient({ kind }: Command): boolean {
+function isClientWrite({ kind }: Command): boolean {
   return kind === "put" || kind === "deleteRange" || kind === "txn";
 }

@@ -1,7 +1,7 @@
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 
 /** A snapshot on its way in, for as long as it is needed. */
-export class SnapshotReception {
+export class IncomingSnapshot {
   /** Of the leader that sends it. */
   readonly term: number;
   readonly #isNeeded: () => boolean;
@@ -39,7 +39,7 @@ export class SnapshotReception {
   }
 
   /** Resolves when it has ended, at once where it only waits for its sender. */
-  giveWay(): Promise<void> {
+  cancel(): Promise<void> {
     this.#isReplaced = true;
     this.#next?.reject(notNeeded());
     return this.#ended.promise;

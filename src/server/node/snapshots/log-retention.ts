@@ -1,7 +1,7 @@
 import type { Clock } from "../../../lib/clock.ts";
 
 /** Maximum time for which the log is retained for one snapshot. */
-export const LOG_HOLD_MS_MAX = 600_000;
+export const LOG_RETENTION_MS_MAX = 600_000;
 /** Memory that an entry takes in addition to its data. */
 const ENTRY_OVERHEAD_BYTES = 256;
 
@@ -11,7 +11,7 @@ interface Hold {
   readonly beganMs: number;
 }
 
-export interface LogHoldsOptions {
+export interface LogRetentionOptions {
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: { readonly sizeBytes: number; firstIndex(): number; lastIndex(): number };
   /** Maximum memory that the log may take because of holds. */
@@ -24,12 +24,12 @@ export interface LogHoldsOptions {
  * Retains the leader's log after each snapshot that it sends, until the receiver has caught up with what was written in the
  * meantime. Otherwise a snapshot that takes longer than the log reaches back would be followed by another, indefinitely.
  */
-export class LogHolds {
-  readonly #options: LogHoldsOptions;
+export class LogRetention {
+  readonly #options: LogRetentionOptions;
   /** Oldest first. */
   readonly #holds = new Map<bigint, Hold>();
 
-  constructor(options: LogHoldsOptions) {
+  constructor(options: LogRetentionOptions) {
     this.#options = options;
   }
 
@@ -48,7 +48,7 @@ export class LogHolds {
     for (const [peer, hold] of this.#holds) {
       const matchIndex = matchIndexOf(peer);
       const isNeeded = matchIndex !== undefined && matchIndex < Math.max(index, hold.index);
-      if (isNeeded && !isTooLarge && clock.nowMs() - hold.beganMs <= LOG_HOLD_MS_MAX) {
+      if (isNeeded && !isTooLarge && clock.nowMs() - hold.beganMs <= LOG_RETENTION_MS_MAX) {
         droppable = Math.min(droppable, Math.max(hold.index, matchIndex));
         continue;
       }

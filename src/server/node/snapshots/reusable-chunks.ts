@@ -1,7 +1,7 @@
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 
 /** The chunks with records in an earlier snapshot, to be used once. */
-export class EarlierRecords {
+export class ReusableChunks {
   /** What reading them has ended with, if it failed. */
   failure: unknown;
   readonly #open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;

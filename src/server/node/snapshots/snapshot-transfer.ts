@@ -5,15 +5,15 @@ import type { Message, SnapshotMetadata } from "../../raft/index.ts";
 import type { StateMachine } from "../../state/index.ts";
 import type { PeerNetwork } from "../peer-network.ts";
 import { snapshotSizeCheck } from "../store-capacity.ts";
-import { SnapshotReception } from "./incoming-snapshot.ts";
+import { IncomingSnapshot } from "./incoming-snapshot.ts";
 import type { OpenState, SnapshotLog, SnapshotStore, Snapshotter } from "./snapshotter.ts";
-import { checkedChunks } from "./validate-chunks.ts";
+import { validateChunks } from "./validate-chunks.ts";
 
 /**
  * Snapshots between members. The leader sends its applied state as it is now; the receiver makes the file durable
  * before raft hears of it, and loads it when raft takes it. What raft does not take is removed with the next snapshot.
  */
-export class SnapshotExchange {
+export class SnapshotTransfer {
   readonly #log: Log;
   readonly #network: PeerNetwork;
   readonly #state: StateMachine;
@@ -23,12 +23,12 @@ export class SnapshotExchange {
   readonly #open: () => OpenState;
   readonly #committed: () => number;
   readonly #term: () => number;
-  readonly #objectionTo: (message: Message) => string | undefined;
+  readonly #validateMessage: (message: Message) => string | undefined;
   readonly #step: (message: Message) => void;
   readonly #onRestored: () => void;
   readonly #sync: () => Promise<void>;
   readonly #checkSize: (sizeBytes: number) => void;
-  #reception: SnapshotReception | undefined;
+  #incoming: IncomingSnapshot | undefined;
 
   constructor(options: {
     readonly log: Log;
@@ -44,7 +44,7 @@ export class SnapshotExchange {
     /** Raft's term. */
     readonly term: () => number;
     /** Why raft would refuse the message. */
-    readonly objectionTo: (message: Message) => string | undefined;
+    readonly validateMessage: (message: Message) => string | undefined;
     /** Hands a message to raft. */
     readonly step: (message: Message) => void;
     /** Called, synchronously, when the state has become that of a snapshot. */
@@ -63,7 +63,7 @@ export class SnapshotExchange {
     this.#open = options.open;
     this.#committed = options.committed;
     this.#term = options.term;
-    this.#objectionTo = options.objectionTo;
+    this.#validateMessage = options.validateMessage;
     this.#step = options.step;
     this.#onRestored = options.onRestored;
     this.#sync = options.sync;
@@ -82,13 +82,13 @@ export class SnapshotExchange {
   async receive(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes = 0): Promise<void> {
     const metadata = message.snapshot?.metadata;
     if (metadata === undefined) throw new Error("a snapshot message without a snapshot");
-    const objection = this.#objectionTo(message);
-    if (objection !== undefined) throw new DecodeError(`the snapshot message is refused: ${objection}`);
+    const reason = this.#validateMessage(message);
+    if (reason !== undefined) throw new DecodeError(`the snapshot message is refused: ${reason}`);
     const isNeeded = (): boolean => metadata.index > this.#committed() && message.term >= this.#term();
     if (isNeeded()) {
-      const reception = await this.#beginReception(message.term, isNeeded);
+      const incoming = await this.#beginReceiving(message.term, isNeeded);
       try {
-        const needed = checkedChunks(reception.chunks(chunks), snapshotSizeCheck(this.#checkSize));
+        const needed = validateChunks(incoming.chunks(chunks), snapshotSizeCheck(this.#checkSize));
         const sizeBytes = await this.#store.write(metadata, needed, contentBytes);
         this.#log.info("received a snapshot", {
           from: message.from.toString(16),
@@ -102,8 +102,8 @@ export class SnapshotExchange {
           throw error;
         }
       } finally {
-        this.#reception = undefined;
-        reception.end();
+        this.#incoming = undefined;
+        incoming.end();
       }
     }
     // Where it is not needed, raft will only say how far this member is.
@@ -111,13 +111,13 @@ export class SnapshotExchange {
   }
 
   /** One at a time; that of a later leader takes the place of one that may have fallen silent with its own. */
-  async #beginReception(term: number, isNeeded: () => boolean): Promise<SnapshotReception> {
-    while (this.#reception !== undefined) {
-      if (this.#reception.term >= term) throw new Error("another snapshot is being received");
-      await this.#reception.giveWay();
+  async #beginReceiving(term: number, isNeeded: () => boolean): Promise<IncomingSnapshot> {
+    while (this.#incoming !== undefined) {
+      if (this.#incoming.term >= term) throw new Error("another snapshot is being received");
+      await this.#incoming.cancel();
     }
-    this.#reception = new SnapshotReception(term, isNeeded);
-    return this.#reception;
+    this.#incoming = new IncomingSnapshot(term, isNeeded);
+    return this.#incoming;
   }
 
   /**

@@ -5,7 +5,7 @@ import { isShortage } from "../../../lib/errors.ts";
 import type { Log } from "../../../lib/logger.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../state/index.ts";
-import { EarlierRecords } from "./reusable-chunks.ts";
+import { ReusableChunks } from "./reusable-chunks.ts";
 
 /** Where snapshots are kept. */
 export interface SnapshotStore {
@@ -21,7 +21,7 @@ export interface SnapshotStore {
   /** The chunks of a durable snapshot, each checked; rejects, and iterating rejects, with StorageFailure. */
   open(metadata: SnapshotMetadata): Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
   /** Removes the files of snapshots older than `index`, at the pace if there is one. */
-  removeBefore(index: number, pace?: Throttle): Promise<void>;
+  removeBefore(index: number, throttle?: Throttle): Promise<void>;
 }
 
 /** What a snapshot lets the log do. */
@@ -51,15 +51,15 @@ const ENTRY_OVERHEAD_BYTES = 512;
  */
 const LOG_PER_SNAPSHOT = 2;
 /** Rest after each chunk, in times of what it took to make and to write. */
-const CHUNK_REST_FACTOR = 3;
+const CHUNK_PAUSE_FACTOR = 3;
 /** Where a chunk took long it has waited for the disk, not kept requests waiting. */
-const CHUNK_REST_MS_MAX = 50;
+const CHUNK_PAUSE_MS_MAX = 50;
 /**
  * After one for which there was no room the next waits a minute, and so many times as long as that took: it would write as
  * much as fits each time.
  */
 const RETRY_MS_MIN = 60_000;
-const RETRY_REST_FACTOR = 20;
+const RETRY_DELAY_FACTOR = 20;
 
 /**
  * Takes a snapshot of the applied state when enough log has gathered since the last: as much as makes
@@ -71,7 +71,7 @@ const RETRY_REST_FACTOR = 20;
  */
 export class Snapshotter {
   readonly #clock: Clock;
-  readonly #pace: Throttle;
+  readonly #throttle: Throttle;
   readonly #log: Log;
   readonly #store: SnapshotStore;
   readonly #wal: SnapshotLog;
@@ -117,7 +117,7 @@ export class Snapshotter {
     readonly onFailure: (error: Error) => void;
   }) {
     this.#clock = options.clock;
-    this.#pace = {
+    this.#throttle = {
       clock: options.clock,
       isUrgent: () => this.#isStopped || this.#isPaused || this.#logBytesSince >= this.#logBytesMax / 2,
     };
@@ -137,16 +137,16 @@ export class Snapshotter {
     this.#entriesSince += entries.length;
     for (const entry of entries) this.#logBytesSince += entry.data.length + ENTRY_OVERHEAD_BYTES;
     if (this.#logBytesSince >= Math.max(this.#logBytesMin, LOG_PER_SNAPSHOT * this.#lastSizeBytes))
-      this.#begin();
-    else if (this.#logBytesSince >= this.#logBytesMax) this.#begin();
+      this.#startIfDue();
+    else if (this.#logBytesSince >= this.#logBytesMax) this.#startIfDue();
   }
 
   /** The member has started: what it had to apply for that, the next start need not apply again. */
   started(): void {
-    this.#begin();
+    this.#startIfDue();
   }
 
-  #begin(): void {
+  #startIfDue(): void {
     if (this.#running !== undefined || this.#isPaused || this.#isStopped) return;
     const isLong = this.#entriesSince >= this.#entriesMin || this.#logBytesSince >= this.#appliedLogBytesMax;
     if (!isLong || this.#clock.nowMs() < this.#retryAtMs) return;
@@ -173,7 +173,7 @@ export class Snapshotter {
   /** What stays for want of a file descriptor goes with the next snapshot, or at the next start. */
   async #removeBefore(index: number): Promise<void> {
     try {
-      await this.#store.removeBefore(index, this.#pace);
+      await this.#store.removeBefore(index, this.#throttle);
     } catch (error) {
       if (!isShortage(error)) throw error;
       this.#log.warn("older snapshots stay for now", { reason: String(error) });
@@ -233,7 +233,7 @@ export class Snapshotter {
   }
 
   #postpone(tookMs: number, error: unknown): void {
-    const retryMs = Math.max(RETRY_MS_MIN, RETRY_REST_FACTOR * tookMs);
+    const retryMs = Math.max(RETRY_MS_MIN, RETRY_DELAY_FACTOR * tookMs);
     this.#retryAtMs = this.#clock.nowMs() + retryMs;
     this.#log.warn("no room for a snapshot: the log grows until there is. Free space, or enlarge the disk", {
       reason: String(error),
@@ -247,11 +247,11 @@ export class Snapshotter {
     const { extent, isContinued = false } = state;
     const earlier =
       last !== undefined && isContinued
-        ? new EarlierRecords(() => this.#store.open(last.metadata), last.extent.headChunks)
+        ? new ReusableChunks(() => this.#store.open(last.metadata), last.extent.headChunks)
         : undefined;
     const chunks = earlier?.continuedBy(state.chunks, extent?.headChunks ?? 0) ?? state.chunks;
     try {
-      this.#lastSizeBytes = await this.#store.write(metadata, this.#unhurried(chunks));
+      this.#lastSizeBytes = await this.#store.write(metadata, this.#throttled(chunks));
     } catch (error) {
       if (earlier?.failure === undefined) throw error;
     } finally {
@@ -269,11 +269,11 @@ export class Snapshotter {
   }
 
   /** After each chunk a rest, unless somebody waits for the end. */
-  async *#unhurried(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#clock.nowMs();
     for await (const chunk of chunks) {
       yield chunk;
-      await pauseAfterWork(this.#pace, fromMs, CHUNK_REST_FACTOR, CHUNK_REST_MS_MAX);
+      await pauseAfterWork(this.#throttle, fromMs, CHUNK_PAUSE_FACTOR, CHUNK_PAUSE_MS_MAX);
       fromMs = this.#clock.nowMs();
     }
   }

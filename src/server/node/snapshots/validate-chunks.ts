@@ -6,12 +6,12 @@ import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta 
  * The chunks of another member's state as they come. Throws DecodeError where beginRestore() would fail over them: that
  * is called when the log says already that this member is at the snapshot, and goes on from no other state.
  */
-export async function* checkedChunks(
+export async function* validateChunks(
   chunks: AsyncIterable<Uint8Array>,
   onChunk?: (chunk: StateChunk) => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let meta: StateMeta | undefined;
-  let last: Place | undefined;
+  let last: RecordPosition | undefined;
   const leases = new Set<bigint>();
   /** Keys with a lease that has not come: leases come first, and those of old records may be gone. */
   const unleased = new Map<ByteString, bigint>();
@@ -46,12 +46,12 @@ export async function* checkedChunks(
 }
 
 /** Where a record stands in the history. */
-interface Place {
+interface RecordPosition {
   readonly modRevision: number;
   readonly sub: number;
 }
 
-function isBefore(left: Place, right: Place): boolean {
+function isBefore(left: RecordPosition, right: RecordPosition): boolean {
   return left.modRevision === right.modRevision ? left.sub < right.sub : left.modRevision < right.modRevision;
 }
 

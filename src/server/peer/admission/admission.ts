@@ -138,7 +138,7 @@ export const admissionRules = [
     name: "data-lost",
     status: 412,
     rejects: ({ peer, status: { past } }) =>
-      peer.hasReceiverStarted && past.markHeld === undefined && !past.isRestored,
+      peer.hasReceiverStarted && past.fingerprintOnDisk === undefined && !past.isRestored,
     message: ({ peer }) =>
       `member ${hexId(peer.from)} reports that this member has served, but its data is gone`,
   },
@@ -147,7 +147,7 @@ export const admissionRules = [
     status: 412,
     rejects: ({ peer, status: { past } }) => {
       // A member that has served has the first command on its disk, so the fingerprint is certain before it is committed.
-      const own = peer.hasReceiverStarted ? past.markHeld : past.clusterMark;
+      const own = peer.hasReceiverStarted ? past.fingerprintOnDisk : past.clusterFingerprint;
       return own === undefined || (own !== "" && peer.fingerprint !== "" && own !== peer.fingerprint);
     },
     message: ({ peer }) =>
@@ -227,7 +227,7 @@ export class Admission {
     return {
       ...{ clusterId: identity.clusterId, from: identity.memberId, to: peer },
       ...{ serverVersion, versionKnown, peerUrls: ownUrls, process, hasLeaderContact },
-      ...{ fingerprint: past.clusterMark, lastIndex: past.lastIndex },
+      ...{ fingerprint: past.clusterFingerprint, lastIndex: past.lastIndex },
       hasReceiverStarted: rejection === undefined && past.hasStarted(peer),
       connectedProcess: (reportsProcess ? this.#liveProcess(peer) : undefined) ?? "",
     };
@@ -345,7 +345,7 @@ function isSuperseded({ peer, isKnown, options, status: { past } }: Context): bo
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
   if (!past.isOnlyVoterWithout(peer.from)) return false;
   // After --force-new-cluster, which removes members, the sender may be a leftover that this member had not heard of.
-  if (peer.fingerprint === past.markHeld) return peer.hasLeaderContact || !past.hasRemovedMembers;
+  if (peer.fingerprint === past.fingerprintOnDisk) return peer.hasLeaderContact || !past.hasRemovedMembers;
   // The sender may also be left over from an earlier cluster. It then has no leader, and the member with the shorter log stops.
   return options.isBegunByFlags && (peer.hasLeaderContact || peer.lastIndex > past.lastIndex);
 }

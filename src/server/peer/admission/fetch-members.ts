@@ -14,7 +14,7 @@ export interface ClusterMembers {
   readonly members: readonly Member[];
   /** The member that responded, and its cluster fingerprint ("" if it has none yet). */
   readonly memberId: bigint;
-  readonly clusterMark: string;
+  readonly clusterFingerprint: string;
 }
 
 /**
@@ -51,7 +51,7 @@ export type AskMembers = (peerUrls: readonly string[]) => Promise<ClusterMembers
  */
 export async function findTwin(
   { memberId, clusterId }: PeerIdentity,
-  clusterMark: string,
+  clusterFingerprint: string,
   ownUrls: readonly string[],
   ask: AskMembers,
 ): Promise<string | undefined> {
@@ -59,7 +59,9 @@ export async function findTwin(
     try {
       const found = await ask([url]);
       return (
-        found.clusterId === clusterId && found.memberId === memberId && found.clusterMark === clusterMark
+        found.clusterId === clusterId &&
+        found.memberId === memberId &&
+        found.clusterFingerprint === clusterFingerprint
       );
     } catch {
       return false;
@@ -104,5 +106,5 @@ async function readAnswer(response: IncomingMessage): Promise<ClusterMembers> {
   if (response.statusCode !== 200) throw new DecodeError(`answered ${response.statusCode}`);
   if (clusterId === 0n) throw new DecodeError("the answer names no cluster");
   const members = decodeMembers(Buffer.concat(parts).toString("utf8"));
-  return { clusterId, members, memberId: from, clusterMark: fingerprint };
+  return { clusterId, members, memberId: from, clusterFingerprint: fingerprint };
 }

@@ -23,7 +23,7 @@ export interface Handshake {
   readonly versionKnown: number;
   /** The URLs that the sender's flags advertise. */
   readonly peerUrls: readonly string[];
-  /** The sender's `PeerPast.clusterMark`. */
+  /** The sender's `IdentityInfo.clusterFingerprint`. */
   readonly fingerprint: string;
   /** The sender knows that the receiver has served before. */
   readonly hasReceiverStarted: boolean;

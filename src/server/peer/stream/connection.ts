@@ -81,7 +81,7 @@ export class Connection {
     this.#reader = new FrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
     this.calls = new Calls({
       ...{ clock, limits, write: (frame) => this.#writeCall(frame) },
-      execute: (method, body) => handler.answer(peer, method, body),
+      execute: (method, body) => handler.handleCall(peer, method, body),
       onFailure: (method, error) =>
         log.error("a call from a peer failed", { peer: hexId(peer), method, error }),
     });

@@ -15,7 +15,7 @@ import { putRequest } from "./requests.ts";
 /** Makes writes wait for ever, as without a leader. Returns the list of their calls. */
 function holdWrites(node: FakeNode): ClientCall[] {
   const calls: ClientCall[] = [];
-  node.ask = (_command, _caller, call) => {
+  node.submitCommand = (_command, _caller, call) => {
     calls.push(call!);
     return new Pending();
   };

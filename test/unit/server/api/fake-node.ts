@@ -24,7 +24,7 @@ import {
 } from "../../../../src/server/mvcc/index.ts";
 import type { ApplyResults, ClientCall, MemberAdded, ServerNode } from "../../../../src/server/node/index.ts";
 import { emptyConfState } from "../../../../src/server/raft/index.ts";
-import { Access } from "../../../../src/server/state/authorizer.ts";
+import { Authorizer } from "../../../../src/server/state/authorizer.ts";
 import { type Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { type Engine, MemoryEngine, type PrefetchRequest } from "../../../../src/server/storage/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../../../../src/server/watch/index.ts";
@@ -68,7 +68,7 @@ export class FakeNode implements ServerNode {
   barrierError: Error | undefined;
 
   readonly #leases = new Lessor();
-  readonly access = new Access(this.#leases);
+  readonly authorizer = new Authorizer(this.#leases);
   readonly #clock = new SystemClock();
   readonly kv: Store;
   readonly watchHub: WatchHub;
@@ -104,12 +104,12 @@ export class FakeNode implements ServerNode {
     this.proposeError = undefined;
     if (error) throw error;
     if (this.kv.loader !== undefined) await this.kv.loader.load(this.#wants(command));
-    this.access.assertCommand(command, caller);
+    this.authorizer.assertCommand(command, caller);
     // The results are those of the command's own kind; the compiler cannot follow K through the switch.
     return (await this.#apply(command)) as ApplyResults[K];
   }
 
-  ask<K extends Command["kind"]>(
+  submitCommand<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
     call?: ClientCall,
@@ -127,7 +127,7 @@ export class FakeNode implements ServerNode {
     if (this.barrierError) throw this.barrierError;
   }
 
-  quotaRefusals = 0;
+  quotaRejections = 0;
 
   get quotaUsedRatio(): number {
     return this.usedBytes / this.quotaBytes;
@@ -137,7 +137,7 @@ export class FakeNode implements ServerNode {
     return this.kv.stats().sizeBytes;
   }
 
-  admits(costBytes: number): boolean {
+  fitsQuota(costBytes: number): boolean {
     return this.usedBytes + costBytes < this.quotaBytes;
   }
 
@@ -287,7 +287,7 @@ export class FakeNode implements ServerNode {
       case "alarm":
         return this.#applyAlarm(command.request);
       case "auth":
-        this.access.users.apply(command.change);
+        this.authorizer.users.apply(command.change);
         return { header: header() };
       case "leaseTick":
       case "leaseFloat":

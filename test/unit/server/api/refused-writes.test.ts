@@ -37,11 +37,11 @@ describe("Who may not write", () => {
   });
 
   async function call(rpc: keyof typeof requests, user?: string): Promise<unknown> {
-    const tokens = new SimpleTokens(node.access.users, new SystemClock(), 300_000);
+    const tokens = new SimpleTokens(node.authorizer.users, new SystemClock(), 300_000);
     const metadata =
       user === undefined
         ? {}
-        : { token: await tokens.issue({ user, checkedAt: node.access.users.revision }) };
+        : { token: await tokens.issue({ user, checkedAt: node.authorizer.users.revision }) };
     return await api.call(`/etcdserverpb.${rpc}`, requests[rpc], metadata);
   }
 

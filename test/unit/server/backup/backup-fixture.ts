@@ -4,7 +4,11 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
 import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
-import { type BackupNote, encodePeerUrls, type StateMachine } from "../../../../src/server/state/index.ts";
+import {
+  type BackupMetadata,
+  encodePeerUrls,
+  type StateMachine,
+} from "../../../../src/server/state/index.ts";
 import type { SnapshotHeader } from "../../../../src/server/storage/index.ts";
 import { applyTo, createState } from "../../../simulation/members/state-member.ts";
 import { randomCommands } from "../../../simulation/workload/commands.ts";
@@ -16,7 +20,7 @@ export const header: SnapshotHeader = {
   metadata: { index: 77, term: 5, confState: { ...emptyConfState, voters: [0x51n] } },
 };
 
-export const note: BackupNote = {
+export const note: BackupMetadata = {
   storageVersion: "3.6.0",
   productVersion: "0.1.0",
   takenAtMs: 1_700_000_000_000,

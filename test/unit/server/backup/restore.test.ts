@@ -318,7 +318,7 @@ describe("A restored member", function () {
     const fs = new SimFs({ seed: 1 });
     await restore(fs, await backupOf(state));
     const found = await opened(fs);
-    const { users } = found.state.access;
+    const { users } = found.state.authorizer;
     assert.deepEqual([users.isEnabled, users.userNames(), users.tokenKey], [true, ["root"], ""]);
     assert.equal(users.user("root")?.passwordHash, "$2a$");
     await found.storage.close();

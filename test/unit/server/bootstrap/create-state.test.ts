@@ -50,14 +50,14 @@ describe("The state of a member on disk", () => {
     const clock = new SimClock();
     const database = new SimDiskDatabase({ seed: 1 });
     const { state, durable, close } = await memberStateOver(database, clock, (error) => assert.fail(error));
-    state.enter({ index: 1, term: 1 });
+    state.beginEntry({ index: 1, term: 1 });
     state.store.onCommit(() => {
       throw new Error("a bug");
     });
     await durable?.sync();
-    state.enter({ index: 2, term: 1 });
+    state.beginEntry({ index: 2, term: 1 });
     const command = { kind: "put", request: putOf("k", "v") } as const;
-    await state.loader?.load(state.wants(command));
+    await state.loader?.load(state.prefetchRequests(command));
     assert.throws(() => state.apply(command), /a bug/);
     await close();
     const again = await memberStateOver(database.reboot("clean", { seed: 2 }), clock, () => {});

@@ -34,13 +34,13 @@ function setUp() {
     state,
     clock: new SimClock(),
     log: silentLogger,
-    run,
+    incarnation: run,
     slowMs: 1_000,
     observer: undefined,
     sink: {
       matches: () => true,
-      proposed: (sequence) => atHand.get(sequence),
-      forwarded: () => undefined,
+      cachedCommand: (sequence) => atHand.get(sequence),
+      takeForwardedCommand: () => undefined,
       resolve: (sequence, answer) => answers.push([sequence, answer]),
       reject: (sequence, error) => answers.push([sequence, error.message]),
       confChange: (change) => installed.push(change),
@@ -54,7 +54,7 @@ function setUp() {
   });
   let index = 0;
   const apply = (type: Entry["type"], data: Uint8Array): void =>
-    assert.equal(applier.apply([{ term: 3, index: ++index, type, data }]), undefined);
+    assert.equal(applier.applyEntries([{ term: 3, index: ++index, type, data }]), undefined);
   const command = (each: Command, id: { proposer: bigint; runId: number } = run): void =>
     apply(entryType.normal, encodeCommand({ ...id, sequence: index + 1 }, each));
   const change = (type: ConfChangeType, nodeId: bigint, peerUrls: readonly string[], by = run): void => {
@@ -64,7 +64,7 @@ function setUp() {
       peerUrls,
       isPromotion: false,
       learnersMax: 0,
-      isVoterToBe: false,
+      isPendingVoter: false,
     });
     apply(entryType.confChange, encodeConfChange({ type, nodeId, context }));
   };
@@ -141,7 +141,7 @@ describe("Applier", () => {
       const data = encodeCommand({ ...run, sequence: 6 + i }, each);
       return { term: 3, index: 6 + i, type: entryType.normal, data };
     });
-    const ended = applier.apply(entries);
+    const ended = applier.applyEntries(entries);
     assert.ok(ended instanceof Promise);
     await ended;
     const refusal = "etcdserver: requested lease not found";
@@ -165,7 +165,7 @@ describe("Applier", () => {
         const data = encodeCommand({ ...run, sequence: 6 + i }, each);
         return { term: 3, index: 6 + i, type: entryType.normal, data };
       });
-      const ended = applier.apply(entries);
+      const ended = applier.applyEntries(entries);
       assert.ok(ended instanceof Promise);
       assert.deepEqual([state.appliedIndex, state.store.currentRevision, answers], [5, 6, []]);
       if (isStopped) applier.stop();

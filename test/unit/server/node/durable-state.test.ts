@@ -25,12 +25,12 @@ async function twins(seed: number): Promise<{ readonly memory: NodeWorld; readon
 
 /** Adds a second voter that never starts, bypassing the rule that it joins as a learner first. */
 async function addAbsentVoter(node: NodeWorld["node"]): Promise<void> {
-  const { asProposed } = MemberChanges.prototype;
-  MemberChanges.prototype.asProposed = (type, _id, change) => ({ type, change });
+  const { prepareOnLeader } = MemberChanges.prototype;
+  MemberChanges.prototype.prepareOnLeader = (type, _id, change) => ({ type, change });
   try {
     await node.memberAdd(["http://127.0.0.1:2390"], false);
   } finally {
-    MemberChanges.prototype.asProposed = asProposed;
+    MemberChanges.prototype.prepareOnLeader = prepareOnLeader;
   }
 }
 
@@ -123,7 +123,7 @@ describe("A member whose records are on disk", function () {
       return state;
     };
     const write = (state: StateMachine, command: Command): Uint8Array => {
-      state.enter({ index: state.appliedIndex + 1, term: 1 });
+      state.beginEntry({ index: state.appliedIndex + 1, term: 1 });
       state.apply(command);
       const { meta, changes } = describe();
       for (const change of changes) side.set(String(change.name), change);
@@ -137,9 +137,9 @@ describe("A member whose records are on disk", function () {
     const meta = write(state, grant(8n));
     assert.ok(meta.length < length + 10, `${meta.length} bytes after ${length}`);
     const again = open(meta);
-    assert.equal(again.access.users.userNames().length, 100);
+    assert.equal(again.authorizer.users.userNames().length, 100);
     assert.equal(again.lessor.size, 2);
-    assert.equal(again.access.users.encoded(), state.access.users.encoded());
+    assert.equal(again.authorizer.users.encoded(), state.authorizer.users.encoded());
   });
 
   it("ends when its database cannot be written, and finds everything again", async () => {

@@ -42,13 +42,13 @@ async function setUp() {
     state,
     clock: new SimClock(),
     log: silentLogger,
-    run,
+    incarnation: run,
     slowMs: 1_000,
     observer: undefined,
     sink: {
       matches: () => true,
-      proposed: () => undefined,
-      forwarded: () => undefined,
+      cachedCommand: () => undefined,
+      takeForwardedCommand: () => undefined,
       resolve: (_, answer) => answers.push(answer),
       reject: (_, error) => answers.push(error.message),
       confChange: none,
@@ -69,7 +69,7 @@ async function setUp() {
       const id = { ...by, sequence: ++index };
       return { term: 1, index, type: entryType.normal, data: encodeCommand(id, command) };
     });
-    await applier.apply(entries);
+    await applier.applyEntries(entries);
     for (const command of commands) await twin.apply(command);
     await engine.sync();
     assert.equal(await digestOf(state), await digestOf(twin));

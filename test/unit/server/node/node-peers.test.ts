@@ -42,11 +42,11 @@ describe("A suspended member", () => {
       network.handler.mustStop({ kind: "suspended", durationMs: 60_000 });
       assert.match(await outcomeOf(work()), /no leader/);
     }
-    assert.deepEqual([node.raftIndex, world.member.failures, node.past.isEmpty], [before, [], true]);
+    assert.deepEqual([node.raftIndex, world.member.failures, node.identityInfo.isEmpty], [before, [], true]);
     await world.pass(59_000);
     assert.match(await outcomeOf(put()), /no leader/);
     assert.equal(await outcomeOf(put()), "done");
-    assert.ok(!node.past.isEmpty);
+    assert.ok(!node.identityInfo.isEmpty);
   });
 });
 
@@ -224,7 +224,7 @@ describe("A member among others", () => {
   it("refuses the leader's work when it does not lead", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
     const body = encodeLeaseTimeToLiveRequest({ id: 1n, keys: false });
-    const ask = () => network.handler.answer(THIRD, "lease-time-to-live", body);
+    const ask = () => network.handler.handleCall(THIRD, "lease-time-to-live", body);
     await world.settle(ask());
     depose();
     let outcome = "pending";
@@ -366,7 +366,7 @@ describe("A member among others", () => {
       peerUrls: [],
       isPromotion: false,
       learnersMax: 0,
-      isVoterToBe: false,
+      isPendingVoter: false,
     });
     const data = encodeConfChange({ type: confChangeType.removeNode, nodeId: ID, context });
     const entry = { term: term + 1, index: raftIndex + 1, type: entryType.confChange, data };

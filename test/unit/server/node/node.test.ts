@@ -179,16 +179,16 @@ describe("A member", () => {
   });
 
   it("admits what fits in the quota, and everything when there is none", async () => {
-    assert.equal(world.node.admits(limits.quotaBytes), true);
+    assert.equal(world.node.fitsQuota(limits.quotaBytes), true);
     await world.restart({ quotaBytes: 1_000 });
     const { sizeBytes } = world.node.kv.stats();
-    assert.equal(world.node.admits(999 - sizeBytes), true);
-    assert.equal(world.node.quotaRefusals, 0);
-    assert.equal(world.node.admits(1_000 - sizeBytes), false);
-    assert.equal(world.node.quotaRefusals, 1);
-    assert.equal(world.node.admits(0), true);
+    assert.equal(world.node.fitsQuota(999 - sizeBytes), true);
+    assert.equal(world.node.quotaRejections, 0);
+    assert.equal(world.node.fitsQuota(1_000 - sizeBytes), false);
+    assert.equal(world.node.quotaRejections, 1);
+    assert.equal(world.node.fitsQuota(0), true);
     await world.restart({ quotaBytes: Number.POSITIVE_INFINITY });
-    assert.equal(world.node.admits(Number.MAX_SAFE_INTEGER), true);
+    assert.equal(world.node.fitsQuota(Number.MAX_SAFE_INTEGER), true);
   });
 
   it("counts leases and alarms against the quota: millions of them would take all memory", async () => {
@@ -196,7 +196,7 @@ describe("A member", () => {
     const before = world.node.usedBytes;
     for (let id = 1n; id <= 50n; id++) await world.settle(world.node.leaseGrant(id, 60));
     assert.equal(world.node.usedBytes, before + 50 * leaseCostBytes);
-    assert.equal(world.node.admits(5_000), false);
+    assert.equal(world.node.fitsQuota(5_000), false);
     await world.settle(world.node.propose({ kind: "leaseRevoke", request: { id: 7n } }));
     const raise = { action: alarmAction.activate, memberId: 0n, alarm: alarmType.corrupt };
     await world.settle(world.node.propose({ kind: "alarm", request: raise }));

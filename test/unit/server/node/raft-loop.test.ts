@@ -3,7 +3,7 @@ import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { Consensus, type LogWriter } from "../../../../src/server/node/raft-loop.ts";
+import { type LogWriter, RaftLoop } from "../../../../src/server/node/raft-loop.ts";
 import {
   confChangeType,
   decodeConfChange,
@@ -78,7 +78,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
     applying: undefined as Promise<void> | undefined,
     heldUp: undefined as Promise<void> | undefined,
   };
-  const consensus = new Consensus({
+  const consensus = new RaftLoop({
     raw,
     stable,
     writer: log,
@@ -97,7 +97,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
       leaderChanged: () => {
         counts.leaderChanges++;
       },
-      beforeTurn: () => {
+      beforeCycle: () => {
         counts.turns++;
       },
       beforeReady: () => world.heldUp,
@@ -123,7 +123,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
   };
   const lead = (): void => {
     raw.bootstrap([{ type: confChangeType.addNode, nodeId: ID, context: new Uint8Array(0) }]);
-    consensus.turn();
+    consensus.runCycle();
     settle();
     raw.campaign();
     consensus.wake();
@@ -265,7 +265,7 @@ describe("Consensus", () => {
   it("elects by ticks, wakes for it, and tells of the new leader", () => {
     const world = setUp();
     world.raw.bootstrap([{ type: confChangeType.addNode, nodeId: ID, context: new Uint8Array(0) }]);
-    world.consensus.turn();
+    world.consensus.runCycle();
     world.settle();
     for (let i = 0; i < 20; i++) world.consensus.tick();
     world.settle();
@@ -295,7 +295,7 @@ describe("Consensus", () => {
   it("lets waiting I/O in after 8 ms and goes on in the next turn", () => {
     const { core, asked } = stubbornCore();
     const world = setUp({ raw: core, nowStepMs: 3 });
-    world.consensus.turn();
+    world.consensus.runCycle();
     assert.equal(asked.count, 3);
     world.consensus.tick();
     assert.equal(asked.count, 3);
@@ -345,7 +345,7 @@ describe("Consensus", () => {
     world.settle();
     world.raw.tick = () => assert.fail("a tick");
     world.consensus.tick();
-    world.consensus.turn();
+    world.consensus.runCycle();
     assert.deepEqual([world.log.batches.length, world.reads.length], [0, 0]);
     world.world.heldUp = second.promise;
     first.resolve();
@@ -376,7 +376,7 @@ describe("Consensus", () => {
     world.log.sync();
     world.consensus.tick();
     world.consensus.wake();
-    world.consensus.turn();
+    world.consensus.runCycle();
     world.settle();
     assert.equal(world.counts.turns, turns);
     assert.deepEqual(world.texts(), []);
@@ -399,7 +399,7 @@ describe("Consensus", () => {
     const entries = [{ term: 1, index: 1, type: entryType.normal, data: Buffer.from("a") }];
     const { core, stepped } = scriptedCore([[appendFor({ entries, responses: [answer, toSelf] }), toPeer]]);
     const world = setUp({ raw: core });
-    world.consensus.turn();
+    world.consensus.runCycle();
     assert.deepEqual(world.sent, [toPeer]);
     assert.deepEqual(stepped, []);
     world.log.sync();
@@ -434,7 +434,7 @@ describe("Consensus", () => {
       [apply(entry(3))],
     ]);
     const world = setUp({ raw: Object.assign(core, { applyConfChange: () => emptyConfState }) });
-    world.consensus.turn();
+    world.consensus.runCycle();
     assert.deepEqual([world.applied, world.sent], [[], [other]]);
     assert.deepEqual(world.log.batches[1], { hardState, entries: [], isCommitAwaited: true });
     world.log.sync();
@@ -459,7 +459,7 @@ describe("Consensus", () => {
     const world = setUp({ raw: core });
     let install = (): void => {};
     world.installs.start = () => new Promise((resolve) => (install = resolve));
-    world.consensus.turn();
+    world.consensus.runCycle();
     assert.deepEqual(world.log.batches, []);
     assert.equal(world.consensus.isInstalling, true);
     install();
@@ -478,7 +478,7 @@ describe("Consensus", () => {
     const snapshot = { metadata, data: new Uint8Array(0) };
     const world = setUp({ raw: scriptedCore([[appendFor({ snapshot })]]).core });
     world.installs.start = () => Promise.reject(new Error("the file is damaged"));
-    world.consensus.turn();
+    world.consensus.runCycle();
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(world.failures[0]?.message, "the file is damaged");
   });

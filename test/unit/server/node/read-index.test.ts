@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
-import { ReadQueue } from "../../../../src/server/node/read-index.ts";
+import { ReadIndexQueue } from "../../../../src/server/node/read-index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();
   const world = { hasLeader: true, applied: 5, asked: [] as number[] };
-  const reads: ReadQueue = new ReadQueue({
+  const reads: ReadIndexQueue = new ReadIndexQueue({
     clock,
-    ask: (context) => {
+    requestReadIndex: (context) => {
       world.asked.push(context);
       return world.hasLeader;
     },
     appliedIndex: () => world.applied,
-    wake: () => clock.defer(() => reads.start()),
+    wake: () => clock.defer(() => reads.startNextRound()),
     timeoutMs: 2000,
   });
   return { clock, world, reads };
@@ -32,10 +32,10 @@ async function outcome(promise: Promise<void>): Promise<string> {
   return state;
 }
 
-describe("ReadQueue", () => {
+describe("ReadIndexQueue", () => {
   it("serves all waiting reads by one round", async () => {
     const { clock, world, reads } = setUp();
-    const waiting = [reads.wait(), reads.wait(), reads.wait()];
+    const waiting = [reads.waitForReadIndex(), reads.waitForReadIndex(), reads.waitForReadIndex()];
     clock.runDeferred();
     assert.equal(world.asked.length, 1);
     reads.confirmed([{ index: 5, context: world.asked[0]! }]);
@@ -44,9 +44,9 @@ describe("ReadQueue", () => {
 
   it("does not serve a read by a round that began before it", async () => {
     const { clock, world, reads } = setUp();
-    const early = reads.wait();
+    const early = reads.waitForReadIndex();
     clock.runDeferred();
-    const late = reads.wait();
+    const late = reads.waitForReadIndex();
     reads.confirmed([{ index: 5, context: world.asked[0]! }]);
     assert.equal(await outcome(early), "done");
     assert.equal(await outcome(late), "pending");
@@ -58,7 +58,7 @@ describe("ReadQueue", () => {
 
   it("waits until the read index is applied", async () => {
     const { clock, world, reads } = setUp();
-    const read = reads.wait();
+    const read = reads.waitForReadIndex();
     clock.runDeferred();
     reads.confirmed([{ index: 8, context: world.asked[0]! }]);
     assert.equal(await outcome(read), "pending");
@@ -69,7 +69,7 @@ describe("ReadQueue", () => {
 
   it("asks again under a new context and takes an answer to any of its own", async () => {
     const { clock, world, reads } = setUp();
-    const read = reads.wait();
+    const read = reads.waitForReadIndex();
     clock.advance(600);
     assert.deepEqual(world.asked, [1, 2]);
     reads.confirmed([{ index: 1, context: 99 }]);
@@ -81,11 +81,11 @@ describe("ReadQueue", () => {
 
   it("never takes an answer to an earlier round", async () => {
     const { clock, world, reads } = setUp();
-    const first = reads.wait();
+    const first = reads.waitForReadIndex();
     clock.advance(600);
     reads.confirmed([{ index: 5, context: world.asked[1]! }]);
     assert.equal(await outcome(first), "done");
-    const second = reads.wait();
+    const second = reads.waitForReadIndex();
     clock.runDeferred();
     reads.confirmed([{ index: 1, context: world.asked[0]! }]);
     assert.equal(await outcome(second), "pending");
@@ -93,7 +93,7 @@ describe("ReadQueue", () => {
 
   it("times out when nothing is confirmed", async () => {
     const { clock, reads } = setUp();
-    const read = reads.wait();
+    const read = reads.waitForReadIndex();
     clock.advance(2600);
     assert.equal(await outcome(read), "etcdserver: request timed out");
     assert.equal(reads.failedTotal, 1);
@@ -101,12 +101,12 @@ describe("ReadQueue", () => {
 
   it("fails a round whose leader went away, and asks the new one at once when it had none", async () => {
     const { clock, world, reads } = setUp();
-    const lost = reads.wait();
+    const lost = reads.waitForReadIndex();
     clock.runDeferred();
     reads.leaderChanged();
     assert.equal(await outcome(lost), "etcdserver: leader changed");
     world.hasLeader = false;
-    const early = reads.wait();
+    const early = reads.waitForReadIndex();
     clock.runDeferred();
     world.hasLeader = true;
     reads.leaderChanged();
@@ -116,11 +116,11 @@ describe("ReadQueue", () => {
 
   it("rejects what waits and what comes when it is stopped", async () => {
     const { clock, reads } = setUp();
-    const first = reads.wait();
+    const first = reads.waitForReadIndex();
     clock.runDeferred();
-    const second = reads.wait();
+    const second = reads.waitForReadIndex();
     reads.stop();
-    const outcomes = await Promise.all([first, second, reads.wait()].map(outcome));
+    const outcomes = await Promise.all([first, second, reads.waitForReadIndex()].map(outcome));
     assert.deepEqual(outcomes, Array(3).fill("etcdserver: server stopped"));
   });
 });

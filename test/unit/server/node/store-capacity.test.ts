@@ -97,10 +97,10 @@ describe("A member with limited memory", () => {
     const world = await started({ quotaBytes: 10_000 });
     await putKeys(world, 50, "");
     await deleteAll(world);
-    assert.equal(world.node.admits(300), false);
+    assert.equal(world.node.fitsQuota(300), false);
     await compact(world);
     assert.ok(world.node.usedBytes > 10_000);
-    assert.equal(world.node.admits(300), true);
+    assert.equal(world.node.fitsQuota(300), true);
   });
 
   it("counts keys with a lease against its memory if its records are on disk", async () => {
@@ -110,13 +110,13 @@ describe("A member with limited memory", () => {
     );
     const { id } = await world.settle(world.node.leaseGrant(0n, 600));
     await putKeys(world, 100, "x");
-    assert.equal(world.node.admits(300), true);
+    assert.equal(world.node.fitsQuota(300), true);
     await putKeys(world, 100, "x", id);
-    assert.equal(world.node.admits(300), false);
+    assert.equal(world.node.fitsQuota(300), false);
     await deleteAll(world);
-    assert.equal(world.node.admits(300), true);
+    assert.equal(world.node.fitsQuota(300), true);
     await putKeys(world, 100, "x", id);
     await world.settle(world.node.propose({ kind: "leaseRevoke", request: { id } }));
-    assert.equal(world.node.admits(300), true);
+    assert.equal(world.node.fitsQuota(300), true);
   });
 });

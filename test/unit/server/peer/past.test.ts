@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { unknownPast } from "../../../../src/server/node/index.ts";
+import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-fixture.ts";
 
 const past = (
-  clusterMark: string,
+  clusterFingerprint: string,
   started: readonly bigint[] = [],
-  markHeld: string | undefined = clusterMark,
+  markHeld: string | undefined = clusterFingerprint,
 ) => ({
-  ...{ ...unknownPast, clusterMark, markHeld },
+  ...{ ...unknownIdentityInfo, clusterFingerprint, markHeld },
   hasStarted: (peer: bigint) => started.includes(peer),
 });
 

@@ -6,11 +6,11 @@ import { SystemClock } from "../../../../src/lib/clock.ts";
 import type { Log, LogFields } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
+  type IdentityInfo,
   type Peer,
   type PeerHandler,
-  type PeerPast,
   type StopReason,
-  unknownPast,
+  unknownIdentityInfo,
 } from "../../../../src/server/node/index.ts";
 import {
   createPeerNetwork,
@@ -93,7 +93,7 @@ export class RecordingHandler implements PeerHandler {
     for await (const chunk of chunks) all.push(Buffer.from(chunk));
     this.snapshots.push({ message: received, chunks: all });
   };
-  onCall: PeerHandler["answer"] = async (_from, method, body) =>
+  onCall: PeerHandler["handleCall"] = async (_from, method, body) =>
     Buffer.concat([Buffer.from(`${method}:`), body]);
 
   receive(messages: readonly Message[]): void {
@@ -116,7 +116,7 @@ export class RecordingHandler implements PeerHandler {
     this.snapshotsSent.push({ peer, succeeded });
   }
 
-  answer(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
+  handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
     return this.onCall(from, method, body);
   }
 
@@ -185,7 +185,7 @@ export interface TestMember {
   readonly removedIds: Set<bigint>;
   /** What its log says that all members know. */
   clusterVersion: number;
-  past: PeerPast;
+  past: IdentityInfo;
   hasLeaderContact: boolean;
 }
 
@@ -198,7 +198,7 @@ export class PeerWorld {
     const observer = new RecordingObserver();
     const removedIds = new Set<bigint>();
     const members: Member[] = [];
-    const member = { clusterVersion: 0, past: unknownPast, hasLeaderContact: true };
+    const member = { clusterVersion: 0, past: unknownIdentityInfo, hasLeaderContact: true };
     const network = await createPeerNetwork({
       identity: { memberId: id, clusterId: CLUSTER_ID },
       listen: [{ host: "127.0.0.1", port: 0, isTls: false }],

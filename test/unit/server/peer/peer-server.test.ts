@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createServer } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import { unknownPast } from "../../../../src/server/node/index.ts";
+import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { decodeMembers } from "../../../../src/server/peer/admission/members-json.ts";
 import {
   CLUSTER_ID,
@@ -63,7 +63,7 @@ describe("The listener for peers", () => {
     const { url } = await world.member(1n, {
       status: () => ({
         ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-        ...{ past: unknownPast, isHealthy: false, hasLeaderContact: false },
+        ...{ past: unknownIdentityInfo, isHealthy: false, hasLeaderContact: false },
       }),
     });
     const health = await fetch(`${url}/health`);

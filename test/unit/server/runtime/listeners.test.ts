@@ -171,7 +171,7 @@ describe("The listeners of a server", () => {
         authChange("userGrantRole", { name: "root", role: "root" }),
         authChange("enable", { tokenKey: fromUtf8("key") }),
       ])
-        open[0]?.node.access.users.apply(change);
+        open[0]?.node.authorizer.users.apply(change);
       assert.deepEqual(await post(), [400, 400]);
     } finally {
       rmSync(folder, { recursive: true, force: true });

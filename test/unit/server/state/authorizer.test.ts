@@ -132,10 +132,10 @@ function randomQuestion(
   prng: Prng,
   state: StateMachine,
 ): { request: unknown; touches: Touch[]; ask(): unknown } {
-  const { access } = state;
+  const { authorizer } = state;
   const id = BigInt(1 + prng.below(3));
   const ofCommand = (request: Command, touches: Touch[]) => ({
-    ...{ request, touches, ask: () => access.assertCommand(request, alice) },
+    ...{ request, touches, ask: () => authorizer.assertCommand(request, alice) },
   });
   const kind = prng.below(10);
   if (kind === 0)
@@ -144,13 +144,13 @@ function randomQuestion(
     return {
       request: { keepAlive: id },
       touches: touchedByLease("write", state, id),
-      ask: () => access.assertLease(id, alice),
+      ask: () => authorizer.assertLease(id, alice),
     };
   if (kind === 2)
     return {
       request: { keysOf: id },
       touches: touchedByLease("read", state, id),
-      ask: () => [...access.assertReadLeases([id], alice)],
+      ask: () => [...authorizer.assertReadLeases([id], alice)],
     };
   if (kind < 6) {
     const { request, touches } = randomTxn(prng, 1);
@@ -158,7 +158,7 @@ function randomQuestion(
   }
   const { operation, touches } = randomOperation(prng, 3);
   if (operation.case === "range")
-    return { request: operation, touches, ask: () => access.assertRead(operation.request, alice) };
+    return { request: operation, touches, ask: () => authorizer.assertRead(operation.request, alice) };
   if (operation.case === "deleteRange")
     return ofCommand({ kind: "deleteRange", request: operation.request }, touches);
   assert.ok(operation.case === "put");
@@ -237,35 +237,35 @@ describe("What callers may do", () => {
   ];
 
   it("is nothing that changes the state, for who has no credentials, and everything for a member itself", () => {
-    const { access } = stateWith([]);
+    const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(
-        refusalOf(() => access.assertCommand(command, undefined)),
+        refusalOf(() => authorizer.assertCommand(command, undefined)),
         "userEmpty",
         command.kind,
       );
       assert.equal(
-        refusalOf(() => access.assertCommand(command, memberItself)),
+        refusalOf(() => authorizer.assertCommand(command, memberItself)),
         undefined,
         command.kind,
       );
       assert.equal(
-        refusalOf(() => access.assertCommand(command, root)),
+        refusalOf(() => authorizer.assertCommand(command, root)),
         undefined,
         command.kind,
       );
     }
     for (const command of onlyRoot)
       assert.equal(
-        refusalOf(() => access.assertCommand(command, alice)),
+        refusalOf(() => authorizer.assertCommand(command, alice)),
         "permissionDenied",
         command.kind,
       );
   });
 
   it("is everything while authentication is off", () => {
-    const { access } = createState();
-    for (const command of all) access.assertCommand(command, undefined);
+    const { authorizer } = createState();
+    for (const command of all) authorizer.assertCommand(command, undefined);
   });
 
   it("is to use a lease only as long as all its keys are theirs to write", () => {
@@ -280,7 +280,7 @@ describe("What callers may do", () => {
     assert.equal(apply(put("d", 7n), root), undefined);
     assert.equal(apply(put("a", 7n), alice), "permissionDenied");
     assert.equal(
-      refusalOf(() => state.access.assertLease(7n, alice)),
+      refusalOf(() => state.authorizer.assertLease(7n, alice)),
       "permissionDenied",
     );
     assert.equal(apply({ kind: "leaseRevoke", request: { id: 7n } }, alice), "permissionDenied");
@@ -331,6 +331,6 @@ describe("What callers may do", () => {
     const state = stateWith([]);
     const ids = Array.from({ length: 20_000 }, (_, at) => BigInt(at + 1));
     for (const id of ids) state.apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 }, true, true, root);
-    assert.ok([...state.access.assertReadLeases(ids, alice)].length > 2);
+    assert.ok([...state.authorizer.assertReadLeases(ids, alice)].length > 2);
   });
 });

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { Sessions } from "../../../../src/server/state/command-dedup.ts";
+import { CommandDedup } from "../../../../src/server/state/command-dedup.ts";
 
 describe("Sessions", () => {
   it("let each command of a run in once, in whatever order and however often it comes", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
-      let sessions = new Sessions();
+      let sessions = new CommandDedup();
       const seen = new Set<number>();
       for (let i = 0; i < 400; i++) {
         const sequence = Math.max(1, Math.floor(i / 2) + 1 - prng.below(30) + prng.below(30));
         const novelty = seen.has(sequence) ? "repeated" : "first";
-        assert.equal(sessions.admit(5n, 9, sequence), novelty, `seed ${seed}, ${i}: ${sequence}`);
+        assert.equal(sessions.record(5n, 9, sequence), novelty, `seed ${seed}, ${i}: ${sequence}`);
         seen.add(sequence);
         if (prng.below(50) > 0) continue;
-        const copy = new Sessions();
+        const copy = new CommandDedup();
         copy.restore(sessions.list());
         sessions = copy;
       }
@@ -22,22 +22,25 @@ describe("Sessions", () => {
   });
 
   it("let nothing in of a run that is over, nor mix the runs of two members", () => {
-    const sessions = new Sessions();
-    assert.equal(sessions.admit(5n, 9, 1), "first");
-    assert.equal(sessions.admit(6n, 9, 1), "first");
-    assert.equal(sessions.admit(5n, 10, 1), "first");
-    assert.equal(sessions.admit(5n, 9, 2), "outdated");
-    assert.equal(sessions.admit(6n, 9, 2), "first");
-    assert.deepEqual([sessions.runOf(5n), sessions.runOf(6n), sessions.runOf(7n)], [10, 9, 0]);
-    sessions.end(5n);
-    assert.equal(sessions.runOf(5n), 0);
+    const sessions = new CommandDedup();
+    assert.equal(sessions.record(5n, 9, 1), "first");
+    assert.equal(sessions.record(6n, 9, 1), "first");
+    assert.equal(sessions.record(5n, 10, 1), "first");
+    assert.equal(sessions.record(5n, 9, 2), "outdated");
+    assert.equal(sessions.record(6n, 9, 2), "first");
+    assert.deepEqual(
+      [sessions.incarnationOf(5n), sessions.incarnationOf(6n), sessions.incarnationOf(7n)],
+      [10, 9, 0],
+    );
+    sessions.removeMember(5n);
+    assert.equal(sessions.incarnationOf(5n), 0);
   });
 
   it("keep no more than a bounded number of gaps: what is older is not applied any more", () => {
-    const sessions = new Sessions();
-    for (let sequence = 2; sequence <= 4_000; sequence += 2) sessions.admit(5n, 1, sequence);
+    const sessions = new CommandDedup();
+    for (let sequence = 2; sequence <= 4_000; sequence += 2) sessions.record(5n, 1, sequence);
     assert.ok((sessions.list()[0]?.missing.length ?? 0) <= 2_000);
-    assert.equal(sessions.admit(5n, 1, 1), "repeated");
-    assert.equal(sessions.admit(5n, 1, 3_999), "first");
+    assert.equal(sessions.record(5n, 1, 1), "repeated");
+    assert.equal(sessions.record(5n, 1, 3_999), "first");
   });
 });

@@ -4,10 +4,10 @@ import { DecodeError } from "../../../../src/lib/errors.ts";
 import { confChangeType, encodeConfChange } from "../../../../src/server/raft/index.ts";
 import {
   type Command,
-  confChangeInLog,
+  decodeCommandEntry,
+  decodeConfChangeEntry,
   encodeCommand,
   encodePeerUrls,
-  proposedInLog,
 } from "../../../../src/server/state/index.ts";
 
 const id = { proposer: 2n, runId: 1, sequence: 1 };
@@ -18,29 +18,32 @@ const newer = Buffer.from([0xf8, 0x01, 0x01]);
 
 describe("An entry of the log", () => {
   it("means what its proposer meant", () => {
-    assert.deepEqual(proposedInLog(encodeCommand(id, command)), { id, command });
-    const found = confChangeInLog(encodeConfChange(change));
+    assert.deepEqual(decodeCommandEntry(encodeCommand(id, command)), { id, command });
+    const found = decodeConfChangeEntry(encodeConfChange(change));
     assert.deepEqual({ ...found, context: Buffer.from(found?.context ?? []) }, change);
   });
 
   it("stops a member that is too old for it: to pass over it would make another state of it", () => {
-    assert.throws(() => proposedInLog(Buffer.concat([encodeCommand(id, command), newer])), /newer version/);
+    assert.throws(
+      () => decodeCommandEntry(Buffer.concat([encodeCommand(id, command), newer])),
+      /newer version/,
+    );
     const context = Buffer.concat([change.context, newer]);
-    assert.throws(() => confChangeInLog(encodeConfChange({ ...change, context })), /newer version/);
+    assert.throws(() => decodeConfChangeEntry(encodeConfChange({ ...change, context })), /newer version/);
   });
 
   it("means nothing when no version can have written it", () => {
     const grant = (leaseId: bigint, ttl: number): Buffer =>
       encodeCommand(id, { kind: "leaseGrant", id: leaseId, ttl, leaseTimeMs: -1 });
-    assert.notEqual(proposedInLog(grant(1n, 1)), undefined);
+    assert.notEqual(decodeCommandEntry(grant(1n, 1)), undefined);
     for (const data of [
       grant(0n, 1),
       grant(1n, 0),
       Buffer.alloc(0),
       Buffer.concat([newer, Buffer.from([0x0a, 9])]),
     ]) {
-      assert.equal(proposedInLog(data), undefined, data.toString("hex"));
-      assert.equal(confChangeInLog(data), undefined, data.toString("hex"));
+      assert.equal(decodeCommandEntry(data), undefined, data.toString("hex"));
+      assert.equal(decodeConfChangeEntry(data), undefined, data.toString("hex"));
     }
   });
 
@@ -48,7 +51,7 @@ describe("An entry of the log", () => {
     const starts = [Buffer.alloc(0), encodeCommand(id, command), encodeConfChange(change), newer];
     fc.assert(
       fc.property(fc.constantFrom(...starts), fc.uint8Array({ maxLength: 20 }), (start, rest) => {
-        for (const read of [proposedInLog, confChangeInLog]) {
+        for (const read of [decodeCommandEntry, decodeConfChangeEntry]) {
           try {
             read(Buffer.concat([start, rest]));
           } catch (error) {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { confChangeType } from "../../../../src/server/raft/index.ts";
 import {
-  decodeAskedChange,
+  decodeForwardedChange,
   decodeMemberChange,
   encodeMemberChange,
   encodePeerUrls,
@@ -21,7 +21,7 @@ describe("A membership change in the log", () => {
           peerUrls: fc.array(fc.string({ unit: "grapheme" }), { maxLength: 4 }),
           isPromotion: fc.boolean(),
           learnersMax: fc.nat(),
-          isVoterToBe: fc.boolean(),
+          isPendingVoter: fc.boolean(),
         }),
         (change) => assert.deepEqual(decodeMemberChange(encodeMemberChange(change)), structuredClone(change)),
       ),
@@ -34,7 +34,7 @@ describe("A membership change in the log", () => {
       peerUrls: ["http://a:1", "https://ü:2"],
       isPromotion: false,
       learnersMax: 0,
-      isVoterToBe: false,
+      isPendingVoter: false,
     });
   });
 
@@ -46,13 +46,13 @@ describe("A membership change in the log", () => {
     const { addNode, updateNode, removeNode } = confChangeType;
     const urls = encodePeerUrls(["http://a:1"]);
     const none = encodePeerUrls([]);
-    assert.deepEqual(decodeAskedChange({ type: addNode, nodeId: 5n, context: urls }).peerUrls, [
+    assert.deepEqual(decodeForwardedChange({ type: addNode, nodeId: 5n, context: urls }).peerUrls, [
       "http://a:1",
     ]);
-    assert.deepEqual(decodeAskedChange({ type: removeNode, nodeId: 5n, context: none }).peerUrls, []);
+    assert.deepEqual(decodeForwardedChange({ type: removeNode, nodeId: 5n, context: none }).peerUrls, []);
     for (const type of [addNode, updateNode]) {
-      assert.throws(() => decodeAskedChange({ type, nodeId: 5n, context: none }), /without peer URLs/);
+      assert.throws(() => decodeForwardedChange({ type, nodeId: 5n, context: none }), /without peer URLs/);
     }
-    assert.throws(() => decodeAskedChange({ type: addNode, nodeId: 0n, context: urls }), /of no member/);
+    assert.throws(() => decodeForwardedChange({ type: addNode, nodeId: 0n, context: urls }), /of no member/);
   });
 });

@@ -11,7 +11,7 @@ function change(type: ConfChangeType, nodeId: bigint, details: Partial<MemberCha
     peerUrls: [],
     isPromotion: false,
     learnersMax: 0,
-    isVoterToBe: false,
+    isPendingVoter: false,
     ...details,
   });
   return { type, nodeId, context };
@@ -95,24 +95,24 @@ describe("Membership", () => {
   it("keeps in mind which learner is to vote until it does or goes, and counts it as no learner", () => {
     const members = membership();
     const add = (id: bigint) =>
-      change(addLearnerNode, id, { peerUrls: [`http://m${id}:2380`], isVoterToBe: true });
+      change(addLearnerNode, id, { peerUrls: [`http://m${id}:2380`], isPendingVoter: true });
     members.applyConfChange(add(5n));
     members.applyConfChange(add(4n));
     members.applyConfChange(change(updateNode, 4n, { peerUrls: ["http://moved:2380"] }));
-    assert.deepEqual(members.votersToBe, [4n, 5n]);
+    assert.deepEqual(members.pendingVoters, [4n, 5n]);
     members.check(addLearnerNode, 6n, {
       ...{ id: { proposer: 0n, runId: 0, sequence: 0 }, peerUrls: [] },
-      ...{ isPromotion: false, isVoterToBe: false, learnersMax: 2 },
+      ...{ isPromotion: false, isPendingVoter: false, learnersMax: 2 },
     });
     members.applyConfChange(change(addNode, 4n, { isPromotion: true }));
     members.applyConfChange(change(removeNode, 5n));
-    assert.deepEqual(members.votersToBe, []);
+    assert.deepEqual(members.pendingVoters, []);
   });
 
   it("is restored with those that were removed, and those that are to vote", () => {
     const members = membership();
     members.applyConfChange(change(removeNode, 3n));
-    members.applyConfChange(change(addLearnerNode, 4n, { isVoterToBe: true }));
+    members.applyConfChange(change(addLearnerNode, 4n, { isPendingVoter: true }));
     const copy = new Membership();
     copy.restore(members.state());
     assert.deepEqual(copy.state(), members.state());

@@ -5,12 +5,12 @@ import {
   encodeConfChange,
   entryType,
 } from "../../../../src/server/raft/index.ts";
-import { clusterMarkOf } from "../../../../src/server/state/cluster-fingerprint.ts";
+import { clusterFingerprintOf } from "../../../../src/server/state/cluster-fingerprint.ts";
 import {
   type Command,
   encodeCommand,
   encodePeerUrls,
-  pastInLog,
+  recoverMembership,
 } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
 
@@ -39,7 +39,7 @@ const entries = [
 
 describe("What the log of a member that starts says of the past", () => {
   it("are the members with their names, also those that may not be committed", () => {
-    const { members, clusterMark } = pastInLog(createState(), entries, 4);
+    const { members, clusterFingerprint } = recoverMembership(createState(), entries, 4);
     assert.deepEqual(
       members.map(({ name, peerUrls }) => [name, ...peerUrls]),
       [
@@ -47,7 +47,7 @@ describe("What the log of a member that starts says of the past", () => {
         ["m2", "http://m2:2380"],
       ],
     );
-    assert.equal(clusterMark, clusterMarkOf(id));
+    assert.equal(clusterFingerprint, clusterFingerprintOf(id));
   });
 
   it("are those too whose removal may not be committed: whose the directory is must be told by name", () => {
@@ -58,15 +58,15 @@ describe("What the log of a member that starts says of the past", () => {
     });
     const log = [...entries, { term: 2, index: 6, type: entryType.confChange, data: removal }];
     const namesUpTo = (commit: number): string[] =>
-      pastInLog(createState(), log, commit).members.map(({ name }) => name);
+      recoverMembership(createState(), log, commit).members.map(({ name }) => name);
     assert.deepEqual([namesUpTo(5), namesUpTo(6)], [["m1", "m2"], ["m1"]]);
   });
 
   it("is no mark that another leader may still replace", () => {
-    assert.equal(pastInLog(createState(), entries, 3).clusterMark, "");
+    assert.equal(recoverMembership(createState(), entries, 3).clusterFingerprint, "");
   });
 
   it("is nothing but what the state has where the log adds nothing", () => {
-    assert.deepEqual(pastInLog(createState(), [], 0), { members: [], clusterMark: "" });
+    assert.deepEqual(recoverMembership(createState(), [], 0), { members: [], clusterFingerprint: "" });
   });
 });

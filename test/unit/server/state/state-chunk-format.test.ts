@@ -33,9 +33,9 @@ const chunks = record<StateChunk>({
         { maxLength: 3 },
       ),
       removed: fc.array(uint64, { maxLength: 3 }),
-      votersToBe: fc.array(uint64, { maxLength: 3 }),
+      pendingVoters: fc.array(uint64, { maxLength: 3 }),
       clusterVersion: number,
-      clusterMark: fc.string(),
+      clusterFingerprint: fc.string(),
       auth: bytes,
       sessions: fc.array(
         record({
@@ -93,15 +93,15 @@ function toWire({ meta, leases, records }: StateChunk): object {
             })),
             removed: meta.removed.map(String),
             cluster_version: String(meta.clusterVersion),
-            sessions: meta.sessions.map((session) => ({
+            sessions: meta.appliedSequences.map((session) => ({
               proposer: String(session.proposer),
               run_id: String(session.runId),
               last: String(session.last),
               missing: session.missing.map(String),
             })),
-            cluster_mark: meta.clusterMark,
+            cluster_mark: meta.clusterFingerprint,
             auth: toBytes(meta.auth),
-            voters_to_be: meta.votersToBe.map(String),
+            voters_to_be: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({
       id: String(lease.id),

@@ -30,9 +30,9 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       ),
       members: fc.array(member),
       removed: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
-      votersToBe: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
+      pendingVoters: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
       clusterVersion: count,
-      clusterMark: fc.string(),
+      clusterFingerprint: fc.string(),
       auth: bytes,
       sessions: fc.array(
         fc.record({

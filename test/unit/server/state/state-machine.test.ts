@@ -79,7 +79,7 @@ function createLoadingState() {
         const wants: PrefetchRequest[] = [];
         let end = next;
         for (; end < commands.length; end++) {
-          const more = state.wants(commands[end]!);
+          const more = state.prefetchRequests(commands[end]!);
           if (end > next && !(isTogether && hasOnlyCurrentKeys(wants) && hasOnlyCurrentKeys(more))) break;
           wants.push(...more);
         }
@@ -194,10 +194,10 @@ describe("StateMachine", () => {
   it("stands at an entry when all that the entry changes is there, however many turns it takes", async () => {
     const state = createState({ deletesPerSliceMax: 1 });
     for (const [i, key] of ["a", "b", "c"].entries()) {
-      state.enter({ index: i + 1, term: 1 });
+      state.beginEntry({ index: i + 1, term: 1 });
       state.apply(put(key));
     }
-    state.enter({ index: 4, term: 2 });
+    state.beginEntry({ index: 4, term: 2 });
     const request = { key: fromUtf8("a"), rangeEnd: fromUtf8("z"), prevKv: false };
     const deleted = state.apply({ kind: "deleteRange", request });
     const revisions: string[] = [];
@@ -213,10 +213,10 @@ describe("StateMachine", () => {
   it("knows after a snapshot which commands it has applied", async () => {
     const state = createState();
     const id = { proposer: 5n, runId: 9, sequence: 1 };
-    assert.equal(state.admit(id), "first");
+    assert.equal(state.recordCommandId(id), "first");
     const copy = await copyOf(state);
-    assert.equal(copy.admit(id), "repeated");
-    assert.equal(copy.admit({ ...id, sequence: 2 }), "first");
+    assert.equal(copy.recordCommandId(id), "repeated");
+    assert.equal(copy.recordCommandId({ ...id, sequence: 2 }), "first");
   });
 
   it("applies nothing more of a member that was removed: what comes of it late may have been applied", () => {
@@ -225,10 +225,10 @@ describe("StateMachine", () => {
       const context = encodePeerUrls([`http://m${nodeId}:2380`]);
       state.applyConfChange({ type: confChangeType.addNode, nodeId, context });
     }
-    assert.equal(state.admit({ proposer: 5n, runId: 9, sequence: 1 }), "first");
+    assert.equal(state.recordCommandId({ proposer: 5n, runId: 9, sequence: 1 }), "first");
     state.applyConfChange({ type: confChangeType.removeNode, nodeId: 5n, context: new Uint8Array(0) });
-    assert.equal(state.admit({ proposer: 5n, runId: 9, sequence: 1 }), "outdated");
-    assert.equal(state.admit({ proposer: 6n, runId: 9, sequence: 1 }), "first");
+    assert.equal(state.recordCommandId({ proposer: 5n, runId: 9, sequence: 1 }), "outdated");
+    assert.equal(state.recordCommandId({ proposer: 6n, runId: 9, sequence: 1 }), "first");
   });
 
   it("is not to be kept after a command that ended with what is no answer", () => {
@@ -427,7 +427,7 @@ describe("StateMachine", () => {
     await apply([grant(7n), put("a", "v", 7n)], true);
     await apply([put("b", "v", 7n), put("a"), revoke], true);
     assert.equal(state.store.stats().liveKeys, 1);
-    assert.deepEqual(state.wants(revoke), []);
+    assert.deepEqual(state.prefetchRequests(revoke), []);
     await close();
   });
 

@@ -20,7 +20,7 @@ export function keyOperationsOf(operations: Operations, clock: Clock): KeyOperat
     const elapsedMs = (): number => clock.nowMs() - startMs;
     const call = (token?: string) =>
       createKeyOperations(operations, callWith(token, request, elapsedMs, audit));
-    if (authorization === undefined || !node.access.users.isEnabled) return call();
+    if (authorization === undefined || !node.authorizer.users.isEnabled) return call();
     const basic = /^Basic +(.+)$/i.exec(authorization)?.[1];
     if (basic === undefined) return call(authorization);
     const text = Buffer.from(basic, "base64").toString("utf8");

@@ -155,7 +155,7 @@ class Observer {
     if (key === this.#lastSent?.key && modRevision === this.#lastSent.modRevision) return;
     this.#lastSent = { key, modRevision };
     // The caller may have lost the permission since the stream began.
-    node.access.assertRead({ key, rangeEnd: EMPTY }, this.#caller);
+    node.authorizer.assertRead({ key, rangeEnd: EMPTY }, this.#caller);
     if (!this.#stream.send(encodeLeaderResponse({ header: headerAt(revision, node), kv })))
       await this.#room.wait();
   }

@@ -201,7 +201,7 @@ export class Claims {
     const { node, guard } = this.#context;
     guard.admit(call, false);
     await node.readBarrier();
-    node.access.assertRead(request, caller);
+    node.authorizer.assertRead(request, caller);
     return completeHeader(await node.kv.range(request), node);
   }
 

@@ -79,7 +79,7 @@ export class KeepAliveCall {
     const { node, credentials } = this.#context;
     return await credentials.admit(
       this.#stream.context,
-      (caller) => node.access.assertLease(id, caller),
+      (caller) => node.authorizer.assertLease(id, caller),
       () => {
         this.#isAdmitted = true;
         return node.leaseRenew(id);

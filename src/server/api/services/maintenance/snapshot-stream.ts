@@ -5,7 +5,7 @@ import { digestBytes } from "../../../../lib/hash/sha256.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import { encodeBackup } from "../../../backup-format/index.ts";
-import { type BackupNote, clusterVersionText } from "../../../state/index.ts";
+import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
 import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import { PRODUCT_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
@@ -54,7 +54,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   const startMs = clock.nowMs();
   const { metadata, state } = node.openView();
   const version = clusterVersionText(node.clusterVersion);
-  const note: BackupNote = {
+  const note: BackupMetadata = {
     storageVersion: version,
     productVersion: PRODUCT_VERSION,
     takenAtMs: Math.floor(clock.wallMs()),
@@ -103,7 +103,7 @@ function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext):
   let caller: Caller | undefined;
   return async () => {
     caller ??= await credentials.callerOf(stream.context);
-    node.access.assertRoot(caller);
+    node.authorizer.assertRoot(caller);
   };
 }
 

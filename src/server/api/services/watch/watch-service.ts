@@ -14,7 +14,7 @@ import { WatchResponseEncoder } from "./watch-response.ts";
 export function createWatchService(context: ServiceContext): Record<string, MethodHandler> {
   const encoder = new WatchResponseEncoder(context.node, context.requestBytesMax + limits.grpcOverheadBytes);
   const long = new LongWatchResponses(encoder, context.clock);
-  const permissions = new WatchPermissions(context.node.access.users, context.clock);
+  const permissions = new WatchPermissions(context.node.authorizer.users, context.clock);
   return {
     Watch: {
       kind: "duplex",
@@ -120,7 +120,7 @@ class WatchCall implements WatchSink, PermittedCall {
     const { node, credentials } = this.#context;
     this.#stream.context.audit?.restart();
     this.#stream.context.audit?.setRequest(request);
-    if (!node.access.users.isEnabled) {
+    if (!node.authorizer.users.isEnabled) {
       watchers.create(request);
       return;
     }
@@ -132,7 +132,7 @@ class WatchCall implements WatchSink, PermittedCall {
       .then(() =>
         credentials.admit(
           this.#stream.context,
-          (caller) => node.access.assertRead(range, caller),
+          (caller) => node.authorizer.assertRead(range, caller),
           (caller) => {
             this.#caller = caller;
             this.#watchers?.create(request);
@@ -164,7 +164,7 @@ class WatchCall implements WatchSink, PermittedCall {
 
   async review(): Promise<void> {
     const { node, credentials } = this.#context;
-    if (!node.access.users.isEnabled) return;
+    if (!node.authorizer.users.isEnabled) return;
     let refusal: RequestError | undefined;
     try {
       // They may be from before authentication was on.
@@ -174,7 +174,7 @@ class WatchCall implements WatchSink, PermittedCall {
     }
     const isAllowed = (key: ByteString, rangeEnd: ByteString): boolean => {
       try {
-        node.access.assertRead({ key, rangeEnd }, this.#caller);
+        node.authorizer.assertRead({ key, rangeEnd }, this.#caller);
         return true;
       } catch (error) {
         if (!(error instanceof RequestError)) throw error;

@@ -110,7 +110,7 @@ describe("Auth service", () => {
 
   it("makes a key for tokens where users came with a backup that has none", async () => {
     await call("AuthEnable", NOTHING);
-    const { users } = node.access;
+    const { users } = node.authorizer;
     const token = await signIn("alice", "hers");
     users.restore(encodeAuthRecords({ ...decodeAuthRecords(users.encoded()), tokenKey: EMPTY }));
     await assert.rejects(call("UserGet", nameRequest.encode({ name: "alice" }), token), {

@@ -71,8 +71,8 @@ describe("A backup in the form of etcd 3.7", () => {
       ["authRevision", number(6)],
     ]);
     assert.deepEqual(await bucket("authRoles"), [["r", "\n\x01r\x12\x08\x08\x02\x12\x01a\x1a\x01b"]]);
-    const before = decodeAuthRecords(state.access.users.encoded());
-    const after = decodeAuthRecords(authRecordsOf(authBuckets(state.access.users.encoded())));
+    const before = decodeAuthRecords(state.authorizer.users.encoded());
+    const after = decodeAuthRecords(authRecordsOf(authBuckets(state.authorizer.users.encoded())));
     assert.deepEqual(after, {
       ...{ ...before, tokenKey: EMPTY },
       users: before.users.map((user) => ({ ...user, since: 6 })),

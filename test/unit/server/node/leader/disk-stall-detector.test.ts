@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { DiskStall } from "../../../../../src/server/node/leader/disk-stall-detector.ts";
+import { DiskStallDetector } from "../../../../../src/server/node/leader/disk-stall-detector.ts";
 
 const ELECTION_TICKS = 10;
 
 /** It has led for long. */
-function stallOf(raw: ConstructorParameters<typeof DiskStall>[0]): DiskStall {
-  const stall = new DiskStall(raw, ELECTION_TICKS);
-  for (let tick = 0; tick < 5 * ELECTION_TICKS; tick++) stall.look(0);
+function stallOf(raw: ConstructorParameters<typeof DiskStallDetector>[0]): DiskStallDetector {
+  const stall = new DiskStallDetector(raw, ELECTION_TICKS);
+  for (let tick = 0; tick < 5 * ELECTION_TICKS; tick++) stall.tick(0);
   return stall;
 }
 
@@ -18,7 +18,7 @@ function looks(ticks: number, latencyTicks: number, changed: { readonly isLeader
   for (let tick = 1; tick <= ticks; tick++) {
     raw.lastIndex++;
     raw.committed = Math.max(5, raw.lastIndex - latencyTicks);
-    if (stall.look(tick)) due.push(tick);
+    if (stall.tick(tick)) due.push(tick);
   }
   return due;
 }
@@ -43,18 +43,18 @@ describe("A leader whose disk finishes nothing", () => {
   });
 
   it("is not to leave what it has led for less than five election timeouts", () => {
-    const stall = new DiskStall(
+    const stall = new DiskStallDetector(
       { isLeader: true, committed: 7, stableIndex: 5, lastIndex: 7 },
       ELECTION_TICKS,
     );
-    const due = Array.from({ length: 70 }, (_, i) => i + 1).filter((ticks) => stall.look(ticks));
+    const due = Array.from({ length: 70 }, (_, i) => i + 1).filter((ticks) => stall.tick(ticks));
     assert.deepEqual(due, [50, 60, 70]);
   });
 
   it("counts from its last finished write on", () => {
     const raw = { isLeader: true, committed: 7, stableIndex: 5, lastIndex: 7 };
     const stall = stallOf(raw);
-    const due = [1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((ticks) => stall.look(ticks));
+    const due = [1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((ticks) => stall.tick(ticks));
     assert.deepEqual([due.indexOf(true), due.lastIndexOf(true)], [18, 18]);
   });
 });

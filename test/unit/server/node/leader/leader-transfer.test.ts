@@ -61,7 +61,7 @@ describe("A transfer of leadership", () => {
   it("ends when the other member leads", async () => {
     const { raw, asked, transfer, pass } = setUp();
     let isDone = false;
-    const transferred = transfer.to(2n, 1_000).then(() => {
+    const transferred = transfer.transferTo(2n, 1_000).then(() => {
       isDone = true;
     });
     await pass(50);
@@ -73,21 +73,21 @@ describe("A transfer of leadership", () => {
 
   it("to the leader itself has nothing to do", async () => {
     const { asked, transfer } = setUp();
-    await transfer.to(1n, 1_000);
+    await transfer.transferTo(1n, 1_000);
     assert.deepEqual(asked, []);
   });
 
   it("is refused to learners and strangers, and by who does not lead", async () => {
     const { raw, transfer } = setUp();
-    await assert.rejects(transfer.to(4n, 1), /bad leader transferee/);
-    await assert.rejects(transfer.to(9n, 1), /bad leader transferee/);
+    await assert.rejects(transfer.transferTo(4n, 1), /bad leader transferee/);
+    await assert.rejects(transfer.transferTo(9n, 1), /bad leader transferee/);
     raw.leader = 2n;
-    await assert.rejects(transfer.to(2n, 1), /not leader/);
+    await assert.rejects(transfer.transferTo(2n, 1), /not leader/);
   });
 
   it("that takes too long says so", async () => {
     const { transfer, pass } = setUp();
-    const failed = assert.rejects(transfer.to(2n, 100), /leader transfer took too long/);
+    const failed = assert.rejects(transfer.transferTo(2n, 100), /leader transfer took too long/);
     await pass(120);
     await failed;
   });
@@ -95,7 +95,7 @@ describe("A transfer of leadership", () => {
   it("that raft has given up, or that a third member came before, says so at once", async () => {
     const { raw, transfer, pass } = setUp();
     for (const end of [() => (raw.leadTransferee = 0n), () => (raw.leader = 3n)]) {
-      const failed = assert.rejects(transfer.to(2n, 60_000), /leader transfer took too long/);
+      const failed = assert.rejects(transfer.transferTo(2n, 60_000), /leader transfer took too long/);
       end();
       await pass(20);
       await failed;
@@ -104,7 +104,7 @@ describe("A transfer of leadership", () => {
 
   it("before the leader goes is done when a third member leads", async () => {
     const { raw, asked, transfer, pass } = setUp();
-    const away = transfer.away(60_000);
+    const away = transfer.transferAway(60_000);
     raw.leader = 2n;
     await pass(20);
     await away;
@@ -113,16 +113,16 @@ describe("A transfer of leadership", () => {
 
   it("before the leader goes is to the connected voter that has the most", async () => {
     const { raw, asked, connected, transfer, pass } = setUp();
-    const away = transfer.away(100);
+    const away = transfer.transferAway(100);
     raw.leader = 3n;
     await pass(20);
     await away;
     assert.deepEqual(asked, [3n]);
     raw.leader = 1n;
     connected.clear();
-    await transfer.away(100);
+    await transfer.transferAway(100);
     raw.leader = 2n;
-    await transfer.away(100);
+    await transfer.transferAway(100);
     assert.deepEqual(asked, [3n]);
   });
 });

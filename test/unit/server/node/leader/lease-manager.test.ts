@@ -4,7 +4,7 @@ import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import type { Lessor } from "../../../../../src/server/lease/index.ts";
-import { LeaseKeeper } from "../../../../../src/server/node/leader/lease-manager.ts";
+import { LeaseManager } from "../../../../../src/server/node/leader/lease-manager.ts";
 import type { Command } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
@@ -28,10 +28,10 @@ function setUp() {
     if (world.refusal !== undefined) throw world.refusal;
     lessor.observe(clock.nowMs());
     const answer = state.apply(command);
-    if (command.kind === "leaseRevoke") keeper.applied(command.request.id);
+    if (command.kind === "leaseRevoke") keeper.revokeApplied(command.request.id);
     return answer;
   }) as never;
-  const keeper: LeaseKeeper = new LeaseKeeper({
+  const keeper: LeaseManager = new LeaseManager({
     lessor,
     clock,
     log: silentLogger,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { QuorumNotice } from "../../../../../src/server/node/leader/no-quorum-warning.ts";
+import { NoQuorumWarning } from "../../../../../src/server/node/leader/no-quorum-warning.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const members = [1n, 2n, 3n].map((id) => ({
@@ -13,7 +13,7 @@ describe("A member that waits without a quorum", () => {
   const said: { text: string; missing: unknown }[] = [];
   const connected = new Set<bigint>();
   let hasLeader = true;
-  const notice = new QuorumNotice({
+  const notice = new NoQuorumWarning({
     memberId: 1n,
     clock,
     log: { ...silentLogger, warn: (text, facts) => said.push({ text, missing: facts?.["missing"] }) },
@@ -25,7 +25,7 @@ describe("A member that waits without a quorum", () => {
     said.length = 0;
     for (let ms = 0; ms < durationMs; ms += 100) {
       clock.advance(100);
-      notice.look();
+      notice.tick();
     }
     return said.length;
   };

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import {
-  answerCall,
+  handlePeerCall,
   hashOf,
-  type PeerWork,
+  type PeerRpcHandlers,
   RemoteLeader,
 } from "../../../../../src/server/node/leader/peer-rpc.ts";
 import { noPeers } from "../../../../../src/server/node/peer-network.ts";
@@ -13,10 +13,11 @@ import { confChangeType } from "../../../../../src/server/raft/index.ts";
 const timeToLive = { header: undefined, id: -5n, ttl: 7, grantedTtl: 10, keys: [fromUtf8("k")] };
 const member = { id: 2n ** 64n - 1n, name: "m", peerUrls: ["http://p"], clientUrls: [], isLearner: false };
 
-function setUp(work: Partial<PeerWork>) {
+function setUp(work: Partial<PeerRpcHandlers>) {
   const network = {
     ...noPeers,
-    call: (_peer: bigint, method: string, body: Uint8Array) => answerCall(work as PeerWork, method, body),
+    call: (_peer: bigint, method: string, body: Uint8Array) =>
+      handlePeerCall(work as PeerRpcHandlers, method, body),
   };
   return new RemoteLeader(network, 1_000);
 }
@@ -63,14 +64,14 @@ describe("The leader's work over the network", () => {
     const network = {
       ...noPeers,
       call: (_peer: bigint, method: string, body: Uint8Array) =>
-        answerCall(
+        handlePeerCall(
           {
             hashKv: async (hashRevision: number) => ({
               hash: 4_000_000_000,
               compactRevision: 2,
               hashRevision,
             }),
-          } as PeerWork,
+          } as PeerRpcHandlers,
           method,
           body,
         ),
@@ -80,6 +81,9 @@ describe("The leader's work over the network", () => {
   });
 
   it("is no more than members ask each other for", async () => {
-    await assert.rejects(answerCall({} as PeerWork, "shutdown", Buffer.alloc(0)), /do not ask each other/);
+    await assert.rejects(
+      handlePeerCall({} as PeerRpcHandlers, "shutdown", Buffer.alloc(0)),
+      /do not ask each other/,
+    );
   });
 });

@@ -91,10 +91,10 @@ describe("The comparison of members", () => {
 
   it("keeps a member from serving that holds something else than most, or than the only other one", async () => {
     for (const others of [{ 2: other, 3: other }, { 2: other }]) {
-      await assert.rejects(setUp(others).check.refuseOwnDifference(), /holds other data than the others/);
+      await assert.rejects(setUp(others).check.assertMatchesPeers(), /holds other data than the others/);
     }
-    await setUp({ 2: same, 3: other }).check.refuseOwnDifference();
-    await setUp({ 2: undefined, 3: undefined }).check.refuseOwnDifference();
+    await setUp({ 2: same, 3: other }).check.assertMatchesPeers();
+    await setUp({ 2: undefined, 3: undefined }).check.assertMatchesPeers();
   });
 
   it("raises none where a compaction at the compared revision comes first on one of them: its hash is another one", async () => {
@@ -114,11 +114,11 @@ describe("The comparison of members", () => {
     world.readBarrier = async () => {
       if (++asked < 3) throw new RequestError("leaderChanged");
     };
-    const serves = check.refuseOwnDifference();
+    const serves = check.assertMatchesPeers();
     for (let i = 0; i < 3; i++) await pass(100);
     await serves;
     world.readBarrier = () => Promise.reject(new RequestError("stopped"));
-    await assert.rejects(check.refuseOwnDifference(), { code: "stopped" });
+    await assert.rejects(check.assertMatchesPeers(), { code: "stopped" });
   });
 
   it("looks at each compaction until all members have been compared", async () => {

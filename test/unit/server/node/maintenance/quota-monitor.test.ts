@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { alarmAction, alarmType } from "../../../../../src/codec/index.ts";
 import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
-import { QuotaKeeper } from "../../../../../src/server/node/maintenance/quota-monitor.ts";
+import { QuotaMonitor } from "../../../../../src/server/node/maintenance/quota-monitor.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp(isClearing = true, wasSet = false) {
@@ -20,11 +20,11 @@ function setUp(isClearing = true, wasSet = false) {
     removed: [] as bigint[],
     quotaBytes: 1_000,
     usedBytes: 0,
-    quotaRefusals: 0,
+    quotaRejections: 0,
     raised: [] as bigint[],
     error: undefined as Error | undefined,
     proposals: 0,
-    onQuotaRefused: () => {},
+    onQuotaRejected: () => {},
     onGrown: () => {},
     get quotaUsedRatio(): number {
       return this.usedBytes / this.quotaBytes;
@@ -40,7 +40,7 @@ function setUp(isClearing = true, wasSet = false) {
       if (request.action === alarmAction.activate) world.raised.push(request.memberId);
     },
   });
-  const keeper = new QuotaKeeper(node as never, {
+  const keeper = new QuotaMonitor(node as never, {
     clock,
     log,
     isClearing,
@@ -59,7 +59,7 @@ function setUp(isClearing = true, wasSet = false) {
   return { world, warnings, look, lookOn, keeper, remembered };
 }
 
-describe("QuotaKeeper", () => {
+describe("QuotaMonitor", () => {
   it("raises the alarm once if writes through other members fill this member's quota", async () => {
     const { world, lookOn } = setUp();
     for (const usedBytes of [999, 1_000, 1_100]) {
@@ -94,7 +94,7 @@ describe("QuotaKeeper", () => {
     for (let seconds = 1; seconds < 5; seconds++) await look(100);
     assert.deepEqual(world.raised, [1n]);
     // Whoever asks for too much all the time does not keep it up for the others.
-    world.quotaRefusals++;
+    world.quotaRejections++;
     await look(100);
     assert.deepEqual(world.raised, []);
   });
@@ -103,7 +103,7 @@ describe("QuotaKeeper", () => {
     const { world, look, lookOn } = setUp();
     await look(500);
     world.raised = [1n];
-    world.quotaRefusals = 3;
+    world.quotaRejections = 3;
     await lookOn(100);
     assert.deepEqual(world.raised, []);
     world.raised = [1n];
@@ -119,8 +119,8 @@ describe("QuotaKeeper", () => {
     ] as const) {
       const { world, look, lookOn } = setUp();
       await look(850);
-      world.quotaRefusals++;
-      world.onQuotaRefused();
+      world.quotaRejections++;
+      world.onQuotaRejected();
       for (let second = 0; second < seconds; second++) await look(850);
       world.raised = [1n];
       await lookOn(850);
@@ -157,14 +157,14 @@ describe("QuotaKeeper", () => {
   it("remembers a refusal at once, for the process may be killed before the next look", async () => {
     const { world, look, remembered } = setUp();
     await look(700);
-    world.quotaRefusals++;
-    world.onQuotaRefused();
+    world.quotaRejections++;
+    world.onQuotaRejected();
     assert.deepEqual(remembered, [true]);
     world.raised = [1n];
     for (let seconds = 1; seconds < 5; seconds++) await look(700);
     const cleared = look(700);
-    world.quotaRefusals++;
-    world.onQuotaRefused();
+    world.quotaRejections++;
+    world.onQuotaRejected();
     await cleared;
     assert.deepEqual(remembered, [true], "the alarm is raised again");
   });

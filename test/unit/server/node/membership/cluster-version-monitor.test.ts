@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { VersionKeeper } from "../../../../../src/server/node/index.ts";
+import { ClusterVersionMonitor } from "../../../../../src/server/node/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 describe("The keeper of the cluster version", () => {
@@ -9,10 +9,10 @@ describe("The keeper of the cluster version", () => {
     const node = { clusterVersion: 0, looks: 0, raiseClusterVersion: () => void node.looks++ };
     const marks: number[] = [];
     const warnings: string[] = [];
-    const keeper = new VersionKeeper(node, {
+    const keeper = new ClusterVersionMonitor(node, {
       clock,
       log: { ...silentLogger, warn: (text) => void warnings.push(text) },
-      markData: async (version) => {
+      recordVersion: async (version) => {
         marks.push(version);
         if (version === 2) throw new Error("the disk is full");
       },

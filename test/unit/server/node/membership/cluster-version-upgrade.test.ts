@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { VersionAgreement } from "../../../../../src/server/node/membership/cluster-version-upgrade.ts";
+import { ClusterVersionUpgrade } from "../../../../../src/server/node/membership/cluster-version-upgrade.ts";
 import { confChangeType } from "../../../../../src/server/raft/index.ts";
 import { clusterVersionKnown, encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
@@ -22,7 +22,7 @@ function worldOf(others: readonly bigint[], known: Readonly<Record<string, numbe
     proposed: [] as number[],
     answer: Promise.resolve(),
   };
-  const agreement = new VersionAgreement({
+  const agreement = new ClusterVersionUpgrade({
     memberId: 1n,
     raw: world.raw,
     state,
@@ -40,61 +40,61 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 describe("The cluster version", () => {
   it("goes up at once where a member is alone", () => {
     const { agreement, proposed } = worldOf([]);
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("waits for every member, learners too: who is down or older holds it", () => {
     const { agreement, proposed, known } = worldOf([2n, 3n], { 2: clusterVersionKnown });
-    agreement.look();
+    agreement.proposeIfSupported();
     known.set(3n, clusterVersionKnown - 2);
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, []);
     known.set(3n, clusterVersionKnown + 1);
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("does not wait for a member that has never started, unless it is connected with an older build", () => {
     const { agreement, proposed, known } = worldOf([2n, NEVER_STARTED], { 2: clusterVersionKnown });
     known.set(NEVER_STARTED, clusterVersionKnown - 2);
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, []);
     known.delete(NEVER_STARTED);
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("goes as far as the oldest member knows", () => {
     const { agreement, proposed } = worldOf([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown - 1]);
   });
 
   it("is proposed by the leader alone, and not while a change of the members is under way", () => {
     const { agreement, proposed, raw } = worldOf([]);
     raw.isLeader = false;
-    agreement.look();
+    agreement.proposeIfSupported();
     Object.assign(raw, { isLeader: true, hasPendingConfChange: true });
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.deepEqual(proposed, []);
     raw.hasPendingConfChange = false;
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.equal(proposed.length, 1);
   });
 
   it("is proposed once at a time, again when that failed, and no more when it is reached", async () => {
     const { agreement, proposed, world, state } = worldOf([]);
     world.answer = Promise.reject(new Error("no longer the leader"));
-    agreement.look();
-    agreement.look();
+    agreement.proposeIfSupported();
+    agreement.proposeIfSupported();
     assert.equal(proposed.length, 1);
     await turn();
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.equal(proposed.length, 2);
     await turn();
     state.clusterVersion = clusterVersionKnown;
-    agreement.look();
+    agreement.proposeIfSupported();
     assert.equal(proposed.length, 2);
   });
 });

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../../src/codec/index.ts";
-import { Past } from "../../../../../src/server/node/membership/identity-checks.ts";
+import { IdentityChecks } from "../../../../../src/server/node/membership/identity-checks.ts";
 import {
   confChangeType,
   encodeConfChange,
   entryType,
   MemoryLog,
 } from "../../../../../src/server/raft/index.ts";
-import { clusterMarkOf } from "../../../../../src/server/state/cluster-fingerprint.ts";
+import { clusterFingerprintOf } from "../../../../../src/server/state/cluster-fingerprint.ts";
 import { encodeCommand, encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 
@@ -23,10 +23,10 @@ const entry = (index: number, term: number) => ({ index, term, type: 0, data: ne
 function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: number } = {}) {
   const { snapshotIndex = 0, commit = 0 } = options;
   const state = createState();
-  state.membership.restore({ members, removed: [], votersToBe: [] });
+  state.membership.restore({ members, removed: [], pendingVoters: [] });
   const log = new MemoryLog();
   if (snapshotIndex > 0) log.reset(snapshotIndex, 4);
-  const past = new Past({
+  const past = new IdentityChecks({
     ...{ memberId: 1n, state, log },
     recovered: {
       hardState: { commit },
@@ -40,26 +40,28 @@ function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: nu
 describe("The past of a member", () => {
   it("begins with the first command on its disk, whoever leads before and whether or not it is committed", () => {
     const { past, log } = pastOf();
-    assert.equal(past.markHeld, undefined);
+    assert.equal(past.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
-    assert.equal(past.markHeld, undefined);
+    assert.equal(past.fingerprintOnDisk, undefined);
     log.append([{ ...entry(3, 2), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
-    assert.equal(past.markHeld, clusterMarkOf(id));
-    assert.equal(past.clusterMark, "");
+    assert.equal(past.fingerprintOnDisk, clusterFingerprintOf(id));
+    assert.equal(past.clusterFingerprint, "");
   });
 
   it("begins anew with a restore", () => {
     const { past, log } = pastOf({ snapshotIndex: 9 });
-    assert.ok(past.isRestored && past.markHeld === undefined);
+    assert.ok(past.isRestored && past.fingerprintOnDisk === undefined);
     log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
-    assert.equal(past.markHeld, clusterMarkOf(id));
+    assert.equal(past.fingerprintOnDisk, clusterFingerprintOf(id));
   });
 
   it("has begun once a command was applied, wherever the log ends", () => {
     const { past, state } = pastOf({ snapshotIndex: 9 });
-    state.admit(id);
+    state.recordCommandId(id);
     assert.ok(
-      !past.isRestored && past.clusterMark === clusterMarkOf(id) && past.markHeld === past.clusterMark,
+      !past.isRestored &&
+        past.clusterFingerprint === clusterFingerprintOf(id) &&
+        past.fingerprintOnDisk === past.clusterFingerprint,
     );
   });
 
@@ -83,7 +85,7 @@ describe("The past of a member", () => {
   it("is replayed once the commit index found at startup is applied", () => {
     const { past, state } = pastOf({ commit: 2 });
     assert.ok(!past.isReplayed);
-    state.enter({ index: 2, term: 2 });
+    state.beginEntry({ index: 2, term: 2 });
     assert.ok(past.isReplayed);
   });
 
@@ -91,14 +93,14 @@ describe("The past of a member", () => {
     const { past, state, log } = pastOf();
     log.append([entry(1, 2)]);
     assert.ok(!past.isEmpty);
-    state.enter({ index: 1, term: 2 });
+    state.beginEntry({ index: 1, term: 2 });
     assert.ok(past.isEmpty);
   });
 
   it("makes it the only voter without a peer only if no entry, applied or not, mentions that peer", () => {
     const { past, state, log } = pastOf();
     assert.ok(!past.isOnlyVoterWithout(9n) && !past.hasRemovedMembers);
-    state.membership.restore({ members: members.slice(0, 1), removed: [2n], votersToBe: [] });
+    state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });
     assert.ok(past.isOnlyVoterWithout(9n) && !past.isOnlyVoterWithout(2n) && past.hasRemovedMembers);
     const change = { type: confChangeType.addNode, nodeId: 4n, context: encodePeerUrls(["http://m4:2380"]) };
     log.append([{ ...entry(1, 2), type: entryType.confChange, data: encodeConfChange(change) }]);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { VotersToBe } from "../../../../../src/server/node/membership/learner-auto-promotion.ts";
+import { LearnerAutoPromotion } from "../../../../../src/server/node/membership/learner-auto-promotion.ts";
 import { confChangeType, type RaftStatus } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls, encodeProposedChange } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
@@ -8,8 +8,8 @@ import { createState } from "../../../../simulation/members/state-member.ts";
 /** Member 1 leads, and 2 was added as a voter: it has all that is committed, serves and is connected. */
 function setUp() {
   const { membership } = createState();
-  const toBe = { peerUrls: ["http://m2:2380"], isPromotion: false, learnersMax: 0, isVoterToBe: true };
-  const promotion = { peerUrls: [], isPromotion: true, learnersMax: 0, isVoterToBe: false };
+  const toBe = { peerUrls: ["http://m2:2380"], isPromotion: false, learnersMax: 0, isPendingVoter: true };
+  const promotion = { peerUrls: [], isPromotion: true, learnersMax: 0, isPendingVoter: false };
   const { addNode, addLearnerNode } = confChangeType;
   membership.applyConfChange({ type: addNode, nodeId: 1n, context: encodePeerUrls(["http://m1:2380"]) });
   membership.applyConfChange({ type: addLearnerNode, nodeId: 2n, context: encodeProposedChange(toBe) });
@@ -19,7 +19,7 @@ function setUp() {
     ...{ isLeader: true, hasPendingConfChange: false, committed: 100 },
     status: () => ({ peers: [{ id: 2n, match: world.match }] }) as unknown as RaftStatus,
   };
-  const voters = new VotersToBe({
+  const voters = new LearnerAutoPromotion({
     raw,
     membership,
     isConnected: () => world.isConnected,
@@ -33,7 +33,7 @@ function setUp() {
   });
   const looks = async (): Promise<number> => {
     for (let i = 0; i < 3; i++) {
-      voters.look();
+      voters.promoteCaughtUp();
       await new Promise((resolve) => setImmediate(resolve));
     }
     return world.promoted;

@@ -31,7 +31,7 @@ function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?
       peerUrls: [`http://m${id}:2380`],
       isPromotion: false,
       learnersMax: 0,
-      isVoterToBe: false,
+      isPendingVoter: false,
     };
     put(isLearner ? addLearnerNode : addNode, id, change);
     if (isStarted) membership.setAttributes(id, `m${id}`, []);
@@ -49,7 +49,7 @@ function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?
         peers: options.leads === false ? [] : members.map(({ id, match = 1_000 }) => ({ id, match })),
       }) as unknown as RaftStatus,
     propose: async (wanted, id, as) => {
-      const { type, change } = changes.asProposed(wanted, id, as);
+      const { type, change } = changes.prepareOnLeader(wanted, id, as);
       proposed.push([type, id]);
       put(type, id, change);
       return membership.list();
@@ -94,7 +94,7 @@ describe("Changes of members", () => {
     const lone = setUp([up(1n), up(2n, { isLearner: true })]);
     const { member } = await lone.changes.add(["http://x:1"], false);
     assert.deepEqual([lone.proposed, member.isLearner], [[[addLearnerNode, 99n]], true]);
-    assert.deepEqual(lone.membership.votersToBe, [99n]);
+    assert.deepEqual(lone.membership.pendingVoters, [99n]);
   });
 
   it("let nobody else in before the second voter has started", async () => {

@@ -3,7 +3,7 @@ import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import {
   ForwardedProposals,
   type ForwardedProposalsOptions,
-  RUNS_AHEAD_MAX,
+  INCARNATION_JUMP_MAX,
 } from "../../../../../src/server/node/proposals/forwarded-proposals.ts";
 import {
   confChangeType,
@@ -34,7 +34,7 @@ const added: MemberChange = {
   peerUrls: ["http://a:1"],
   isPromotion: false,
   learnersMax: 0,
-  isVoterToBe: false,
+  isPendingVoter: false,
 };
 
 const sound = [
@@ -75,8 +75,8 @@ function createForwarded(options: Partial<ForwardedProposalsOptions> = {}): Forw
     log: new RecordingLog(),
     isLeader: () => false,
     isMember: (id) => [1n, 2n, 3n].includes(id),
-    runOf: () => 0,
-    isAwaited: () => false,
+    incarnationOf: () => 0,
+    isPending: () => false,
     ...options,
   });
 }
@@ -90,11 +90,15 @@ describe("Proposals that other members hand on", () => {
     const forwarded = createForwarded({ log });
     const heartbeat = makeMessage({ type: messageType.heartbeat, from: 2n, to: 1n });
     const messages = [heartbeat, proposal(sound)];
-    assert.deepEqual(forwarded.admitted(messages), messages);
+    assert.deepEqual(forwarded.filterMessages(messages), messages);
     assert.equal(log.lines.length, 0);
     for (const [what, each] of unsound) {
       const [first, ...rest] = sound as [Entry, ...Entry[]];
-      const admitted = forwarded.admitted([proposal([first, each, ...rest]), heartbeat, proposal([each])]);
+      const admitted = forwarded.filterMessages([
+        proposal([first, each, ...rest]),
+        heartbeat,
+        proposal([each]),
+      ]);
       assert.deepEqual(admitted, [proposal(sound), heartbeat], what);
     }
   });
@@ -104,7 +108,7 @@ describe("Proposals that other members hand on", () => {
     const clock = new SimClock();
     const forwarded = createForwarded({ clock, log });
     const junk = proposal([entry(entryType.normal, Buffer.from([1, 2, 3]))]);
-    for (let i = 0; i < 100; i++) forwarded.admitted([junk]);
+    for (let i = 0; i < 100; i++) forwarded.filterMessages([junk]);
     assert.equal(log.lines.length, 1);
     assert.equal(log.lines[0]?.fields["peer"], "2");
   });
@@ -114,15 +118,15 @@ describe("Proposals that other members hand on", () => {
     const ahead = clock.wallMs() + 2 ** 42;
     const forwarded = createForwarded({
       clock,
-      runOf: (member) => (member === 3n ? 2 ** 50 : 0),
-      isAwaited: ({ runId, sequence }) => runId === 7 && sequence === 5,
+      incarnationOf: (member) => (member === 3n ? 2 ** 50 : 0),
+      isPending: ({ runId, sequence }) => runId === 7 && sequence === 5,
     });
     const isAdmitted = (proposer: bigint, runId: number, sequence = 1): boolean => {
       const id = { proposer, runId, sequence };
       const put = encodeCommand(id, { kind: "put", request: putRequest("a", "1") });
       const context = encodeMemberChange({ ...added, id });
       const [isPutTaken, isChangeTaken] = [entry(entryType.normal, put), change(5n, context)].map(
-        (each) => forwarded.admitted([proposal([each])]).length > 0,
+        (each) => forwarded.filterMessages([proposal([each])]).length > 0,
       );
       assert.equal(isPutTaken, isChangeTaken);
       return isPutTaken === true;
@@ -133,8 +137,8 @@ describe("Proposals that other members hand on", () => {
     );
     assert.ok(isAdmitted(2n, ahead), "clocks may be wrong");
     assert.ok(!isAdmitted(2n, ahead + 1));
-    assert.ok(isAdmitted(3n, 2 ** 50 + RUNS_AHEAD_MAX), "the run after one of the future goes on");
-    assert.ok(!isAdmitted(3n, 2 ** 50 + RUNS_AHEAD_MAX + 1));
+    assert.ok(isAdmitted(3n, 2 ** 50 + INCARNATION_JUMP_MAX), "the run after one of the future goes on");
+    assert.ok(!isAdmitted(3n, 2 ** 50 + INCARNATION_JUMP_MAX + 1));
     assert.ok(!isAdmitted(9n, 1), "no member");
     assert.ok(isAdmitted(1n, 7, 5), "its own command, back from a leader of before");
     assert.ok(!isAdmitted(1n, 7, 6) && !isAdmitted(1n, 8, 5), "it has not proposed it");
@@ -144,14 +148,15 @@ describe("Proposals that other members hand on", () => {
     let isLeader = false;
     const forwarded = createForwarded({ isLeader: () => isLeader });
     const put = sound[0] as Entry;
-    forwarded.admitted([proposal([put])]);
+    forwarded.filterMessages([proposal([put])]);
     assert.equal(forwarded.take(put.data), undefined, "a follower hands them on");
     isLeader = true;
-    forwarded.admitted([proposal([put])]);
+    forwarded.filterMessages([proposal([put])]);
     assert.deepEqual(forwarded.take(put.data)?.command, { kind: "put", request: putRequest("a", "1") });
     assert.equal(forwarded.take(put.data), undefined);
-    for (let i = 0; i < 5_000; i++) forwarded.admitted([proposal([{ ...put, data: Buffer.from(put.data) }])]);
-    forwarded.admitted([proposal([put])]);
+    for (let i = 0; i < 5_000; i++)
+      forwarded.filterMessages([proposal([{ ...put, data: Buffer.from(put.data) }])]);
+    forwarded.filterMessages([proposal([put])]);
     assert.notEqual(forwarded.take(put.data), undefined, "however many were never applied");
   });
 
@@ -160,7 +165,7 @@ describe("Proposals that other members hand on", () => {
     const large = (i: number): Entry =>
       command({ kind: "put", request: putRequest(`${i}`, "v".repeat(1_000_000)) });
     const entries = Array.from({ length: 60 }, (_, i) => large(i));
-    for (const each of entries) forwarded.admitted([proposal([each])]);
+    for (const each of entries) forwarded.filterMessages([proposal([each])]);
     const kept = entries.filter(({ data }) => forwarded.take(data) !== undefined);
     assert.ok(kept.length > 0 && kept.length < 20, `${kept.length} of 60 MB`);
   });

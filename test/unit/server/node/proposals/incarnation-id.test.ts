@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { runIdAt } from "../../../../../src/server/node/proposals/incarnation-id.ts";
+import { incarnationIdAt } from "../../../../../src/server/node/proposals/incarnation-id.ts";
 import { entryType } from "../../../../../src/server/raft/index.ts";
 import { encodeCommand } from "../../../../../src/server/state/index.ts";
 
@@ -13,12 +13,12 @@ const entryOf = (proposer: bigint, runId: number) => ({
 describe("The id of a member's run", () => {
   it("is the time at which it starts", () => {
     const entries = [entryOf(1n, 499), entryOf(2n, 500)];
-    assert.equal(runIdAt(500, { memberId: 1n, applied: 600, entries }), 500);
+    assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 600, entries }), 500);
   });
 
   it("is none that the state or the log has of an earlier one", () => {
     const entries = [entryOf(1n, 501), entryOf(1n, 502)];
-    assert.equal(runIdAt(500, { memberId: 1n, applied: 500, entries }), 503);
-    assert.equal(runIdAt(501, { memberId: 1n, applied: 0, entries }), 503);
+    assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 500, entries }), 503);
+    assert.equal(incarnationIdAt(501, { memberId: 1n, applied: 0, entries }), 503);
   });
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { LEASE_TIME_UNKNOWN } from "../../../../../src/server/lease/index.ts";
-import { Proposals } from "../../../../../src/server/node/proposals/pending-proposals.ts";
+import { PendingProposals } from "../../../../../src/server/node/proposals/pending-proposals.ts";
 import { Proposer } from "../../../../../src/server/node/proposals/proposer.ts";
 import { type ConfChange, confChangeType } from "../../../../../src/server/raft/index.ts";
 import { type Command, decodeCommand, decodeMemberChange } from "../../../../../src/server/state/index.ts";
@@ -11,7 +11,7 @@ import { SimClock } from "../../../../simulation/environment/clock.ts";
 const revoke: Command = { kind: "leaseRevoke", request: { id: 5n } };
 const run = { proposer: 1n, runId: 7 };
 const requestSizeBytesMax = 1_000;
-const promotion = { peerUrls: [], isPromotion: true, learnersMax: 1, isVoterToBe: false };
+const promotion = { peerUrls: [], isPromotion: true, learnersMax: 1, isPendingVoter: false };
 
 function setUp() {
   const taken: Uint8Array[] = [];
@@ -35,9 +35,9 @@ function setUp() {
       return { leadTransferee: this.leadTransferee };
     },
   };
-  const proposals = new Proposals(new SimClock(), {
+  const proposals = new PendingProposals(new SimClock(), {
     timeoutMs: 7_000,
-    patienceMs: 500,
+    retryAfterMs: 500,
     countMax: limits.proposalsInFlightMax,
     sizeBytesMax: limits.proposalBytesInFlightMax,
   });
@@ -46,7 +46,7 @@ function setUp() {
     isSuspended: () => false,
     raw: raw as never,
     proposals,
-    run,
+    incarnation: run,
     requestSizeBytesMax,
     appliedIndex: () => 0,
     lastAppliedSequence: () => 0,
@@ -88,12 +88,12 @@ describe("Proposer", () => {
     // It must not overtake the one that waits.
     void proposer.propose(revoke, false);
     assert.deepEqual([taken.length, proposals.pending], [0, 2]);
-    proposer.offerKept();
+    proposer.proposeQueued();
     assert.deepEqual(
       taken.map((data) => decodeCommand(data).id.sequence),
       [1, 2],
     );
-    assert.equal(proposals.hasLeaderless, false);
+    assert.equal(proposals.hasQueued, false);
   });
 
   it("keeps commands while leadership is handed over, and refuses those that raft has no room for", async () => {
@@ -126,8 +126,8 @@ describe("Proposer", () => {
     assert.equal(taken.length, 2);
     raw.term = 2;
     raw.leader = 2n;
-    proposals.repeatFor(2);
-    proposer.offerKept();
+    proposals.requeueFromEarlierTerms(2);
+    proposer.proposeQueued();
     assert.deepEqual(taken.slice(2).map(decodeCommand), [
       { id: { ...run, sequence: 1 }, command: { ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN } },
     ]);
@@ -163,13 +163,13 @@ describe("Proposer", () => {
       onValue: (value: unknown) => heard.push(value),
       onError: (error: Error) => heard.push(error),
     };
-    proposer.ask(revoke, false).listen(listener);
+    proposer.submitCommand(revoke, false).listen(listener);
     proposals.resolve(decodeCommand(taken[0]!).id.sequence, "answer");
     assert.deepEqual(heard, ["answer"]);
     raw.isLeader = false;
-    assert.throws(() => proposer.ask(revoke, true), refusal("notLeader"));
+    assert.throws(() => proposer.submitCommand(revoke, true), refusal("notLeader"));
     state.isEnded = true;
-    assert.throws(() => proposer.ask(revoke, false), refusal("stopped"));
+    assert.throws(() => proposer.submitCommand(revoke, false), refusal("stopped"));
     assert.equal(proposals.pending, 0);
   });
 

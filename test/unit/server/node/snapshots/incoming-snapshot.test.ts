@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SnapshotReception } from "../../../../../src/server/node/snapshots/incoming-snapshot.ts";
+import { IncomingSnapshot } from "../../../../../src/server/node/snapshots/incoming-snapshot.ts";
 
 const never = new Promise<never>(() => {});
 
@@ -8,7 +8,7 @@ async function* sender(...bytes: number[]): AsyncGenerator<Uint8Array> {
   await never;
 }
 
-describe("SnapshotReception", () => {
+describe("IncomingSnapshot", () => {
   it("passes on what comes until it is not needed any more, and lets go of its sender", async () => {
     let isNeeded = true;
     let hasLeft = false;
@@ -21,7 +21,7 @@ describe("SnapshotReception", () => {
     }
     const taken: Uint8Array[] = [];
     const reading = async (): Promise<void> => {
-      for await (const chunk of new SnapshotReception(2, () => isNeeded).chunks(chunks())) {
+      for await (const chunk of new IncomingSnapshot(2, () => isNeeded).chunks(chunks())) {
         taken.push(chunk);
         isNeeded = taken.length < 2;
       }
@@ -32,12 +32,12 @@ describe("SnapshotReception", () => {
   });
 
   it("gives way while its sender is silent, and is over when its end is told", async () => {
-    const reception = new SnapshotReception(2, () => true);
+    const reception = new IncomingSnapshot(2, () => true);
     const chunks = reception.chunks(sender(1));
     assert.deepEqual((await chunks.next()).value, Uint8Array.of(1));
     const next = chunks.next();
     let isOver = false;
-    const over = reception.giveWay().then(() => {
+    const over = reception.cancel().then(() => {
       isOver = true;
     });
     await assert.rejects(next, /has another leader/);
@@ -47,10 +47,10 @@ describe("SnapshotReception", () => {
   });
 
   it("gives way while what came is being written, though its sender is silent then", async () => {
-    const reception = new SnapshotReception(2, () => true);
+    const reception = new IncomingSnapshot(2, () => true);
     const chunks = reception.chunks(sender(1));
     await chunks.next();
-    void reception.giveWay();
+    void reception.cancel();
     await assert.rejects(chunks.next(), /has another leader/);
   });
 
@@ -59,7 +59,7 @@ describe("SnapshotReception", () => {
       yield Uint8Array.of(1);
       throw new Error("cut short");
     }
-    const chunks = new SnapshotReception(2, () => true).chunks(broken());
+    const chunks = new IncomingSnapshot(2, () => true).chunks(broken());
     await chunks.next();
     await assert.rejects(chunks.next(), /cut short/);
   });

@@ -1,24 +1,27 @@
 import assert from "node:assert/strict";
-import { LOG_HOLD_MS_MAX, LogHolds } from "../../../../../src/server/node/snapshots/log-retention.ts";
+import {
+  LOG_RETENTION_MS_MAX,
+  LogRetention,
+} from "../../../../../src/server/node/snapshots/log-retention.ts";
 import { confChangeType, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { simIdentity } from "../../../../simulation/members/state-member.ts";
 import { NodeWorld } from "../node-fixture.ts";
 import { answerTo, message, ScriptedNetwork } from "../scripted-network.ts";
 
-describe("LogHolds", () => {
+describe("LogRetention", () => {
   const bytesMax = 1_000_000;
   let nowMs = 0;
   let lastIndex = 0;
   const matchIndexes = new Map<bigint, number>();
   const log = { sizeBytes: 0, firstIndex: () => 1, lastIndex: () => lastIndex };
-  let holds: LogHolds;
+  let holds: LogRetention;
 
   beforeEach(() => {
     matchIndexes.set(2n, 0).set(3n, 0);
     [nowMs, lastIndex, log.sizeBytes] = [0, 500, 0];
     const clock = { nowMs: () => nowMs };
-    holds = new LogHolds({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
+    holds = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
   });
 
   it("retain the entries after a snapshot until its receiver has them", () => {
@@ -66,9 +69,9 @@ describe("LogHolds", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("end after LOG_HOLD_MS_MAX", () => {
+  it("end after LOG_RETENTION_MS_MAX", () => {
     holds.begin(2n, 100);
-    nowMs = LOG_HOLD_MS_MAX;
+    nowMs = LOG_RETENTION_MS_MAX;
     assert.equal(holds.droppable(500), 100);
     nowMs++;
     assert.equal(holds.droppable(500), 500);

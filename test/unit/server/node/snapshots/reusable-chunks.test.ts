@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { EarlierRecords } from "../../../../../src/server/node/snapshots/reusable-chunks.ts";
+import { ReusableChunks } from "../../../../../src/server/node/snapshots/reusable-chunks.ts";
 
 const chunksOf = (text: string): Buffer[] => [...text].map((letter) => Buffer.from(letter));
 
@@ -8,13 +8,13 @@ async function continued(later: string, headChunks: number, earlier: string, ear
   async function* read(): AsyncGenerator<Uint8Array> {
     yield* chunksOf(earlier);
   }
-  const records = new EarlierRecords(async () => ({ chunks: read() }), earlierHeads);
+  const records = new ReusableChunks(async () => ({ chunks: read() }), earlierHeads);
   let found = "";
   for await (const chunk of records.continuedBy(chunksOf(later), headChunks)) found += chunk.toString();
   return found;
 }
 
-describe("EarlierRecords", () => {
+describe("ReusableChunks", () => {
   it("stand behind the first chunks of the later snapshot and leave those of the earlier one out", async () => {
     assert.equal(await continued("abxy", 2, "HIJKLM", 3), "abKLMxy");
     assert.equal(await continued("abxy", 1, "H", 1), "abxy");
@@ -31,7 +31,7 @@ describe("EarlierRecords", () => {
       throw gone;
     }
     for (const open of [() => Promise.reject(gone), async () => ({ chunks: broken() })]) {
-      const records = new EarlierRecords(open, 1);
+      const records = new ReusableChunks(open, 1);
       const passed: string[] = [];
       const all = async (): Promise<void> => {
         for await (const chunk of records.continuedBy(chunksOf("ax"), 1)) passed.push(chunk.toString());

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { noPeers } from "../../../../../src/server/node/peer-network.ts";
-import { SnapshotExchange } from "../../../../../src/server/node/snapshots/snapshot-transfer.ts";
+import { SnapshotTransfer } from "../../../../../src/server/node/snapshots/snapshot-transfer.ts";
 import type { Snapshotter } from "../../../../../src/server/node/snapshots/snapshotter.ts";
 import { emptyConfState, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../../../src/server/raft/messages.ts";
@@ -36,7 +36,7 @@ function setUp() {
     hold: undefined as Promise<void> | undefined,
     objection: undefined as string | undefined,
   };
-  const exchange = new SnapshotExchange({
+  const exchange = new SnapshotTransfer({
     log: { ...silentLogger, info: (text) => void said.push(`${text} at ${state.appliedIndex}`) },
     network: {
       ...noPeers,
@@ -71,7 +71,7 @@ function setUp() {
     open: () => ({ metadata: { ...metadata, index: 12 }, state: state.openSnapshot() }),
     committed: () => world.committed,
     term: () => world.term,
-    objectionTo: () => world.objection,
+    validateMessage: () => world.objection,
     step: (each) => events.push(`stepped ${each.snapshot?.metadata.index}`),
     sync: async () => void events.push("synced"),
     onRestored: () => events.push(`restored ${state.appliedIndex}, revision ${state.store.currentRevision}`),
@@ -200,9 +200,9 @@ describe("Snapshots between members", () => {
     const { exchange, events, world } = setUp();
     const meta = {
       ...{ currentRevision: 4, compactRevision: 0, finishedCompactRevision: 0, leaseTimeMs: 0 },
-      ...{ alarms: [], members: [], removed: [], clusterVersion: 0, sessions: [], clusterMark: "" },
+      ...{ alarms: [], members: [], removed: [], clusterVersion: 0, sessions: [], clusterFingerprint: "" },
       auth: EMPTY,
-      votersToBe: [],
+      pendingVoters: [],
     };
     const record = {
       ...{ key: fromUtf8("a"), value: fromUtf8("b"), lease: 0n, version: 1, sub: 0, tombstone: false },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
-import { checkedChunks } from "../../../../../src/server/node/snapshots/validate-chunks.ts";
+import { validateChunks } from "../../../../../src/server/node/snapshots/validate-chunks.ts";
 import { encodeStateChunk, type StateChunk } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 
@@ -12,9 +12,9 @@ const meta = fc.record({
   compactRevision: fc.integer({ min: -1, max: 4 }),
   finishedCompactRevision: fc.integer({ min: -1, max: 4 }),
   ...{ leaseTimeMs: revision, alarms: fc.constant([]), members: fc.constant([]), removed: fc.constant([]) },
-  ...{ clusterVersion: fc.nat({ max: 2 }), sessions: fc.constant([]), clusterMark: fc.constant("") },
+  ...{ clusterVersion: fc.nat({ max: 2 }), sessions: fc.constant([]), clusterFingerprint: fc.constant("") },
   auth: fc.constant(EMPTY),
-  votersToBe: fc.constant([]),
+  pendingVoters: fc.constant([]),
 });
 const record = fc.record({
   key: fc.constantFrom("a", "b").map((key) => fromUtf8(key)),
@@ -41,7 +41,7 @@ async function* stream(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array
 async function checked(chunks: readonly Uint8Array[]): Promise<Uint8Array[] | undefined> {
   const passed: Uint8Array[] = [];
   try {
-    for await (const each of checkedChunks(stream(chunks))) passed.push(each);
+    for await (const each of validateChunks(stream(chunks))) passed.push(each);
     return passed;
   } catch (error) {
     if (error instanceof DecodeError) return undefined;

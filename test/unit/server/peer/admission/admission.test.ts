@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { type PeerPast, unknownPast } from "../../../../../src/server/node/index.ts";
+import { type IdentityInfo, unknownIdentityInfo } from "../../../../../src/server/node/index.ts";
 import {
   Admission,
   type AdmissionOptions,
@@ -15,7 +15,7 @@ import { SimClock } from "../../../../simulation/environment/clock.ts";
 const UNKNOWN = 9n;
 
 /** Member 1 of the members 1 to 3, with the fingerprint "x" and without a leader. */
-function fixture(past: Partial<PeerPast> = {}, options: Partial<AdmissionOptions> = {}) {
+function fixture(past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOptions> = {}) {
   const clock = new SimClock();
   const silenceMs = new Map<bigint, number>();
   const removed = new Set<bigint>();
@@ -29,7 +29,14 @@ function fixture(past: Partial<PeerPast> = {}, options: Partial<AdmissionOptions
   const status = {
     ...{ members: () => members, isRemoved: (id: bigint) => removed.has(id) },
     ...{ clusterVersion: 0, isHealthy: true, hasLeaderContact: false },
-    past: { ...unknownPast, clusterMark: "x", markHeld: "x", isReplayed: true, lastIndex: 10, ...past },
+    past: {
+      ...unknownIdentityInfo,
+      clusterFingerprint: "x",
+      markHeld: "x",
+      isReplayed: true,
+      lastIndex: 10,
+      ...past,
+    },
   };
   const admission = new Admission({
     ...{
@@ -166,7 +173,7 @@ describe("Peer admission", () => {
     });
 
     it("does not stop a new member that is said to have served", () => {
-      const { request, response } = fixture({ clusterMark: "", markHeld: undefined });
+      const { request, response } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       assert.equal(outcome(request({ from: UNKNOWN })), "data-lost");
       assert.equal(outcome(request({}, "host")), "data-lost");
       assert.equal(outcome(response({}, 101, false)), "data-lost");
@@ -175,7 +182,7 @@ describe("Peer admission", () => {
     });
 
     it("stops a wiped member whose original peers were all replaced, but only if its listener trusts every sender", () => {
-      const { request } = fixture({ clusterMark: "", markHeld: undefined });
+      const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");
       assert.equal(outcome(request(successor, "host")), "data-lost");
@@ -193,7 +200,7 @@ describe("Peer admission", () => {
   });
 
   describe("of the only voter", () => {
-    const alone = (past: Partial<PeerPast> = {}, options: Partial<AdmissionOptions> = {}) => {
+    const alone = (past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOptions> = {}) => {
       const { request, status } = fixture({ isOnlyVoterWithout: () => true, ...past }, options);
       status.hasLeaderContact = true;
       return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));

@@ -120,7 +120,12 @@ describe("The certificate of a member", () => {
         },
         listen: [{ host: "127.0.0.1", port: 0, isTls: true }],
       });
-      member.past = { ...member.past, clusterMark: "x", markHeld: "x", isOnlyVoterWithout: () => true };
+      member.past = {
+        ...member.past,
+        clusterFingerprint: "x",
+        fingerprintOnDisk: "x",
+        isOnlyVoterWithout: () => true,
+      };
       member.hasLeaderContact = false;
       introduce(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
       const bait = createServer(() => dials++).unref();

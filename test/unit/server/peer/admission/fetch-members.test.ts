@@ -3,7 +3,7 @@ import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../../src/lib/errors.ts";
-import { unknownPast } from "../../../../../src/server/node/index.ts";
+import { unknownIdentityInfo } from "../../../../../src/server/node/index.ts";
 import { fetchMembers, findTwin, peerLimits } from "../../../../../src/server/peer/index.ts";
 import { CLUSTER_ID, PeerWorld } from "../peer-fixture.ts";
 
@@ -44,7 +44,7 @@ describe("Asking a cluster for its members", () => {
         fetchMembers(asked, undefined, 1_000, clock),
       );
     assert.equal(await find(5n, "x"), undefined);
-    member.past = { ...unknownPast, clusterMark: "x" };
+    member.past = { ...unknownIdentityInfo, clusterFingerprint: "x" };
     assert.equal(await find(5n, "x"), member.url);
     assert.equal(await find(5n, "y"), undefined);
     assert.equal(await find(6n, "x"), undefined);

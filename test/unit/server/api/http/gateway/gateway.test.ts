@@ -100,8 +100,11 @@ describe("The JSON gateway", () => {
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
       await world.node.propose({ kind: "auth", change });
-    const tokens = new SimpleTokens(world.node.access.users, new SystemClock(), 300_000);
-    const authorization = await tokens.issue({ user: "root", checkedAt: world.node.access.users.revision });
+    const tokens = new SimpleTokens(world.node.authorizer.users, new SystemClock(), 300_000);
+    const authorization = await tokens.issue({
+      user: "root",
+      checkedAt: world.node.authorizer.users.revision,
+    });
     const create = `{"create_request":{"key":"${base64("a")}","watch_id":5}}`;
     const cancel = '{"cancel_request":{"watch_id":5}}';
     const { lines, call } = open("/v3/watch", create + cancel + create, { authorization });

@@ -179,7 +179,7 @@ describe("Lease service", () => {
     });
 
     it("reads one request at a time until a renewal has passed the permission check", async () => {
-      Object.defineProperty(node.access.users, "isEnabled", { value: true });
+      Object.defineProperty(node.authorizer.users, "isEnabled", { value: true });
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
       for (let i = 0; i < 10; i++) stream.receive(keepAlive(1n));
       assert.equal(stream.waiting, 9);
