@@ -1,8 +1,13 @@
+/**
+ * Base classes of all commands. `BaseCommand` handles output, signals and cleanup; `ConnectedCommand` adds
+ * the connection flags and a client.
+ */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { ConnectOptions, MetaStoreClient, MetaStoreError } from "../client/index.ts";
-import { withoutSwitchValues } from "./dispatch/boolean-flags.ts";
-import { type ExitCode, ExitWith, endingSignals, outputError } from "./errors/exit-codes.ts";
+import { normalizeBooleanFlags } from "./dispatch/boolean-flags.ts";
+import { type ExitCode, ExitWith, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
 import {
   type ConnectionFlagValues,
@@ -19,42 +24,51 @@ import { Output, wantsColor } from "./output/output.ts";
 
 type ClientLibrary = typeof import("../client/index.ts");
 
-/** A connected client, with the library it comes from: commands load it only when they connect. */
+/**
+ * A client, together with the client library module. Commands import the library only when they connect, to
+ * keep start-up fast.
+ */
 export interface Connected {
   readonly client: MetaStoreClient;
   readonly library: ClientLibrary;
   readonly timeoutMs: number;
-  /** What the client was made with, for commands that make further ones. */
+  /** The options that the client was created with, for commands that create more clients. */
   readonly options: ConnectOptions;
 }
 
 /**
- * What every command has in common: output by the contract, Ctrl-C and other signals end it when it has tidied up,
- * and its errors go up to main(), which alone prints them.
+ * Base class of every command. It provides the output flags, stops the command on SIGINT, SIGTERM or SIGHUP,
+ * and runs `dispose()` afterwards. Errors propagate to `main()`, the only place that prints them.
  */
 export abstract class BaseCommand extends Command {
   static override baseFlags: typeof outputFlags = outputFlags;
-  /** True for a command that ends by its own rules: neither Ctrl-C nor a closed stdout ends it from here. */
+  /**
+   * True for a long-running command that manages its own shutdown. This class then does not stop it on a
+   * signal or a closed stdout.
+   */
   static readonly isService: boolean = false;
 
   /**
-   * Whether its work is what it prints: it is over, with 0, when nobody reads that any more. All others do their work to its end,
-   * whoever reads of it.
+   * True if printing is the command's only purpose, so that it exits with 0 when the reader closes stdout.
+   * Other commands finish their work even if their output is no longer read.
    */
-  protected endsWithReader = false;
-  /** What execute() comes to, also where the command has ended before it. */
+  protected exitsOnBrokenPipe = false;
+  /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */
   protected work: Promise<void> | undefined;
   readonly #isOver = new AbortController();
   #onReaderGone = (): void => undefined;
 
-  /** Whether it has ended under execute(), as by Ctrl-C: what calls come to that this has cut off says nothing about servers. */
+  /**
+   * True once the command has finished or was interrupted. Calls that fail after that were cancelled locally,
+   * so their errors say nothing about the servers.
+   */
   protected get isOver(): boolean {
     return this.#isOver.signal.aborted;
   }
 
   protected abstract execute(): Promise<void>;
 
-  /** Called, and waited for, when the command is over, however it ended. */
+  /** Releases the command's resources. Called and awaited after success, failure or interruption. */
   protected async dispose(): Promise<void> {}
 
   override async run(): Promise<void> {
@@ -70,21 +84,27 @@ export abstract class BaseCommand extends Command {
     }
   }
 
-  /** For a command that waits for what it prints: it ends with its reader, and not with the next thing that there is to print. */
-  protected async followReader(): Promise<void> {
-    this.endsWithReader = true;
+  /**
+   * Makes the command exit as soon as the reader closes stdout, instead of at the next write. For commands
+   * that may be idle for a long time, such as `watch`.
+   */
+  protected async exitWhenPipeCloses(): Promise<void> {
+    this.exitsOnBrokenPipe = true;
     await watchForReaderGone(this.#isOver.signal, () => this.#onReaderGone());
   }
 
-  /** Runs it to its end. Command.run of oclif would read the package's configuration once more. */
+  /**
+   * Runs the command. Use this instead of oclif's static `Command.run`, which loads the package configuration
+   * again.
+   */
   start(): Promise<void> {
     return this._run();
   }
 
-  /** oclif would look for warnings to print: nothing here is deprecated. */
+  /** Skips oclif's check for deprecation warnings, because no command or flag is deprecated. */
   protected override async init(): Promise<void> {}
 
-  /** oclif's own printing, exit codes and stack traces give way to main(). */
+  /** Rethrows the error, so that `main()` prints it and chooses the exit code instead of oclif. */
   protected override async catch(error: Error): Promise<never> {
     throw error;
   }
@@ -94,7 +114,7 @@ export abstract class BaseCommand extends Command {
     B extends Interfaces.OutputFlags<Interfaces.FlagInput>,
     A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
   >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
-    return super.parse(options, withoutSwitchValues(argv, { ...options.baseFlags, ...options.flags }));
+    return super.parse(options, normalizeBooleanFlags(argv, { ...options.baseFlags, ...options.flags }));
   }
 
   protected outputFor(flags: OutputFlagValues): Output {
@@ -109,7 +129,7 @@ export abstract class BaseCommand extends Command {
       this.#onReaderGone = resolve;
       const onError = (error: NodeJS.ErrnoException): void => {
         if (error.code !== "EPIPE") reject(outputError(error));
-        else if (this.endsWithReader) resolve();
+        else if (this.exitsOnBrokenPipe) resolve();
       };
       process.stdout.on("error", onError);
       isOver.addEventListener("abort", () => process.stdout.off("error", onError));
@@ -118,7 +138,7 @@ export abstract class BaseCommand extends Command {
 
   #signalled(isOver: AbortSignal): Promise<void> {
     return new Promise((_, reject) => {
-      for (const [signal, code] of endingSignals) {
+      for (const [signal, code] of exitSignals) {
         const onSignal = (): void => reject(new ExitWith(code));
         process.on(signal, onSignal);
         isOver.addEventListener("abort", () => process.off(signal, onSignal));
@@ -127,7 +147,7 @@ export abstract class BaseCommand extends Command {
   }
 }
 
-/** A command that talks to a server. */
+/** Base class of commands that connect to a cluster. */
 export abstract class ConnectedCommand extends BaseCommand {
   static override baseFlags: typeof outputFlags & typeof connectionFlags = {
     ...outputFlags,
@@ -144,7 +164,11 @@ export abstract class ConnectedCommand extends BaseCommand {
     return super.parse(options, [...switchesOf(process.env), ...argv]);
   }
 
-  /** @throws UsageError when the flags name no server */
+  /**
+   * Creates a client from the connection flags and the environment. The client is closed when the command
+   * finishes.
+   * @throws UsageError if the connection flags are invalid.
+   */
   protected async connect(flags: ConnectionFlagValues): Promise<Connected> {
     const options = await toConnectOptions(flags, process.env, readInput);
     const library = await import("../client/index.ts");
@@ -153,9 +177,12 @@ export abstract class ConnectedCommand extends BaseCommand {
     return this.#connected;
   }
 
-  /** Where no connection came about, a second look at the server tells why. */
+  /**
+   * Adds detail to a failure: whether an interrupted write may have been applied, or the result of probing a
+   * server that could not be reached.
+   */
   protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
-    if (error instanceof ExitWith && this.work !== undefined) throw await withOutcome(error, this.work);
+    if (error instanceof ExitWith && this.work !== undefined) throw await interruptionError(error, this.work);
     if (error.code !== "UNAVAILABLE" || this.#connected === undefined) throw error;
     const { explain } = await import("./errors/connection-diagnosis.ts");
     throw await explain(error, this.#connected);
@@ -166,8 +193,11 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 }
 
-/** The client is closed by now: a call that a signal has cut off has failed, and knows whether it may have been applied. */
-async function withOutcome(end: ExitWith, work: Promise<void>): Promise<Error> {
+/**
+ * Returns the error to report for a command that a signal interrupted. Closing the client has failed any call
+ * in flight, and that call's error says whether the request may have been applied.
+ */
+async function interruptionError(end: ExitWith, work: Promise<void>): Promise<Error> {
   const failed = work.then(
     () => undefined,
     (error: MetaStoreError | ExplainedError) => error,

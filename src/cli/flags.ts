@@ -2,7 +2,7 @@ import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
-import { switchValue } from "./dispatch/boolean-flags.ts";
+import { parseBoolean } from "./dispatch/boolean-flags.ts";
 import { parseDuration } from "./input/duration.ts";
 import { readAuthorities, readPair } from "./input/pem-files.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
@@ -111,7 +111,7 @@ function setting(
  */
 export function switchesOf(environment: Environment): string[] {
   const value = setting(undefined, "INSECURE_SKIP_TLS_VERIFY", environment);
-  const isOn = value === undefined ? false : switchValue(value);
+  const isOn = value === undefined ? false : parseBoolean(value);
   if (isOn !== undefined) return isOn ? ["--insecure-skip-tls-verify"] : [];
   throw new UsageError(
     `the environment's INSECURE_SKIP_TLS_VERIFY is neither true nor false: ${JSON.stringify(value)}`,

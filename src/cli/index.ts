@@ -8,14 +8,14 @@ export {
   certificateRow,
   certificatesAt,
 } from "./certs/certificate-info.ts";
-export { joinGuide, shellFlag, shellWord } from "./cluster/join-instructions.ts";
+export { joinInstructions, shellFlag, shellWord } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
 export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
 export { assertReplaceable, findReplacement } from "./cluster/replace-plan.ts";
 export {
   alarmRecord,
   alarmText,
-  type SnapshotFacts,
+  type SnapshotSummary,
   snapshotLine,
   snapshotRecord,
   snapshotRows,

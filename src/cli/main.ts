@@ -1,10 +1,10 @@
 import { UsageError } from "../lib/errors.ts";
-import { asksForHelp, type CommandTable, findCommand } from "./dispatch/command-table.ts";
+import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
 import { commandFirst } from "./dispatch/reorder-args.ts";
-import { answerOtherWords } from "./dispatch/top-level-args.ts";
+import { handleTopLevelArgs } from "./dispatch/top-level-args.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "./errors/error-report.ts";
-import { ExitWith, endingSignals, exitCode, outputError } from "./errors/exit-codes.ts";
+import { ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { formatOf } from "./flags.ts";
 import { openedStdin } from "./input/stdin.ts";
 
@@ -25,7 +25,7 @@ export async function main(
   // Nobody reads our remarks: no reason to fail, and nowhere to say so. A command looks at stdout itself while it runs.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
   const code = await runLine(argv, options, commands);
-  const [signal] = endingSignals.find((each) => each[1] === code) ?? [];
+  const [signal] = exitSignals.find((each) => each[1] === code) ?? [];
   if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => endBy(signal));
   return code;
 }
@@ -83,8 +83,8 @@ async function runCommand(
   options: PackageOptions,
   commands: CommandTable,
 ): Promise<void> {
-  const named = asksForHelp(argv) ? undefined : findCommand(commands, argv);
-  const found = named ?? (await answerOtherWords(argv, options, commands));
+  const named = hasHelpFlag(argv) ? undefined : findCommand(commands, argv);
+  const found = named ?? (await handleTopLevelArgs(argv, options, commands));
   if (found === undefined) return;
   const { default: Command } = await found.load();
   const config = new PackageConfig(options, (words) => runLine(words, options, commands));

@@ -67,7 +67,7 @@ A key that does not exist ends with exit code 3; a range without keys is no erro
     }),
   };
 
-  protected override endsWithReader = true;
+  protected override exitsOnBrokenPipe = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Get);

@@ -61,7 +61,7 @@ export default class Watch extends ConnectedCommand {
     const out = this.outputFor(flags);
     const only = flags.events === undefined ? undefined : toOnly(flags.events);
     const connected = await this.connect(flags);
-    await this.followReader();
+    await this.exitWhenPipeCloses();
     const target = toTarget(connected.library, args.key, args.rangeEnd, flags);
     const printer = new WatchPrinter(out, flags.control);
     const startRevision = flags.initial ? await printInitial(connected, target, printer, only) : flags.rev;

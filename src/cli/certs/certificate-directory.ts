@@ -1,3 +1,8 @@
+/**
+ * Creates the CAs, certificates and keys for `metastore cert init` and writes them to a directory as PEM
+ * files.
+ */
+
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { link, lstat, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { isIP } from "node:net";
@@ -7,33 +12,36 @@ import { NodeFs } from "../../lib/fs/fs.ts";
 import { type CertifiedKey, certificatesIn, makeCertificate } from "../../tls/index.ts";
 
 const DAY_MS = 86_400_000;
-const AUTHORITY_DAYS = 3_650;
-/** The clocks of other computers may be behind. */
+const CA_VALIDITY_DAYS = 3_650;
+/** How far a new certificate's start time is backdated, in case the clocks of other hosts are behind. */
 const BACKDATED_MS = 3_600_000;
 const HOST_PATTERN = /^(\*\.)?[a-z\d]([-a-z\d]*[a-z\d])?(\.[a-z\d]([-a-z\d]*[a-z\d])?)*$/i;
 
-/** Whom a certificate is for. */
+/** The member or client that a certificate is issued to. */
 export interface CertificateOwner {
-  /** Its common name, and that of its files. */
+  /** The certificate's common name, also used as the base name of its files. */
   readonly name: string;
-  /** Empty: a client's. */
+  /** Host names and IP addresses of a member. Empty for a client. */
   readonly hosts: readonly string[];
 }
 
-export interface MadeCertificate extends CertificateOwner {
+export interface IssuedCertificate extends CertificateOwner {
   readonly certPath: string;
   readonly keyPath: string;
   readonly endsWallMs: number;
 }
 
-export interface CertificateFolder {
+export interface CertificateDirectoryOptions {
   readonly folder: string;
   readonly days: number;
-  /** Members' and clients' certificates that are there may go; the authority's never does. */
+  /** Whether existing member and client certificates may be replaced. A CA is never replaced. */
   readonly isOverwriting: boolean;
 }
 
-/** Reads "NAME=HOST,HOST" or "NAME". Throws UsageError. */
+/**
+ * Parses "NAME=HOST,HOST" (a member) or "NAME" (a client).
+ * @throws UsageError if the name or a host is invalid.
+ */
 export function parseOwner(text: string): CertificateOwner {
   const [name = "", ...rest] = text.split("=");
   const hosts = rest
@@ -42,25 +50,25 @@ export function parseOwner(text: string): CertificateOwner {
     .filter((host) => host !== "");
   if (!/^[\w][\w.@-]*$/.test(name) || name === "ca" || name === "peer-ca") {
     throw new UsageError(
-      `${JSON.stringify(name)} cannot name a certificate and its file`,
-      "write NAME=HOST with a NAME of letters, digits, dots and dashes, other than ca and peer-ca",
+      `invalid certificate name ${JSON.stringify(name)}`,
+      "use NAME=HOST, where NAME consists of letters, digits, dots and dashes; ca and peer-ca are reserved",
     );
   }
-  const wrong = hosts.find((host) => isIP(host) === 0 && !HOST_PATTERN.test(host));
-  if (wrong !== undefined) {
+  const invalid = hosts.find((host) => isIP(host) === 0 && !HOST_PATTERN.test(host));
+  if (invalid !== undefined) {
     throw new UsageError(
-      `${JSON.stringify(wrong)} is neither an address nor a host name`,
-      `write it without scheme and port: ${name}=10.0.0.1,host.example`,
+      `${JSON.stringify(invalid)} is not a valid IP address or host name`,
+      `omit the scheme and port: ${name}=10.0.0.1,host.example`,
     );
   }
   return { name, hosts };
 }
 
-export interface MadeAuthority extends MadeCertificate {
+export interface IssuedCa extends IssuedCertificate {
   readonly isNew: boolean;
 }
 
-/** A certificate with its key, and the files that they belong in. */
+/** A certificate and its key, with the paths to write them to. */
 type Issued<Made> = { readonly place: Made; readonly pair: CertifiedKey };
 
 /**
@@ -71,25 +79,24 @@ type Issued<Made> = { readonly place: Made; readonly pair: CertifiedKey };
  */
 export async function makeCertificates(
   owners: readonly CertificateOwner[],
-  { folder, days, isOverwriting }: CertificateFolder,
+  { folder, days, isOverwriting }: CertificateDirectoryOptions,
 ): Promise<{
-  readonly authority: MadeAuthority;
+  readonly authority: IssuedCa;
   /** Undefined if none of the owners is a member. */
-  readonly peerAuthority: MadeAuthority | undefined;
-  readonly made: MadeCertificate[];
+  readonly peerCa: IssuedCa | undefined;
+  readonly made: IssuedCertificate[];
 }> {
   const members = owners.filter(({ hosts }) => hosts.length > 0);
   const files = [...owners.map(({ name }) => name), ...members.map(({ name }) => `${name}-peer`)];
-  refuseTwins(files);
-  if (!isOverwriting) await refuseTaken(files.flatMap((file) => Object.values(pathsOf(folder, file))));
-  const clientCa = await openAuthority(folder, "ca", "MetaStore client CA");
-  const peerCa =
-    members.length === 0 ? undefined : await openAuthority(folder, "peer-ca", "MetaStore peer CA");
+  assertUniqueNames(files);
+  if (!isOverwriting) await assertNotExisting(files.flatMap((file) => Object.values(pathsOf(folder, file))));
+  const clientCa = await openCa(folder, "ca", "MetaStore client CA");
+  const peerCa = members.length === 0 ? undefined : await openCa(folder, "peer-ca", "MetaStore peer CA");
   const issue = async (
     owner: CertificateOwner,
     file: string,
-    ca: Issued<MadeAuthority>,
-  ): Promise<Issued<MadeCertificate>> => {
+    ca: Issued<IssuedCa>,
+  ): Promise<Issued<IssuedCertificate>> => {
     const endWallMs = Math.min(Date.now() + days * DAY_MS, ca.place.endsWallMs);
     const pair = await makeCertificate({
       ...owner,
@@ -99,16 +106,16 @@ export async function makeCertificates(
     });
     return { pair, place: { ...owner, ...pathsOf(folder, file), endsWallMs: endWallMs } };
   };
-  const issued: Issued<MadeCertificate>[] = [];
+  const issued: Issued<IssuedCertificate>[] = [];
   for (const owner of owners) {
     issued.push(await issue(owner, owner.name, clientCa));
     if (peerCa !== undefined && members.includes(owner))
       issued.push(await issue(owner, `${owner.name}-peer`, peerCa));
   }
-  await makeFolder(folder);
+  await createDirectory(folder);
   for (const ca of [clientCa, peerCa]) if (ca?.place.isNew) await writePair(ca.place, ca.pair, false);
   for (const { place, pair } of issued) await writePair(place, pair, isOverwriting);
-  return { authority: clientCa.place, peerAuthority: peerCa?.place, made: issued.map(({ place }) => place) };
+  return { authority: clientCa.place, peerCa: peerCa?.place, made: issued.map(({ place }) => place) };
 }
 
 function pathsOf(folder: string, file: string): { certPath: string; keyPath: string } {
@@ -116,65 +123,74 @@ function pathsOf(folder: string, file: string): { certPath: string; keyPath: str
 }
 
 /** Reads the CA in `file`.pem and `file`.key, or creates one in memory if neither exists. */
-async function openAuthority(folder: string, file: string, name: string): Promise<Issued<MadeAuthority>> {
+async function openCa(folder: string, file: string, name: string): Promise<Issued<IssuedCa>> {
   const paths = pathsOf(folder, file);
-  const found = await readAuthority(paths.certPath, paths.keyPath);
+  const found = await readCa(paths.certPath, paths.keyPath);
   const validity = {
     startWallMs: Date.now() - BACKDATED_MS,
-    endWallMs: Date.now() + AUTHORITY_DAYS * DAY_MS,
+    endWallMs: Date.now() + CA_VALIDITY_DAYS * DAY_MS,
   };
   const pair = found ?? (await makeCertificate({ name, hosts: [], isAuthority: true, ...validity }));
   return {
     pair,
-    place: { name, hosts: [], ...paths, endsWallMs: endOf(pair.cert), isNew: found === undefined },
+    place: { name, hosts: [], ...paths, endsWallMs: expiryOf(pair.cert), isNew: found === undefined },
   };
 }
 
-async function makeFolder(folder: string): Promise<void> {
+async function createDirectory(folder: string): Promise<void> {
   await new NodeFs().createDirectory(folder).catch(({ message }: Error) => {
-    throw new UsageError(`cannot make the directory: ${message}`, "name another one with --dir");
+    throw new UsageError(`cannot create the directory: ${message}`, "choose another directory with --dir");
   });
 }
 
-/** Of two that have a name, and so a file, the last would be left. */
-function refuseTwins(names: readonly string[]): void {
-  const twice = names.find((name, index) => names.indexOf(name) !== index);
-  if (twice === undefined) return;
-  throw new UsageError(`${twice} is named twice`, `write its hosts with commas between: ${twice}=HOST,HOST`);
+/** Rejects duplicate names, because the second certificate would overwrite the files of the first. */
+function assertUniqueNames(names: readonly string[]): void {
+  const duplicate = names.find((name, index) => names.indexOf(name) !== index);
+  if (duplicate === undefined) return;
+  throw new UsageError(
+    `${duplicate} is specified more than once`,
+    `separate its hosts with commas: ${duplicate}=HOST,HOST`,
+  );
 }
 
-async function refuseTaken(paths: readonly string[]): Promise<void> {
+async function assertNotExisting(paths: readonly string[]): Promise<void> {
   for (const path of paths) {
     if (!(await exists(path))) continue;
     throw new UsageError(
-      `${path} is there already`,
-      "add --overwrite to replace it, or --dir with another directory",
+      `${path} already exists`,
+      "add --overwrite to replace it, or choose another directory with --dir",
     );
   }
 }
 
-/** Undefined: there is none. */
-async function readAuthority(certPath: string, keyPath: string): Promise<CertifiedKey | undefined> {
+/** Reads a CA's certificate and key. Returns undefined if neither file exists. */
+async function readCa(certPath: string, keyPath: string): Promise<CertifiedKey | undefined> {
   const [hasCert, hasKey] = [await exists(certPath), await exists(keyPath)];
   if (!hasCert && !hasKey) return undefined;
   if (!hasCert || !hasKey) {
     throw new UsageError(
-      `${hasCert ? keyPath : certPath} is missing: the authority cannot sign`,
-      `put it beside ${hasCert ? certPath : keyPath}, or begin in another directory with --dir`,
+      `${hasCert ? keyPath : certPath} is missing, so the CA cannot sign certificates`,
+      `put it next to ${hasCert ? certPath : keyPath}, or create a new CA in another directory with --dir`,
     );
   }
   const { cert, key } = await findPair(certPath, keyPath);
   if (cert === undefined) {
-    throw new UsageError(`${keyPath} is not the key of ${certPath}`, "begin in another directory with --dir");
+    throw new UsageError(
+      `the key ${keyPath} does not match the certificate ${certPath}`,
+      "create a new CA in another directory with --dir",
+    );
   }
-  if (endOf(cert) > Date.now()) return { cert, key };
+  if (expiryOf(cert) > Date.now()) return { cert, key };
   throw new UsageError(
-    `the authority in ${certPath} has ended`,
-    "make a new one in another directory with --dir",
+    `the CA certificate ${certPath} has expired`,
+    "create a new CA in another directory with --dir",
   );
 }
 
-/** The certificate of a file that the key in the other is for: while an authority is replaced the old one is beside the new one. */
+/**
+ * Returns the key in `keyPath` and the certificate in `certPath` that matches it. During a CA rotation,
+ * `certPath` holds both the old and the new CA certificate.
+ */
 async function findPair(
   certPath: string,
   keyPath: string,
@@ -186,17 +202,20 @@ async function findPair(
     return { key, cert: certs.find((each) => new X509Certificate(each).checkPrivateKey(own)) };
   } catch (error) {
     throw new UsageError(
-      `the authority in ${certPath} and ${keyPath} cannot be read: ${(error as Error).message}`,
-      "look at the two files, or begin in another directory with --dir",
+      `cannot read the CA from ${certPath} and ${keyPath}: ${(error as Error).message}`,
+      "check both files, or create a new CA in another directory with --dir",
     );
   }
 }
 
-function endOf(cert: string): number {
+function expiryOf(cert: string): number {
   return Date.parse(new X509Certificate(cert).validTo);
 }
 
-/** A link counts whose file is away, as on a disk that is in a drawer: it is somebody's key. */
+/**
+ * Returns whether the path exists. A dangling symlink counts, because it may point to a key on a disk that is
+ * not mounted.
+ */
 function exists(path: string): Promise<boolean> {
   return lstat(path).then(
     () => true,
@@ -205,39 +224,49 @@ function exists(path: string): Promise<boolean> {
 }
 
 /**
- * The key first: a member that looks meanwhile waits until the two belong together. The certificate is ready by then: on a full disk
- * a key would be left without one, and an authority that cannot sign. A certificate that cannot be replaced keeps its key.
+ * Writes a certificate and its key through temporary files.
+ *
+ * Both temporary files are written before either is renamed, so a full disk cannot leave a key without its
+ * certificate. The key is renamed first; a member that reloads in between waits until the two files match. If
+ * the certificate cannot be replaced, the old key is restored.
  */
 async function writePair(
-  { certPath, keyPath }: Pick<MadeCertificate, "certPath" | "keyPath">,
+  { certPath, keyPath }: Pick<IssuedCertificate, "certPath" | "keyPath">,
   { cert, key }: CertifiedKey,
   isOverwriting: boolean,
 ): Promise<void> {
-  const certDraft = `${certPath}.new-${process.pid}`;
-  const keyDraft = `${keyPath}.new-${process.pid}`;
+  const certTempPath = `${certPath}.new-${process.pid}`;
+  const keyTempPath = `${keyPath}.new-${process.pid}`;
   const formerKey = `${keyPath}.old-${process.pid}`;
   const isNew = !(isOverwriting && (await exists(keyPath)));
-  // Where there are no links it is replaced all the same.
+  // Keep a hard link to the old key for rollback. On a file system without hard links, continue without it.
   if (!isNew) await link(keyPath, formerKey).catch(() => undefined);
   if (!isOverwriting) await reserve(keyPath);
   try {
-    await writeFile(certDraft, cert, { mode: 0o644, flag: "wx" });
-    await writeFile(keyDraft, key, { mode: 0o600, flag: "wx" });
-    await rename(keyDraft, keyPath);
-    await rename(certDraft, certPath);
+    await writeFile(certTempPath, cert, { mode: 0o644, flag: "wx" });
+    await writeFile(keyTempPath, key, { mode: 0o600, flag: "wx" });
+    await rename(keyTempPath, keyPath);
+    await rename(certTempPath, certPath);
   } catch (error) {
     if (!isNew) await rename(formerKey, keyPath).catch(() => undefined);
-    for (const path of [certDraft, keyDraft, ...(isNew ? [keyPath] : [])]) await rm(path, { force: true });
+    for (const path of [certTempPath, keyTempPath, ...(isNew ? [keyPath] : [])])
+      await rm(path, { force: true });
     throw error;
   } finally {
     await rm(formerKey, { force: true });
   }
 }
 
-/** Another one may have looked for it at the same time, and has signed by its own. */
+/**
+ * Creates the key file exclusively. A concurrent `cert init` may also have found it missing and signed
+ * certificates with a CA of its own.
+ */
 async function reserve(path: string): Promise<void> {
   await writeFile(path, "", { mode: 0o600, flag: "wx" }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "EEXIST") throw error;
-    throw new UsageError(`${path} was made by somebody else meanwhile`, "look at it, and run this again");
+    throw new UsageError(
+      `${path} was created by another process while this command was running`,
+      "check the file, then run this command again",
+    );
   });
 }

@@ -1,3 +1,5 @@
+/** Reads certificates from files and formats them for `metastore cert status` and `metastore cert init`. */
+
 import { X509Certificate } from "node:crypto";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,23 +9,29 @@ import type { JsonRecord } from "../output/json-records.ts";
 import { countText } from "../output/pluralize.ts";
 
 const DAY_MS = 86_400_000;
-/** Where a data directory has those that the member has made for itself. */
-const OWN_CERTIFICATES = ["fixtures/client/cert.pem", "fixtures/peer/cert.pem"];
+/** Paths of a member's self-signed certificates, relative to its data directory. */
+const SELF_SIGNED_PATHS = ["fixtures/client/cert.pem", "fixtures/peer/cert.pem"];
 
-/** One certificate of a file. */
-export interface CertificateFacts {
+/** Summary of one certificate in a PEM file. */
+export interface CertificateInfo {
   readonly path: string;
-  /** Its common name, or all of its subject. */
+  /** The common name, or the whole subject if there is no common name. */
   readonly name: string;
   readonly hosts: readonly string[];
   readonly endsWallMs: number;
 }
 
-/** The certificates in a file, or in the files of a directory and of a member's data. Throws UsageError where there is none. */
-export async function certificatesAt(path: string): Promise<CertificateFacts[]> {
-  const found = (await Promise.all((await filesAt(path)).map(factsOf))).flat();
+/**
+ * Returns the certificates in a PEM file, a directory of PEM files, or a member's data directory.
+ * @throws UsageError if the path cannot be read or contains no certificate.
+ */
+export async function certificatesAt(path: string): Promise<CertificateInfo[]> {
+  const found = (await Promise.all((await filesAt(path)).map(readCertificates))).flat();
   if (found.length > 0) return found;
-  throw new UsageError(`${path} holds no certificate`, "name a PEM file, or a directory with some");
+  throw new UsageError(
+    `no certificate found in ${path}`,
+    "specify a PEM file, or a directory that contains PEM files",
+  );
 }
 
 async function filesAt(path: string): Promise<string[]> {
@@ -31,7 +39,7 @@ async function filesAt(path: string): Promise<string[]> {
     if (!(await stat(path)).isDirectory()) return [path];
     const names = (await readdir(path)).filter((name) => /\.(pem|crt|cert?)$/.test(name)).sort();
     const own = await Promise.all(
-      OWN_CERTIFICATES.map((name) =>
+      SELF_SIGNED_PATHS.map((name) =>
         stat(join(path, name)).then(
           () => [name],
           () => [],
@@ -44,7 +52,7 @@ async function filesAt(path: string): Promise<string[]> {
   }
 }
 
-async function factsOf(path: string): Promise<CertificateFacts[]> {
+async function readCertificates(path: string): Promise<CertificateInfo[]> {
   return certificatesIn(await readFile(path)).map((pem) => {
     const { subject, subjectAltName, validTo } = parse(pem, path);
     return {
@@ -63,23 +71,20 @@ function parse(pem: string, path: string): X509Certificate {
     return new X509Certificate(pem);
   } catch (error) {
     throw new UsageError(
-      `${path} holds a damaged certificate: ${(error as Error).message}`,
-      "put a whole one in its place, or move it away",
+      `${path} contains a corrupt certificate: ${(error as Error).message}`,
+      "replace the file with a valid certificate, or move it out of the directory",
     );
   }
 }
 
-export const certificateHeaders = ["FILE", "NAME", "HOSTS", "ENDS", "LEFT"] as const;
+export const certificateHeaders = ["FILE", "NAME", "HOSTS", "EXPIRES", "REMAINING"] as const;
 
-export function certificateRow(
-  { path, name, hosts, endsWallMs }: CertificateFacts,
-  wallMs: number,
-): string[] {
+export function certificateRow({ path, name, hosts, endsWallMs }: CertificateInfo, wallMs: number): string[] {
   const days = Math.floor((endsWallMs - wallMs) / DAY_MS);
-  const left = endsWallMs <= wallMs ? "ended" : countText(days, "day");
+  const left = endsWallMs <= wallMs ? "expired" : countText(days, "day");
   return [path, name, hosts.join(",") || "-", new Date(endsWallMs).toISOString().slice(0, 10), left];
 }
 
-export function certificateRecord({ path, name, hosts, endsWallMs }: CertificateFacts): JsonRecord {
+export function certificateRecord({ path, name, hosts, endsWallMs }: CertificateInfo): JsonRecord {
   return { file: path, name, hosts: [...hosts], ends: new Date(endsWallMs).toISOString() };
 }

@@ -1,10 +1,18 @@
+/**
+ * Implements etcd's v3 discovery protocol for `metastore serve --discovery-token`. The members of a new
+ * cluster find each other by registering in an existing cluster, the discovery service.
+ */
+
 import { setTimeout as pause } from "node:timers/promises";
 import { connect, type MetaStoreClient, MetaStoreError, prefix } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
 import { readAuthorities, readPair } from "../input/pem-files.ts";
 
-/** The other cluster, as the flags of serve name it. Times in milliseconds, paths of PEM files. */
+/**
+ * Connection settings for the discovery service, from the `--discovery-*` flags. Certificates and keys are
+ * paths of PEM files.
+ */
 export interface DiscoveryService {
   readonly token: string;
   readonly endpoints: readonly string[];
@@ -24,11 +32,14 @@ export interface DiscoveryService {
 const RETRY_MS = 2_000;
 
 /**
- * etcd's discovery, so that members of both may find each other: the keys below /_etcd/registry/TOKEN have how many members the
- * new cluster is to have, and one entry for each that has come. The first so many form it. Answers their entries, joined by
- * commas, once they are there; waits for that as long as it takes, until `signal` fires.
+ * Registers this member with the discovery service and waits for the other members, until `signal` aborts.
  *
- * @throws UsageError when the other cluster knows no such token, or the new one is complete without this member
+ * The key layout is etcd's, so etcd and MetaStore members can use the same service. The keys under
+ * /_etcd/registry/TOKEN hold the expected cluster size and one entry per registered member. The first members
+ * to register, up to that size, form the cluster.
+ * @returns The members' entries joined by commas, in the format of `--initial-cluster`.
+ * @throws UsageError if no cluster size is set for the token, or if the cluster is already full without this
+ *   member.
  */
 export async function findMembers(
   service: DiscoveryService,
@@ -39,24 +50,24 @@ export async function findMembers(
   const client = await connectTo(service);
   try {
     const registry = new Registry(client, service.token, id);
-    return await untilServed(log, signal, () => registry.join(entry, log, signal));
+    return await retryUntilSuccess(log, signal, () => registry.join(entry, log, signal));
   } finally {
     client.close();
   }
 }
 
-/** Who is to form a new cluster, in another one. */
+/** The keys of one discovery token in the discovery service. */
 class Registry {
   readonly #client: MetaStoreClient;
-  readonly #folder: string;
+  readonly #keyPrefix: string;
   readonly #token: string;
   readonly #ownKey: string;
 
   constructor(client: MetaStoreClient, token: string, id: string) {
     this.#client = client;
     this.#token = token;
-    this.#folder = `/_etcd/registry/${token}`;
-    this.#ownKey = `${this.#folder}/members/${id}`;
+    this.#keyPrefix = `/_etcd/registry/${token}`;
+    this.#ownKey = `${this.#keyPrefix}/members/${id}`;
   }
 
   async join(entry: string, log: Log, signal: AbortSignal | undefined): Promise<string> {
@@ -66,9 +77,12 @@ class Registry {
     for (;;) {
       const { entries, revision } = await this.#first(size);
       if (entries.length === size) return entries.join(",");
-      log.info("waiting for more members to be discovered", { found: entries.length, size });
+      log.info("waiting for more members to register with the discovery service", {
+        found: entries.length,
+        size,
+      });
       const options = signal === undefined ? {} : { signal };
-      const changes = this.#client.watch(prefix(`${this.#folder}/members/`), {
+      const changes = this.#client.watch(prefix(`${this.#keyPrefix}/members/`), {
         startRevision: revision + 1,
         ...options,
       });
@@ -78,36 +92,43 @@ class Registry {
   }
 
   async #size(): Promise<number> {
-    const key = `${this.#folder}/_config/size`;
+    const key = `${this.#keyPrefix}/_config/size`;
     const size = Number((await this.#client.kv.get(key))?.value.toString());
     if (Number.isSafeInteger(size) && size > 0) return size;
     throw new UsageError(
-      `discovery: ${key} does not say how many members the cluster is to have`,
-      `write it there first: put ${key} 3`,
+      `discovery: ${key} does not contain a valid cluster size`,
+      `set the size in the discovery service first: put ${key} 3`,
     );
   }
 
-  /** The first `size` that have come. Throws when this member is none of them, and can be none any more. */
+  /**
+   * Returns the entries of the first `size` registered members. Throws if the cluster is full without this
+   * member.
+   */
   async #first(size: number): Promise<{ readonly entries: readonly string[]; readonly revision: number }> {
-    const { kvs, header } = await this.#client.kv.range(prefix(`${this.#folder}/members/`));
+    const { kvs, header } = await this.#client.kv.range(prefix(`${this.#keyPrefix}/members/`));
     const first = kvs.toSorted((one, other) => one.createRevision - other.createRevision).slice(0, size);
     if (first.length === size && !first.some(({ key }) => key.toString() === this.#ownKey)) {
       throw new UsageError(
-        `discovery: the cluster ${this.#token} has all of its ${size} members without this one`,
-        "take another token for another cluster, or add this member to the one that runs: member add",
+        `discovery: cluster ${this.#token} is full: ${size} other members have already registered`,
+        "use a new token for a new cluster, or join the existing cluster with member add",
       );
     }
     return { entries: first.map(({ value }) => value.toString().trim()), revision: header.revision };
   }
 }
 
-async function untilServed<T>(log: Log, signal: AbortSignal | undefined, ask: () => Promise<T>): Promise<T> {
+async function retryUntilSuccess<T>(
+  log: Log,
+  signal: AbortSignal | undefined,
+  attempt: () => Promise<T>,
+): Promise<T> {
   for (;;) {
     try {
-      return await ask();
+      return await attempt();
     } catch (error) {
       if (!(error instanceof MetaStoreError) || signal?.aborted === true) throw error;
-      log.warn("the discovery service does not answer: trying again", { error: error.message });
+      log.warn("request to the discovery service failed; retrying", { error: error.message });
       await pause(RETRY_MS, undefined, signal === undefined ? {} : { signal });
     }
   }

@@ -1,25 +1,33 @@
+/** Builds the start-up instructions that `member add` and `member replace` print for a new member. */
+
 import type { AddedMember, Member } from "../../client/index.ts";
 import { clientFlags } from "../../lib/client-flags.ts";
 import { toHexId } from "../output/json-records.ts";
 import { programName } from "../program-name.ts";
 
-/** What an added member is to be started with: the variables that etcdctl prints, and our own command line. */
-export interface JoinGuide {
+/**
+ * How to start a newly added member: the environment variables that etcdctl prints, and the equivalent
+ * `metastore serve` command.
+ */
+export interface JoinInstructions {
   readonly environment: Readonly<Record<string, string>>;
   readonly command: string;
-  /** What the command line cannot know. */
+  /** Advice about flags that the operator must add to the command, if any. */
   readonly note: string | undefined;
 }
 
 const certificatesNote =
-  "its URLs have https: add its certificates, with the flags or variables that the other members have them by (--peer-cert-file " +
-  "and the like)";
+  "the peer URLs use https: also pass the new member's certificates (--peer-cert-file and related flags), as on the other members";
 
-/** @param name the name that the new member will have; the cluster learns it when the member starts */
-export function joinGuide(added: AddedMember, name: string): JoinGuide {
+/**
+ * Returns the instructions for starting an added member.
+ * @param name - The new member's name. The cluster learns it only when the member starts.
+ */
+export function joinInstructions(added: AddedMember, name: string): JoinInstructions {
   const nameOf = (member: Member): string => {
     if (member.id === added.member.id) return name;
-    // Members are told apart by their URLs; one that has not started yet has no name to write.
+    // A member that has not started has no name yet. Its id can stand in, because members are matched by peer
+    // URL.
     return member.name === "" ? toHexId(member.id) : member.name;
   };
   const initialCluster = added.members
@@ -46,12 +54,12 @@ export function joinGuide(added: AddedMember, name: string): JoinGuide {
   };
 }
 
-/** A flag and its value: two words of a POSIX shell. */
+/** Quotes "--flag value" as two words for a POSIX shell. */
 export function shellFlag(text: string): string {
   return text.split(" ").map(shellWord).join(" ");
 }
 
-/** As one word of a POSIX shell. */
+/** Quotes text as a single word for a POSIX shell, if it needs quoting. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,3 +1,5 @@
+/** Finds the current leader by querying the status of every endpoint. */
+
 import type { EndpointStatus, Member } from "../../client/index.ts";
 import type { Connected } from "../base-command.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
@@ -6,14 +8,14 @@ export interface FoundLeader {
   readonly leader: Member;
   readonly members: readonly Member[];
   readonly term: number;
-  /** Where it is reached among the client's endpoints; undefined when it is behind none of them. */
+  /** Index of the leader among the client's endpoints, or undefined if the leader is not one of them. */
   readonly endpointIndex: number | undefined;
 }
 
 /**
- * The leader, as the endpoint in the newest term knows it.
- *
- * @throws CommandError when none knows a leader, MetaStoreError when none answers
+ * Returns the leader reported by the endpoint with the highest Raft term.
+ * @throws CommandError if no endpoint knows a leader.
+ * @throws MetaStoreError if no endpoint responds.
  */
 export async function findLeader({ client }: Connected): Promise<FoundLeader> {
   const statuses = await client.maintenance.statuses();
@@ -25,7 +27,7 @@ export async function findLeader({ client }: Connected): Promise<FoundLeader> {
       "UNAVAILABLE",
       exitCode.unavailable,
       "the cluster has no leader",
-      "more than half of its voters must run and reach each other: metastore cluster status --once",
+      "a majority of the voting members must be running and connected; check with metastore cluster status --once",
     );
   }
   const { leader: leaderId, raftTerm: term } = newest.status;
@@ -35,13 +37,16 @@ export async function findLeader({ client }: Connected): Promise<FoundLeader> {
   return { leader, members, term, endpointIndex: own?.endpointIndex };
 }
 
-type Answered = EndpointStatus & { readonly status: NonNullable<EndpointStatus["status"]> };
+type SuccessfulStatus = EndpointStatus & { readonly status: NonNullable<EndpointStatus["status"]> };
 
-function knowsLeader(answer: EndpointStatus): answer is Answered {
-  return answer.status !== undefined && answer.status.leader !== 0n;
+function knowsLeader(result: EndpointStatus): result is SuccessfulStatus {
+  return result.status !== undefined && result.status.leader !== 0n;
 }
 
-/** The list may be older than the election. */
+/**
+ * Returns a placeholder for a leader that is missing from the member list, which may be older than the
+ * election.
+ */
 function unknownMember(id: bigint): Member {
   return { id, name: "", peerUrls: [], clientUrls: [], isLearner: false };
 }

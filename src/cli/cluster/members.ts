@@ -1,12 +1,14 @@
+/** Helpers for the commands that take or print cluster members. */
+
 import type { Member } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { type JsonRecord, toHexId } from "../output/json-records.ts";
 
 /**
- * The member that a person means: by its hexadecimal id as member list prints it, or by its name.
- *
- * @throws CommandError when there is none, UsageError when there are several
+ * Finds a member by its name, or by its hexadecimal id as printed by `member list`.
+ * @throws CommandError if no member matches.
+ * @throws UsageError if more than one member matches.
  */
 export function findMember(members: readonly Member[], text: string): Member {
   const id = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
@@ -16,8 +18,8 @@ export function findMember(members: readonly Member[], text: string): Member {
   );
   if (found.length > 1) {
     throw new UsageError(
-      `${JSON.stringify(text)} names ${found.length} members: ${found.map(({ id }) => toHexId(id)).join(", ")}`,
-      "give the id that metastore member list shows",
+      `${JSON.stringify(text)} matches ${found.length} members: ${found.map(({ id }) => toHexId(id)).join(", ")}`,
+      "use the member id shown by metastore member list",
     );
   }
   if (found[0] !== undefined) return found[0];
@@ -29,21 +31,23 @@ export function findMember(members: readonly Member[], text: string): Member {
     `no member has the id or name ${JSON.stringify(text)}`,
     nameless.length === 0
       ? "metastore member list shows ids and names"
-      : `one that was added and has not started has no name yet; its id: ${ids.join(", ")}`,
+      : `a member has no name until it has started; use its id: ${ids.join(", ")}`,
   );
 }
 
-/** For sentences: "n1 (8e9e05c52164694d)", or the id alone of a member that has not told its name yet. */
+/**
+ * Formats a member for messages as "n1 (8e9e05c52164694d)", or as the id alone if the member has no name yet.
+ */
 export function memberLabel({ id, name }: Member): string {
   return name === "" ? toHexId(id) : `${name} (${toHexId(id)})`;
 }
 
-/** A member tells its name when it serves for the first time. */
+/** Returns whether the member has ever started. A member publishes its name the first time it serves. */
 export function hasStarted({ name }: Member): boolean {
   return name !== "";
 }
 
-/** The record of a member in JSON output. */
+/** Converts a member to its record in JSON output. */
 export function toMemberRecord(member: Member): JsonRecord {
   return {
     id: toHexId(member.id),
@@ -56,20 +60,19 @@ export function toMemberRecord(member: Member): JsonRecord {
 }
 
 /**
- * Peer URLs of a command line, separated by commas.
- *
- * @throws UsageError when one is no URL that members could be reached by
+ * Parses the comma-separated value of `--peer-urls`.
+ * @throws UsageError if the list is empty or a URL is not of the form http(s)://HOST:PORT.
  */
 export function parsePeerUrls(text: string): string[] {
   const urls = text
     .split(",")
     .map((url) => url.trim())
     .filter((url) => url !== "");
-  const wrong = urls.find((url) => !/^https?:\/\/[^/?#@\s]+:\d{1,5}$/.test(url));
-  if (wrong !== undefined || urls.length === 0) {
+  const invalid = urls.find((url) => !/^https?:\/\/[^/?#@\s]+:\d{1,5}$/.test(url));
+  if (invalid !== undefined || urls.length === 0) {
     throw new UsageError(
-      `--peer-urls: ${JSON.stringify(wrong ?? text)} is no URL of the form http://HOST:PORT`,
-      "give the address at which the other members will find it, such as http://10.0.0.4:2380",
+      `--peer-urls: ${JSON.stringify(invalid ?? text)} is not a URL of the form http://HOST:PORT`,
+      "specify the address at which the other members can reach this member, such as http://10.0.0.4:2380",
     );
   }
   return urls;

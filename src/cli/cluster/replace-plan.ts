@@ -1,31 +1,36 @@
+/** Safety checks that `metastore member replace` runs before it changes the membership. */
+
 import type { Member } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { memberLabel } from "./members.ts";
 
-/** The learner that an earlier try has added in place of the member `text`, which is none any more. */
+/**
+ * Returns the learner that an earlier, interrupted run added to replace the member with the name or id
+ * `text`. Returns undefined if that member still exists or there is no such learner.
+ */
 export function findReplacement(
   members: readonly Member[],
   text: string,
   peerUrls: readonly string[],
 ): Member | undefined {
   const id = text.toLowerCase().replace(/^0x/, "");
-  const isThere = members.some((member) => member.name === text || member.id.toString(16) === id);
-  return isThere ? undefined : members.find((member) => member.isLearner && haveSameUrls(member, peerUrls));
+  const exists = members.some((member) => member.name === text || member.id.toString(16) === id);
+  return exists ? undefined : members.find((member) => member.isLearner && haveSameUrls(member, peerUrls));
 }
 
-/** What is to come in the place of another member. */
+/** The name and peer URLs of the replacement member. */
 interface Successor {
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
 
 /**
- * Whether a member may be replaced now: it is removed before the new one is added, so the others must do without it.
- * `isRunning`: whether a member answers.
- *
- * @throws CommandError with the arithmetic when the quorum would be lost, or is; UsageError when the new member could not
- *   be added afterwards
+ * Checks that `old` can be replaced now. The old member is removed before the new one is added, so the
+ * remaining members must have a quorum without it.
+ * @param isRunning - Returns whether a member responds to requests.
+ * @throws CommandError if the cluster has no quorum or would lose it.
+ * @throws UsageError if the new member could not be added after the removal.
  */
 export function assertReplaceable(
   members: readonly Member[],
@@ -37,54 +42,53 @@ export function assertReplaceable(
   const owner = others.find((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
   if (owner !== undefined) {
     throw new UsageError(
-      `${memberLabel(owner)} has one of these peer URLs`,
-      "give the new member an address of its own; it may be that of the member that it replaces",
+      `${memberLabel(owner)} already uses one of these peer URLs`,
+      "give the new member an unused address, or the address of the member that it replaces",
     );
   }
   const learner = others.find(({ isLearner }) => isLearner);
   if (learner !== undefined) {
     throw new UsageError(
       `${memberLabel(learner)} is still a learner`,
-      `metastore member promote ${learner.id.toString(16)}, or metastore member remove ${learner.id.toString(16)}, then again`,
+      `run metastore member promote ${learner.id.toString(16)} or metastore member remove ${learner.id.toString(16)}, then retry`,
     );
   }
-  if (haveSameUrls(old, peerUrls) && isRunning(old)) refuseSuccessor(old, name);
+  if (haveSameUrls(old, peerUrls) && isRunning(old)) assertNotAlreadyReplaced(old, name);
   const voters = members.filter(({ isLearner }) => !isLearner);
   const left = others.filter(({ isLearner }) => !isLearner);
   if (left.length === 0) {
     throw new CommandError(
       "FAILED_PRECONDITION",
       exitCode.runtime,
-      `${memberLabel(old)} is the only voting member: without it there is no cluster`,
-      "metastore member add NAME --peer-urls URL --learner, start and promote that one, then metastore member remove " +
+      `cannot replace ${memberLabel(old)}: it is the only voting member`,
+      `run metastore member add NAME --peer-urls URL --learner, start and promote the new member, then run metastore member remove ${old.id.toString(16)}` +
         old.id.toString(16),
     );
   }
-  refuseWithout(voters, isRunning, "now");
-  refuseWithout(left, isRunning, `without ${memberLabel(old)}`);
+  assertQuorum(voters, isRunning, "now");
+  assertQuorum(left, isRunning, `without ${memberLabel(old)}`);
 }
 
-/** Who runs a replacement again would remove the new member: `old`, which runs where that is to be, may be it. */
-function refuseSuccessor(old: Member, name: string): void {
+/**
+ * Guards against running the same replacement twice. `old` is running at the new member's address, so it may
+ * be the new member from the first run, which a second run would remove.
+ */
+function assertNotAlreadyReplaced(old: Member, name: string): void {
   const id = old.id.toString(16);
   if (old.isLearner) {
     throw new UsageError(
-      `${memberLabel(old)} is a learner that runs at this address already`,
-      `metastore member promote ${id} gives it its vote, where a replacement was interrupted; to replace it, stop it first`,
+      `${memberLabel(old)} is a learner that is already running at this address`,
+      `to finish an interrupted replacement, run metastore member promote ${id}; to replace this learner, stop it first`,
     );
   }
   if (old.name !== name) return;
   throw new UsageError(
-    `${memberLabel(old)} runs at this address already`,
-    "where it has replaced another member, it is done; to replace this one, stop it first",
+    `${memberLabel(old)} is already running at this address`,
+    "if it is the result of an earlier replacement, there is nothing left to do; to replace it again, stop it first",
   );
 }
 
-function refuseWithout(
-  voters: readonly Member[],
-  isRunning: (member: Member) => boolean,
-  when: string,
-): void {
+function assertQuorum(voters: readonly Member[], isRunning: (member: Member) => boolean, when: string): void {
   const needed = Math.floor(voters.length / 2) + 1;
   const missing = voters.filter((member) => !isRunning(member));
   const running = voters.length - missing.length;
@@ -93,10 +97,8 @@ function refuseWithout(
   throw new CommandError(
     "FAILED_PRECONDITION",
     exitCode.runtime,
-    `${when} the cluster has ${voters.length} voting members, needs ${needed} of them, and ${running} ` +
-      `${running === 1 ? "answers" : "answer"}: there would be no quorum`,
-    `start ${names} first, or name in --endpoints where they answer. If the majority is lost for good: metastore serve ` +
-      "--force-new-cluster on one that is left",
+    `no quorum ${when}: ${needed} of ${voters.length} voting members are needed, but ${running} ${running === 1 ? "is" : "are"} reachable`,
+    `start ${names} first, or add their client URLs to --endpoints. If a majority is permanently lost, run metastore serve --force-new-cluster on a surviving member`,
   );
 }
 

@@ -1,11 +1,13 @@
+/** Formats the summary of a snapshot file for the `snapshot` commands. */
+
 import type { Member } from "../../client/index.ts";
 import { alarmType } from "../../codec/index.ts";
 import { type JsonRecord, toHexId } from "../output/json-records.ts";
 import { formatSize } from "../output/table.ts";
 import { toMemberRecord } from "./members.ts";
 
-/** What is told of a backup; the server's door gives it. */
-export interface SnapshotFacts {
+/** Summary of a snapshot file, as returned by the server's snapshot reader. */
+export interface SnapshotSummary {
   readonly hash: number;
   readonly revision: number;
   readonly compactRevision: number;
@@ -14,91 +16,93 @@ export interface SnapshotFacts {
   readonly leases: number;
   readonly sizeBytes: number;
   readonly sha256: Buffer;
-  /** 0n, as the member's: not known. */
+  /** Id of the cluster that the snapshot was taken from. This and `memberId` are 0n if unknown. */
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly index: number;
   readonly term: number;
   readonly members: readonly Member[];
-  readonly alarms: readonly AlarmFacts[];
-  /** "": it does not say. */
+  readonly alarms: readonly AlarmSummary[];
+  /** The storage version, or "" if the snapshot does not record one. */
   readonly storageVersion: string;
   readonly note: { readonly productVersion: string; readonly takenAtMs: number } | undefined;
 }
 
-export interface AlarmFacts {
+export interface AlarmSummary {
   readonly memberId: bigint;
   readonly alarm: number;
 }
 
-/** In one line, etcdutl's five facts first. */
-export function snapshotLine(facts: SnapshotFacts): string {
+/** Formats the summary as one line, starting with the five values that `etcdutl snapshot status` prints. */
+export function snapshotLine(summary: SnapshotSummary): string {
   return [
-    `hash ${toHash(facts)}`,
-    `revision ${facts.revision}`,
-    `keys ${facts.keys}`,
-    `size ${formatSize(facts.sizeBytes)}`,
-    `version ${facts.storageVersion || "-"}`,
-    `cluster ${knownId(facts.clusterId) ?? "-"}`,
-    `member ${knownId(facts.memberId) ?? "-"}`,
-    `log index ${facts.index}`,
-    `log term ${facts.term}`,
+    `hash ${toHash(summary)}`,
+    `revision ${summary.revision}`,
+    `keys ${summary.keys}`,
+    `size ${formatSize(summary.sizeBytes)}`,
+    `version ${summary.storageVersion || "-"}`,
+    `cluster ${knownId(summary.clusterId) ?? "-"}`,
+    `member ${knownId(summary.memberId) ?? "-"}`,
+    `log index ${summary.index}`,
+    `log term ${summary.term}`,
   ].join(", ");
 }
 
-/** For people: name and value of each fact. */
-export function snapshotRows(facts: SnapshotFacts): string[][] {
-  const { note, alarms, members } = facts;
+/** Formats the summary as table rows of label and value. */
+export function snapshotRows(summary: SnapshotSummary): string[][] {
+  const { note, alarms, members } = summary;
   const rows = [
-    ["hash", toHash(facts)],
-    ["revision", String(facts.revision)],
-    ["compacted at", facts.compactRevision < 0 ? "-" : String(facts.compactRevision)],
-    ["keys", String(facts.keys)],
-    ["versions of keys", String(facts.records)],
-    ["leases", String(facts.leases)],
-    ["size", formatSize(facts.sizeBytes)],
-    ["version", facts.storageVersion || "-"],
+    ["hash", toHash(summary)],
+    ["revision", String(summary.revision)],
+    ["compacted at", summary.compactRevision < 0 ? "-" : String(summary.compactRevision)],
+    ["keys", String(summary.keys)],
+    ["key versions", String(summary.records)],
+    ["leases", String(summary.leases)],
+    ["size", formatSize(summary.sizeBytes)],
+    ["version", summary.storageVersion || "-"],
     ["taken", note === undefined ? "-" : toTime(note.takenAtMs)],
-    ["cluster", knownId(facts.clusterId) ?? "-"],
-    ["member", knownId(facts.memberId) ?? "-"],
-    ["log index, term", `${facts.index}, ${facts.term}`],
+    ["cluster", knownId(summary.clusterId) ?? "-"],
+    ["member", knownId(summary.memberId) ?? "-"],
+    ["log index, term", `${summary.index}, ${summary.term}`],
     ["members", members.map(({ id, name }) => name || toHexId(id)).join(", ")],
-    ["sha256", facts.sha256.toString("hex")],
+    ["sha256", summary.sha256.toString("hex")],
   ];
   return alarms.length === 0 ? rows : [...rows, ["alarms", alarms.map(alarmText).join(", ")]];
 }
 
-/** etcdutl's fields under their names, then ours. */
-export function snapshotRecord(facts: SnapshotFacts): JsonRecord {
-  const { note } = facts;
+/**
+ * Converts the summary to a JSON record: etcdutl's fields under the same names, followed by MetaStore's own.
+ */
+export function snapshotRecord(summary: SnapshotSummary): JsonRecord {
+  const { note } = summary;
   return {
-    hash: facts.hash,
-    revision: facts.revision,
-    totalKey: facts.keys,
-    totalSize: facts.sizeBytes,
-    version: facts.storageVersion,
-    compactRevision: facts.compactRevision,
-    records: facts.records,
-    leases: facts.leases,
-    sha256: facts.sha256.toString("hex"),
-    clusterId: knownId(facts.clusterId),
-    memberId: knownId(facts.memberId),
-    index: facts.index,
-    term: facts.term,
+    hash: summary.hash,
+    revision: summary.revision,
+    totalKey: summary.keys,
+    totalSize: summary.sizeBytes,
+    version: summary.storageVersion,
+    compactRevision: summary.compactRevision,
+    records: summary.records,
+    leases: summary.leases,
+    sha256: summary.sha256.toString("hex"),
+    clusterId: knownId(summary.clusterId),
+    memberId: knownId(summary.memberId),
+    index: summary.index,
+    term: summary.term,
     takenAt: note === undefined ? null : toTime(note.takenAtMs),
     productVersion: note?.productVersion ?? null,
-    members: facts.members.map(toMemberRecord),
-    alarms: facts.alarms.map(alarmRecord),
+    members: summary.members.map(toMemberRecord),
+    alarms: summary.alarms.map(alarmRecord),
   };
 }
 
-export function alarmRecord({ memberId, alarm }: AlarmFacts): JsonRecord {
+export function alarmRecord({ memberId, alarm }: AlarmSummary): JsonRecord {
   return { memberId: toHexId(memberId), type: alarmName(alarm) };
 }
 
-/** "NOSPACE of member 8e9e05c52164694d" */
-export function alarmText({ memberId, alarm }: AlarmFacts): string {
-  return `${alarmName(alarm)} of member ${toHexId(memberId)}`;
+/** Formats an alarm, for example as "NOSPACE on member 8e9e05c52164694d". */
+export function alarmText({ memberId, alarm }: AlarmSummary): string {
+  return `${alarmName(alarm)} on member ${toHexId(memberId)}`;
 }
 
 function alarmName(alarm: number): string {
@@ -110,7 +114,7 @@ function knownId(id: bigint): string | null {
   return id === 0n ? null : toHexId(id);
 }
 
-function toHash({ hash }: SnapshotFacts): string {
+function toHash({ hash }: SnapshotSummary): string {
   return hash.toString(16).padStart(8, "0");
 }
 

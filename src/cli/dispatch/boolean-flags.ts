@@ -1,6 +1,10 @@
+/**
+ * Accepts Go-style boolean flags such as `--prefix=true`, which etcdctl supports and oclif's parser does not.
+ */
+
 import { UsageError } from "../../lib/errors.ts";
 
-/** What tells a flag that takes no value from the others. */
+/** The parts of a command's flag definitions that identify its boolean flags. */
 type FlagKinds = Readonly<
   Record<
     string,
@@ -13,27 +17,26 @@ type FlagKinds = Readonly<
 >;
 
 /**
- * Flags without a value written as in Go, `--prefix=true`, which etcdctl takes: as the parser wants them. It would take the value
- * for another key, and `del` would delete that.
- *
- * @throws UsageError for a value that is none of a switch
+ * Rewrites `--flag=true` to `--flag` and removes `--flag=false`. oclif would treat the value as a positional
+ * argument, so `del --prefix=true` would delete a key named "true".
+ * @throws UsageError if the value is not a boolean.
  */
-export function withoutSwitchValues(argv: readonly string[], flags: FlagKinds): string[] {
-  const names = switchNames(flags);
+export function normalizeBooleanFlags(argv: readonly string[], flags: FlagKinds): string[] {
+  const names = booleanFlagNames(flags);
   const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
   let words: string[] = [];
-  for (const word of argv.slice(0, end).flatMap((each) => singleFlags(each, flags))) {
+  for (const word of argv.slice(0, end).flatMap((each) => splitShortFlags(each, flags))) {
     const [, flag = "", value] = /^(-[^=]+)=(.*)$/s.exec(word) ?? [];
     if (!names.has(flag)) words.push(word);
-    else if (isSwitchedOn(flag, value!)) words.push(flag);
-    // Of one that is given twice the last counts.
+    else if (parseBooleanFlag(flag, value!)) words.push(flag);
+    // The last occurrence wins, so "false" also removes earlier occurrences of the flag.
     else words = words.filter((each) => names.get(each) !== names.get(flag));
   }
   return [...words, ...argv.slice(end)];
 }
 
-/** The name of each switch, by each of its spellings. */
-function switchNames(flags: FlagKinds): Map<string, string> {
+/** Maps every spelling of a boolean flag (long, alias and short) to the flag's name. */
+function booleanFlagNames(flags: FlagKinds): Map<string, string> {
   const names = new Map<string, string>();
   for (const [name, { type, char, aliases = [] }] of Object.entries(flags)) {
     if (type !== "boolean") continue;
@@ -43,8 +46,11 @@ function switchNames(flags: FlagKinds): Map<string, string> {
   return names;
 }
 
-/** -qy is -q and -y, and -yojson is -y and -ojson; any other word stays as it is. */
-function singleFlags(word: string, flags: FlagKinds): string[] {
+/**
+ * Splits combined short flags: -qy becomes -q -y, and -yojson becomes -y -ojson. Other arguments are
+ * unchanged.
+ */
+function splitShortFlags(word: string, flags: FlagKinds): string[] {
   const kindOf = (letter: string) => Object.values(flags).find(({ char }) => char === letter)?.type;
   if (!word.startsWith("-")) return [word];
   const letters = [...word.slice(1)];
@@ -54,22 +60,21 @@ function singleFlags(word: string, flags: FlagKinds): string[] {
   return [...letters.slice(0, end), letters.slice(end).join("")].map((each) => `-${each}`);
 }
 
-/** What a value says in each of Go's spellings; undefined: it is none of a switch. */
-export function switchValue(value: string): boolean | undefined {
+/** Parses a boolean in Go's spellings (1, t, true, 0, f, false). Returns undefined for any other text. */
+export function parseBoolean(value: string): boolean | undefined {
   if (/^(1|t|true)$/i.test(value)) return true;
   return /^(0|f|false)$/i.test(value) ? false : undefined;
 }
 
 /**
- * Whether this value of a switch turns it on.
- *
- * @throws UsageError for a value that is none of a switch
+ * Parses the value of a boolean flag.
+ * @throws UsageError if the value is not a boolean.
  */
-export function isSwitchedOn(flag: string, value: string): boolean {
-  const isOn = switchValue(value);
+export function parseBooleanFlag(flag: string, value: string): boolean {
+  const isOn = parseBoolean(value);
   if (isOn !== undefined) return isOn;
   throw new UsageError(
-    `${flag} takes no value: ${JSON.stringify(value)}`,
-    `write ${flag} alone, or leave it out`,
+    `invalid value for the boolean flag ${flag}: ${JSON.stringify(value)}`,
+    `use ${flag} without a value, or omit it`,
   );
 }

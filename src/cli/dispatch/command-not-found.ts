@@ -1,38 +1,46 @@
+/** Reports an unknown command and suggests what the user may have meant. */
+
 import type { Config } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { suggest } from "./suggestion.ts";
 
 const listHint =
-  'metastore get "" --prefix --keys lists every key, metastore get DIR/ --prefix those below one';
+  'metastore get "" --prefix --keys lists all keys; metastore get DIR/ --prefix lists the keys under a prefix';
 
-/** What people type out of habit, or know from etcdctl, and what does that here. */
-const pointers = new Map([
+/**
+ * Hints for commands that users know from etcdctl or other tools, but that have another name here or do not
+ * exist.
+ */
+const commandHints = new Map([
   ["ls", listHint],
   ["list", listHint],
   ["keys", listHint],
-  ["kv", "metastore get, put, del and txn are commands of their own"],
+  ["kv", "get, put, del and txn are top-level commands, for example metastore get KEY"],
   ["members", "metastore member list"],
   ["users", "metastore user list"],
   ["roles", "metastore role list"],
   ["leases", "metastore lease list"],
   ["start", "metastore serve"],
   ["server", "metastore serve"],
-  ["stop", "Ctrl-C, kill PID or systemctl stop ends a server in order"],
+  ["stop", "stop a server gracefully with Ctrl-C, kill PID or systemctl stop"],
   ["backup", "metastore snapshot save FILE"],
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
-  ["endpoint", "metastore cluster status and metastore cluster health ask the --endpoints"],
-  ["completion", "there is none for the shell yet; metastore --help lists the commands"],
+  ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
+  ["completion", "shell completion is not available yet; metastore --help lists the commands"],
   [
     "lock",
-    "no command uses the lock service yet; metastore put KEY VALUE --if-absent --ttl 30s takes a key for a time",
+    "there is no lock command yet; metastore put KEY VALUE --if-absent --ttl 30s acquires a key for a limited time",
   ],
   [
     "elect",
-    "no command uses the election service yet; metastore put KEY VALUE --if-absent --ttl 30s takes a key for a time",
+    "there is no election command yet; metastore put KEY VALUE --if-absent --ttl 30s acquires a key for a limited time",
   ],
 ]);
 
-/** Throws UsageError with what may have been meant, and never a question. `id`: the words before the flags, joined by colons. */
+/**
+ * Throws a UsageError whose hint suggests a command. It never prompts.
+ * @param id - The arguments before the first flag, joined by colons.
+ */
 export function commandNotFound({ id, config }: { readonly id: string; readonly config: Config }): never {
   const words = id.split(":");
   const isTopic =
@@ -40,7 +48,7 @@ export function commandNotFound({ id, config }: { readonly id: string; readonly 
     !config.commandIDs.includes(words[0]!) &&
     config.topics.some(({ name }) => name === words[0]);
   const given = words.slice(0, isTopic ? 2 : 1).join(" ");
-  throw new UsageError(`there is no command ${JSON.stringify(given)}`, pointers.get(given) ?? nearest());
+  throw new UsageError(`unknown command ${JSON.stringify(given)}`, commandHints.get(given) ?? nearest());
 
   function nearest(): string {
     const names = [...new Set(config.commandIDs.map((command) => command.replaceAll(":", " ")))];

@@ -1,21 +1,23 @@
+/** Looks up a command in the table of src/program.ts, so that only that command's module is loaded. */
+
 import type { BaseCommand } from "../base-command.ts";
 import type { PackageConfig } from "./package-config.ts";
 
-/** What a command's file has to give. */
+/** The exports of a command's module. */
 export interface CommandModule {
   readonly default: new (argv: string[], config: PackageConfig) => BaseCommand;
 }
 
-/** By the words that name it: "lease grant". */
+/** Maps a command name, such as "lease grant", to a function that imports its module. */
 export type CommandTable = Readonly<Record<string, () => Promise<CommandModule>>>;
 
 export interface FoundCommand {
   readonly load: () => Promise<CommandModule>;
-  /** What follows its name. */
+  /** The arguments after the command name. */
   readonly argv: string[];
 }
 
-/** The command with the longest name that these words begin with. */
+/** Returns the command with the longest name that `argv` starts with. */
 export function findCommand(commands: CommandTable, argv: readonly string[]): FoundCommand | undefined {
   for (let count = Math.min(argv.length, 2); count > 0; count--) {
     const name = argv.slice(0, count).join(" ");
@@ -25,8 +27,8 @@ export function findCommand(commands: CommandTable, argv: readonly string[]): Fo
   return undefined;
 }
 
-/** Whether --help or -h is among the flags. */
-export function asksForHelp(argv: readonly string[]): boolean {
+/** Returns whether `--help` or `-h` appears before any `--`. */
+export function hasHelpFlag(argv: readonly string[]): boolean {
   const end = argv.indexOf("--");
   return (end < 0 ? argv : argv.slice(0, end)).some((word) => word === "--help" || word === "-h");
 }

@@ -1,9 +1,11 @@
+/** Customises oclif's help output. */
+
 import { type Command, CommandHelp, Help, type Interfaces } from "@oclif/core";
 import { programName } from "../program-name.ts";
 
-/** Examples stand right after the usage: they are what most people come for. */
+/** Formats a command's help with the examples first, because most readers are looking for an example. */
 class ExamplesFirstHelp extends CommandHelp {
-  /** KEY [VALUE] [FLAGS]: the flags have a section of their own. */
+  /** Returns a usage line such as "KEY [VALUE] [FLAGS]". The flags are listed in their own section. */
   protected override defaultUsage(): string {
     const args = Object.values(this.command.args ?? {})
       .filter((arg) => !arg.hidden)
@@ -29,17 +31,17 @@ class ExamplesFirstHelp extends CommandHelp {
   }
 }
 
-/** `rangeEnd` as RANGE_END. */
+/** Converts an argument name to upper case: `rangeEnd` becomes RANGE_END. */
 function upperCase(name: string): string {
   return name.replace(/[A-Z]/g, "_$&").toUpperCase();
 }
 
-/** The help of metastore. */
+/** Prints the help for the program, a topic or a command. */
 export class MetaStoreHelp extends Help {
   protected override readonly CommandHelpClass = ExamplesFirstHelp;
 
   constructor(config: Interfaces.Config, options?: Partial<Interfaces.HelpOptions>) {
-    // Its examples are there to be copied.
+    // Use the name that the user ran the program by, so that the examples can be copied.
     super(Object.assign(config, { bin: programName() }), options);
   }
 }

@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { Plugin } from "@oclif/core";
 
 /**
- * Writes oclif.manifest.json in `root` from the built commands: with it a start reads one file in place of every
- * command. Part of the build.
+ * Writes oclif.manifest.json in `root` from the built commands, as part of the build. With the manifest,
+ * oclif reads one file instead of loading every command.
  */
 export async function writeManifest(root: string): Promise<void> {
   const plugin = new Plugin({

@@ -1,19 +1,25 @@
+/** A lightweight replacement for oclif's configuration, used to run a command quickly. */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Config, type Interfaces } from "@oclif/core";
 
-/** Where the package is, and in development what counts in place of its package.json. */
+/** The package's root directory and, in development, a replacement for its package.json. */
 export interface PackageOptions {
   readonly root: string;
   readonly pjson?: Interfaces.PJSON;
 }
 
 /**
- * What a command needs to know of its package to run. oclif's own way to it reads the manifest of all commands and looks for
- * plugins and themes, which costs a command a tenth of its time; help needs that (Config.load).
+ * The minimum of oclif's configuration that a command needs to run. `Config.load` also reads the command
+ * manifest and searches for plugins and themes, which takes about a tenth of a command's run time. Running a
+ * command needs none of that.
  */
 export class PackageConfig extends Config {
-  /** Runs another command in this process, to the exit code that it would have: the words of its line, without `metastore`. */
+  /**
+   * Runs another command in this process and returns its exit code. `words` are its arguments without the
+   * leading `metastore`.
+   */
   readonly runLine: (words: readonly string[]) => Promise<number>;
 
   constructor(options: PackageOptions, runLine: PackageConfig["runLine"]) {
@@ -25,7 +31,7 @@ export class PackageConfig extends Config {
     this.bin = oclif.bin ?? "";
   }
 
-  /** There are none. */
+  /** Does nothing, because the program has no oclif hooks. */
   override runHook: Config["runHook"] = async () => ({ successes: [], failures: [] });
 }
 

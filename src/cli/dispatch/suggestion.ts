@@ -1,8 +1,13 @@
+/** Suggests a correction for a mistyped command or flag. */
+
 const SHORT_CHARS = 3;
 
 /**
- * The candidate nearest to `word` within two edits, or one of a short word: "gett" means "get", "kv" not "rm". Else one that `word`
- * begins with, or that begins with it: "revision" means "rev". Undefined where there is neither.
+ * Returns the candidate closest to `word`, or undefined if none is close.
+ *
+ * A candidate is close if it is within two edits, or one edit for a short word: "gett" suggests "get", but
+ * "kv" does not suggest "rm". Failing that, a candidate matches if either string is a prefix of the other:
+ * "revision" suggests "rev".
  */
 export function suggest(word: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined;
@@ -14,14 +19,17 @@ export function suggest(word: string, candidates: readonly string[]): string | u
       bestDistance = distance;
     }
   }
-  return best ?? candidates.find((candidate) => isLonger(word, candidate) || isLonger(candidate, word));
+  return best ?? candidates.find((candidate) => hasPrefix(word, candidate) || hasPrefix(candidate, word));
 }
 
-function isLonger(word: string, start: string): boolean {
+function hasPrefix(word: string, start: string): boolean {
   return start.length >= SHORT_CHARS && word.startsWith(start);
 }
 
-/** Levenshtein: insertions, deletions and replacements. */
+/**
+ * Returns the Levenshtein distance: the number of insertions, deletions and replacements that turn one string
+ * into the other.
+ */
 export function editDistance(left: string, right: string): number {
   let row = Array.from({ length: right.length + 1 }, (_, index) => index);
   for (let i = 1; i <= left.length; i++) {

@@ -1,15 +1,17 @@
 import { Config } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { commandNotFound } from "./command-not-found.ts";
-import { asksForHelp, type CommandTable, type FoundCommand, findCommand } from "./command-table.ts";
+import { type CommandTable, type FoundCommand, findCommand, hasHelpFlag } from "./command-table.ts";
 import { MetaStoreHelp } from "./help.ts";
 import type { PackageOptions } from "./package-config.ts";
 
 /**
- * Answers what is no command with its arguments: nothing at all, --help, --version, a topic such as "lease". An alias gives its
- * command. Throws UsageError with the nearest command for the rest.
+ * Handles a command line that does not simply run a command: no arguments, `--help`, `--version`, a topic
+ * such as "lease", or an alias.
+ * @returns The command that an alias stands for, or undefined if help or the version was printed.
+ * @throws UsageError with a suggestion if the command is unknown.
  */
-export async function answerOtherWords(
+export async function handleTopLevelArgs(
   argv: readonly string[],
   options: PackageOptions,
   commands: CommandTable,
@@ -21,14 +23,15 @@ export async function answerOtherWords(
   }
   const end = argv.findIndex((word) => word.startsWith("-"));
   const id = (end < 0 ? argv : argv.slice(0, end)).join(":");
-  // The flags of all commands stand behind the words by now: what is left has no command that could know it.
-  if (end === 0 && !asksForHelp(argv)) {
+  // Global flags have already been moved behind the command. A flag that still comes first is unknown or has
+  // no command.
+  if (end === 0 && !hasHelpFlag(argv)) {
     throw new UsageError(
-      `no command given, but ${argv[0]}`,
-      "begin with the command; metastore --help lists them",
+      `expected a command, but got ${argv[0]}`,
+      "put the command first; metastore --help lists the commands",
     );
   }
-  if (id === "" || asksForHelp(argv) || config.findTopic(id) !== undefined) {
+  if (id === "" || hasHelpFlag(argv) || config.findTopic(id) !== undefined) {
     await showHelp(config, argv);
     return undefined;
   }
@@ -46,7 +49,7 @@ function commandOfAlias(
 ): FoundCommand | undefined {
   for (const count of [2, 1]) {
     const alias = argv.slice(0, count).join(":");
-    // oclif lists a command once more under each of its aliases, which the table does not have.
+    // oclif also lists each alias as a command id. Those ids are not in the table, so the lookup skips them.
     for (const { id, aliases, hiddenAliases } of config.commands) {
       const found = findCommand(commands, [...id.split(":"), ...argv.slice(count)]);
       if (found !== undefined && [...aliases, ...hiddenAliases].includes(alias)) return found;

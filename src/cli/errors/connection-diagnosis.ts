@@ -1,61 +1,79 @@
-import type { ConnectOptions, Endpoint, MetaStoreError, TlsOptions } from "../../client/index.ts";
-import { type Address, clientUrlsBehind, greet, type Handshake, shakeHands } from "./connection-probe.ts";
-import { callReport } from "./error-report.ts";
-import { ExplainedError, type Trouble } from "./explained-error.ts";
+/**
+ * Diagnoses failed connections. The client library only reports that a server is unavailable, so this module
+ * probes the server (see connection-probe.ts) to detect a TLS mismatch, a certificate problem or the wrong
+ * port.
+ */
 
-/** The error as it is to be reported: explained, where a second look at the server explains it. */
-export async function explain(error: Error, called: Called): Promise<Error> {
+import type { ConnectOptions, Endpoint, MetaStoreError, TlsOptions } from "../../client/index.ts";
+import {
+  type Address,
+  fetchClientUrls,
+  type Handshake,
+  probeProtocol,
+  probeTls,
+} from "./connection-probe.ts";
+import { callReport } from "./error-report.ts";
+import { type Diagnosis, ExplainedError } from "./explained-error.ts";
+
+/**
+ * Returns the error with a diagnosis attached if probing the server finds the cause. Otherwise returns the
+ * error unchanged.
+ */
+export async function withDiagnosis(error: Error, context: CallContext): Promise<Error> {
   if (error.name !== "MetaStoreError") return error;
   const failure = error as MetaStoreError;
-  const trouble = await findTrouble(failure, called);
-  return trouble === undefined ? error : new ExplainedError(failure, trouble);
+  const diagnosis = await diagnoseConnection(failure, context);
+  return diagnosis === undefined ? error : new ExplainedError(failure, diagnosis);
 }
 
-/** In one line what lies behind the failure of a call whose endpoint is known already. */
-export async function causeText(error: MetaStoreError, called: Called): Promise<string> {
-  const { why } = (await findTrouble(error, called)) ?? callReport(error);
+/** Returns a one-line cause of a failed call, for output that already shows the endpoint. */
+export async function causeText(error: MetaStoreError, context: CallContext): Promise<string> {
+  const { why } = (await diagnoseConnection(error, context)) ?? callReport(error);
   return why ?? callReport(error).message;
 }
 
-/** What the failed call was made with. */
-export interface Called {
+/** The connection options and client library that the failed call used. */
+export interface CallContext {
   readonly options: ConnectOptions;
   readonly library: Pick<typeof import("../../client/index.ts"), "parseEndpoints">;
 }
 
 /**
- * Looks at a server that a call could not reach, although something listens there: whether it speaks TLS, what is
- * wrong with its certificate, which of its ports this is. Undefined when nothing of that is found.
+ * Probes a server that a call could not reach: whether it uses TLS, whether its certificate is valid, and
+ * whether the port is a client port. Returns undefined if nothing is listening or no problem is found.
  */
-export async function findTrouble(
+export async function diagnoseConnection(
   error: MetaStoreError,
-  { options, library }: Called,
-): Promise<Trouble | undefined> {
+  { options, library }: CallContext,
+): Promise<Diagnosis | undefined> {
   if (error.code !== "UNAVAILABLE" || error.etcdCode !== undefined) return undefined;
-  // That it may have been applied is the more important news.
+  // Do not let a diagnosis replace the more important warning that the request may have been applied.
   if (error.outcome === "unknown") return undefined;
   const endpoint = endpointOf(error.endpoint, options, library);
   const { name } = endpoint;
   const address = addressOf(endpoint);
   const isSecure = endpoint.secure ?? options.tls !== undefined;
-  const greeting = await greet(address);
-  if (greeting === "unreachable") return undefined;
-  if (greeting !== "other") {
+  const protocol = await probeProtocol(address);
+  if (protocol === "unreachable") return undefined;
+  if (protocol !== "other") {
     if (isSecure) return plainServer(endpoint);
-    return greeting === "http2" ? undefined : wrongPort(await clientUrlsBehind(address), "plain HTTP");
+    return protocol === "http2" ? undefined : wrongPort(await fetchClientUrls(address), "plain HTTP");
   }
-  const handshake = await shakeHands(address, options.tls);
+  const handshake = await probeTls(address, options.tls);
   if (handshake === undefined) return undefined;
-  if (handshake.refuses === "http2")
-    return wrongPort(await clientUrlsBehind(address, options.tls ?? {}), "HTTPS");
-  return isSecure ? handshakeTrouble(handshake, options.tls) : tlsServer(name);
+  if (handshake.rejects === "http2")
+    return wrongPort(await fetchClientUrls(address, options.tls ?? {}), "HTTPS");
+  return isSecure ? diagnoseHandshake(handshake, options.tls) : tlsServer(name);
 }
 
-/** As it was written; one that the cluster has told is none of the options. */
+/**
+ * Returns the endpoint as the user specified it. An endpoint learned from the cluster is not in the options
+ * and is parsed from its name.
+ */
 function endpointOf(
   name: string,
   { endpoints }: ConnectOptions,
-  { parseEndpoints }: Called["library"],
+  { parseEndpoints }: CallContext["library"],
 ): Endpoint {
   const named = parseEndpoints(endpoints ?? name).find((endpoint) => endpoint.name === name);
   return named ?? parseEndpoints(name)[0]!;
@@ -67,80 +85,79 @@ function addressOf({ name, target }: Endpoint): Address {
   return { host: name.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(name.slice(colon + 1)) };
 }
 
-function tlsServer(name: string): Trouble {
+function tlsServer(name: string): Diagnosis {
   return {
-    why: "it speaks TLS, and was called without",
-    hint: `name the authority of its certificate with --cacert FILE, or write https://${name} where this computer trusts it`,
+    why: "the server uses TLS, but the client connected without it",
+    hint: `pass the server's CA certificate with --cacert FILE, or use https://${name} if this host already trusts that CA`,
   };
 }
 
-function plainServer({ name, secure }: Endpoint): Trouble {
+function plainServer({ name, secure }: Endpoint): Diagnosis {
   return {
-    why: "it speaks no TLS, and was called with it",
+    why: "the server does not use TLS, but the client connected with it",
     hint:
       secure === true
-        ? `write http://${name}`
-        : `write http://${name}, or leave out --cacert, --cert and --insecure-skip-tls-verify (METASTORE_CACERT and the like)`,
+        ? `use http://${name}`
+        : `use http://${name}, or omit --cacert, --cert and --insecure-skip-tls-verify (and variables such as METASTORE_CACERT)`,
   };
 }
 
-const clientPortHint =
-  "name the address that the server has as --listen-client-urls; its port is 2379 unless set";
+const clientPortHint = "use an address from the server's --listen-client-urls (default port 2379)";
 
-function wrongPort(clientUrls: readonly string[] | undefined, spoken: "plain HTTP" | "HTTPS"): Trouble {
+function wrongPort(clientUrls: readonly string[] | undefined, protocol: "plain HTTP" | "HTTPS"): Diagnosis {
   if (clientUrls === undefined) {
-    return { why: `this port of it speaks ${spoken}, not the etcd API`, hint: clientPortHint };
+    return { why: `this port serves ${protocol}, not the etcd API`, hint: clientPortHint };
   }
   return {
-    why: "this port of it is for the other members, not for clients",
+    why: "this is the server's peer port, not its client port",
     hint: clientUrls.length === 0 ? clientPortHint : `--endpoints ${clientUrls.join(",")}`,
   };
 }
 
-function handshakeTrouble(
-  { certificate, objection, refuses }: Handshake,
+function diagnoseHandshake(
+  { certificate, verifyError, rejects }: Handshake,
   tls: TlsOptions | undefined,
-): Trouble | undefined {
-  if (refuses === "client") {
+): Diagnosis | undefined {
+  if (rejects === "client") {
     return {
-      why: `it wants a certificate of its clients, and ${tls?.cert === undefined ? "got none" : "refuses this one"}`,
-      hint: "--cert FILE --key FILE, signed by the authority that the server has as --trusted-ca-file",
+      why: `the server requires a client certificate, ${tls?.cert === undefined ? "but none was given" : "and rejected the one given"}`,
+      hint: "pass --cert FILE --key FILE with a certificate signed by the CA in the server's --trusted-ca-file",
     };
   }
-  switch (objection) {
+  switch (verifyError) {
     case undefined:
       return undefined;
     case "CERT_HAS_EXPIRED":
       return {
-        why: `its certificate has expired: it was valid until ${certificate.valid_to}`,
-        hint: "give the server a new certificate, which it takes while it runs; metastore cert init makes one",
+        why: `the server's certificate has expired: it was valid until ${certificate.valid_to}`,
+        hint: "issue a new server certificate with metastore cert init; the server reloads it without a restart",
       };
     case "CERT_NOT_YET_VALID":
       return {
-        why: `its certificate is not valid before ${certificate.valid_from}`,
-        hint: "look at the clock of this computer, or give the server another certificate",
+        why: `the server's certificate is not valid before ${certificate.valid_from}`,
+        hint: "check the clock of this host, or issue a new server certificate",
       };
     case "ERR_TLS_CERT_ALTNAME_INVALID":
       return {
-        why: `its certificate is for another name: ${certificate.subjectaltname ?? "none"}`,
-        hint: "name the server in --endpoints as its certificate does, or give it a certificate for this name",
+        why: `the server's certificate is for another name: ${certificate.subjectaltname ?? "none"}`,
+        hint: "use a name from the certificate in --endpoints, or issue a server certificate for this name",
       };
     default:
       return {
-        why: `its certificate is not trusted: ${untrusted.get(objection) ?? objection}`,
+        why: `the server's certificate is not trusted: ${untrusted.get(verifyError) ?? verifyError}`,
         hint:
           tls?.ca === undefined
-            ? "name the authority of the certificate with --cacert FILE"
-            : "name the authority of the certificate with --cacert; the file that was given holds another one",
+            ? "pass the CA that signed the certificate with --cacert FILE"
+            : "pass the CA that signed the certificate with --cacert; the given file contains a different CA",
       };
   }
 }
 
-const strangeAuthority = "this computer does not know its authority";
+const unknownCaText = "it is signed by an unknown CA";
 const untrusted = new Map([
-  ["DEPTH_ZERO_SELF_SIGNED_CERT", "it is signed by itself"],
-  ["SELF_SIGNED_CERT_IN_CHAIN", strangeAuthority],
-  ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", strangeAuthority],
-  ["UNABLE_TO_GET_ISSUER_CERT", strangeAuthority],
-  ["UNABLE_TO_GET_ISSUER_CERT_LOCALLY", strangeAuthority],
+  ["DEPTH_ZERO_SELF_SIGNED_CERT", "it is self-signed"],
+  ["SELF_SIGNED_CERT_IN_CHAIN", unknownCaText],
+  ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", unknownCaText],
+  ["UNABLE_TO_GET_ISSUER_CERT", unknownCaText],
+  ["UNABLE_TO_GET_ISSUER_CERT_LOCALLY", unknownCaText],
 ]);

@@ -1,3 +1,8 @@
+/**
+ * Network probes that find out what is listening at an address. connection-diagnosis.ts turns the results
+ * into messages.
+ */
+
 import { get } from "node:http";
 import { get as getSecurely } from "node:https";
 import { connect as connectTcp, isIP } from "node:net";
@@ -7,42 +12,52 @@ import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
 
 export type Address = { readonly host: string; readonly port: number } | { readonly path: string };
 
-/** How a server that was spoken to without TLS answers; "other" is TLS, or nothing that we know. */
-export type Greeting = "http2" | "http1" | "other" | "unreachable";
+/** How a server responds to a plaintext HTTP/2 preface. "other" means TLS or an unknown protocol. */
+export type ProbedProtocol = "http2" | "http1" | "other" | "unreachable";
 
-/** What a TLS server showed, and what speaks against it. */
+/** The result of a TLS handshake with a server. */
 export interface Handshake {
   readonly certificate: PeerCertificate;
-  /** OpenSSL's or Node's name for what is wrong with the certificate. */
-  readonly objection: string | undefined;
-  /** What the server refuses: a client without a certificate that it takes, or HTTP/2, which the etcd API needs. */
-  readonly refuses: "client" | "http2" | undefined;
+  /** The OpenSSL or Node error code if the server's certificate failed verification. */
+  readonly verifyError: string | undefined;
+  /**
+   * What the server rejected: the client's certificate (or its absence), or HTTP/2, which the etcd API
+   * requires.
+   */
+  readonly rejects: "client" | "http2" | undefined;
 }
 
-const patienceMs = 1_000;
-/** In TLS 1.3 a server refuses the client's certificate when the client takes the handshake for done. */
-const refusalPatienceMs = 300;
+const probeTimeoutMs = 1_000;
+/**
+ * How long to wait for a rejection after the handshake. In TLS 1.3 the server rejects a client certificate
+ * only after the client considers the handshake complete.
+ */
+const rejectionTimeoutMs = 300;
 const membersBytesMax = 65_536;
-/** The beginning of HTTP/2, with empty settings: a server that speaks it answers with its own. */
-const http2Greeting = Buffer.concat([
+/**
+ * The HTTP/2 connection preface and an empty SETTINGS frame. An HTTP/2 server responds with its own SETTINGS
+ * frame.
+ */
+const http2Preface = Buffer.concat([
   Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
   Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]),
 ]);
 const settingsFrame = 4;
 
-export function greet(address: Address): Promise<Greeting> {
+/** Sends the HTTP/2 preface without TLS and classifies the response. */
+export function probeProtocol(address: Address): Promise<ProbedProtocol> {
   return new Promise((resolve) => {
     let isConnected = false;
     const socket = connectTcp(address, () => {
       isConnected = true;
-      socket.write(http2Greeting);
+      socket.write(http2Preface);
     });
-    const end = (greeting: Greeting): void => {
+    const end = (protocol: ProbedProtocol): void => {
       socket.destroy();
-      resolve(greeting);
+      resolve(protocol);
     };
     const endSilent = (): void => end(isConnected ? "other" : "unreachable");
-    socket.setTimeout(patienceMs, endSilent);
+    socket.setTimeout(probeTimeoutMs, endSilent);
     socket.on("error", endSilent);
     socket.on("close", endSilent);
     socket.once("data", (bytes) => {
@@ -52,8 +67,8 @@ export function greet(address: Address): Promise<Greeting> {
   });
 }
 
-/** Undefined when there is no TLS to be had. */
-export function shakeHands(address: Address, tls: TlsOptions | undefined): Promise<Handshake | undefined> {
+/** Attempts a TLS handshake. Returns undefined if the server does not speak TLS. */
+export function probeTls(address: Address, tls: TlsOptions | undefined): Promise<Handshake | undefined> {
   const { ca, cert, key, insecureSkipVerify } = tls ?? {};
   const servername = "host" in address && isIP(address.host) === 0 ? address.host : undefined;
   return new Promise((resolve) => {
@@ -68,50 +83,50 @@ export function shakeHands(address: Address, tls: TlsOptions | undefined): Promi
       socket.destroy();
       resolve(handshake);
     };
-    socket.setTimeout(patienceMs, end);
+    socket.setTimeout(probeTimeoutMs, end);
     socket.on("close", end);
     socket.on("error", ({ code }: NodeJS.ErrnoException) => {
       if (code?.includes("ALERT") === true) {
-        const refuses = code.includes("APPLICATION_PROTOCOL") ? "http2" : "client";
-        handshake = { certificate: socket.getPeerCertificate(), objection: undefined, refuses };
+        const rejects = code.includes("APPLICATION_PROTOCOL") ? "http2" : "client";
+        handshake = { certificate: socket.getPeerCertificate(), verifyError: undefined, rejects };
       }
       end();
     });
     socket.once("secureConnect", () => {
-      // Node has the error's name here, and not the error that its types promise.
+      // `authorizationError` holds the error code as a string, although Node's types declare an Error.
       const isTrusted = socket.authorized || insecureSkipVerify === true;
-      const objection = isTrusted ? undefined : String(socket.authorizationError);
-      handshake = { certificate: socket.getPeerCertificate(), objection, refuses: undefined };
-      if (objection !== undefined) {
+      const verifyError = isTrusted ? undefined : String(socket.authorizationError);
+      handshake = { certificate: socket.getPeerCertificate(), verifyError, rejects: undefined };
+      if (verifyError !== undefined) {
         end();
         return;
       }
-      socket.setTimeout(refusalPatienceMs, end);
-      // Node's servers, ours too, refuse a client without a word: they end the connection that they have just made.
+      socket.setTimeout(rejectionTimeoutMs, end);
+      // Node servers, including MetaStore, reject a client certificate by closing the connection without a
+      // TLS alert.
       socket.once("end", () => {
-        handshake = { certificate: socket.getPeerCertificate(), objection, refuses: "client" };
+        handshake = { certificate: socket.getPeerCertificate(), verifyError, rejects: "client" };
       });
     });
   });
 }
 
 /**
- * Where clients are served, as a port for other members tells it; undefined where that is no such port, or one that does not
- * speak with this client.
- *
- * @param tls how to speak with a port that has TLS; undefined for one without
+ * Fetches /members from a peer port and returns the members' client URLs. Returns undefined if the address is
+ * not a peer port or rejects this client.
+ * @param tls - TLS options, or undefined to connect without TLS.
  */
-export function clientUrlsBehind(address: Address, tls?: TlsOptions): Promise<readonly string[] | undefined> {
+export function fetchClientUrls(address: Address, tls?: TlsOptions): Promise<readonly string[] | undefined> {
   return new Promise((resolve) => {
     const { ca, cert, key, insecureSkipVerify } = tls ?? {};
     const options = {
       ...("path" in address ? { socketPath: address.path } : address),
       ...trustAnchorOptions(ca),
       ...{ cert, key, rejectUnauthorized: insecureSkipVerify !== true },
-      ...{ path: "/members", timeout: patienceMs, agent: false },
+      ...{ path: "/members", timeout: probeTimeoutMs, agent: false },
     };
-    const ask: typeof getSecurely = tls === undefined ? get : getSecurely;
-    const request = ask(options, (response) => {
+    const sendRequest: typeof getSecurely = tls === undefined ? get : getSecurely;
+    const request = sendRequest(options, (response) => {
       let text = "";
       const isPeer = response.statusCode === 200 && response.headers["x-etcd-cluster-id"] !== undefined;
       response.setEncoding("utf8").on("data", (chunk: string) => {
@@ -129,7 +144,7 @@ function clientUrlsIn(text: string): readonly string[] {
   try {
     const members = JSON.parse(text) as readonly { readonly clientURLs?: readonly string[] }[];
     const urls = members.flatMap(({ clientURLs }) => clientURLs?.slice(0, 1) ?? []);
-    // They will stand in a command that somebody copies.
+    // Keep only plain URLs, because they end up in a command that the user may paste into a shell.
     return urls.filter((url) => /^https?:\/\/[\w.:[\]-]+$/.test(url));
   } catch {
     return [];

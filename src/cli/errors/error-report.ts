@@ -1,19 +1,24 @@
+/**
+ * Converts any error that a command throws into a report with a message, a cause, a hint and an exit code,
+ * and formats the report as text or JSON.
+ */
+
 import type { MetaStoreError } from "../../client/index.ts";
 import { harmless, harmlessJson } from "../output/escape.ts";
 import { typeable } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
 import { memberErrorTexts } from "./member-errors.ts";
-import { ownMessage, parserErrorText } from "./parser-errors.ts";
+import { parserErrorText, unwrapParserMessage } from "./parser-errors.ts";
 import { requestErrorTexts } from "./request-errors.ts";
 
-/** An error as the person or program that ran the command sees it. */
+/** An error as it is shown to the user or script that ran the command. */
 export interface ErrorReport {
   readonly exitCode: ExitCode;
-  /** The gRPC status name, or a name of our own: USAGE, NOT_FOUND, CONDITION_FAILED. */
+  /** The gRPC status name, or a CLI code such as USAGE, NOT_FOUND or CONDITION_FAILED. */
   readonly code: string;
   readonly message: string;
-  /** What lies behind it; undefined when the message says it all. */
+  /** The underlying cause, or undefined if the message is enough. */
   readonly why: string | undefined;
   /** What to do next. */
   readonly hint: string | undefined;
@@ -24,8 +29,8 @@ export interface ErrorReport {
 }
 
 /**
- * Turns any error of a command into a report. Errors are told apart by name: their classes may not be loaded, and
- * loading them would cost every command its start-up time.
+ * Converts any error to a report. Errors are distinguished by `name`, because importing their classes would
+ * slow down the start of every command.
  */
 export function toErrorReport(error: unknown): ErrorReport {
   if (!(error instanceof Error)) return plainReport(exitCode.runtime, "ERROR", String(error));
@@ -41,14 +46,17 @@ export function toErrorReport(error: unknown): ErrorReport {
       return { ...callReport(cause), ...explanation };
     }
     case "UsageError":
-      return { ...plainReport(exitCode.usage, "USAGE", ownMessage(error.message)), hint: hintOf(error) };
+      return {
+        ...plainReport(exitCode.usage, "USAGE", unwrapParserMessage(error.message)),
+        hint: hintOf(error),
+      };
     case "StorageFailure":
       return { ...plainReport(exitCode.storageFailure, "STORAGE", error.message), hint: hintOf(error) };
     case "AssertionError":
       return {
         ...plainReport(exitCode.assertion, "INTERNAL", error.message),
-        why: "this is a defect in MetaStore itself",
-        hint: `report it with this trace\n${error.stack ?? ""}`,
+        why: "this is a bug in MetaStore",
+        hint: `report it with this stack trace\n${error.stack ?? ""}`,
       };
     default:
       return isOclifError(error)
@@ -57,11 +65,11 @@ export function toErrorReport(error: unknown): ErrorReport {
   }
 }
 
-/** "Error: ... / Why: ... / Try: ..." */
+/** Formats a report as up to three lines, labelled "Error:", "Why:" and "Try:". */
 export function formatErrorReport(report: ErrorReport): string {
   const why = report.why === undefined ? "" : `Why:   ${report.why}\n`;
   const hint = report.hint === undefined ? "" : `Try:   ${typeable(report.hint)}\n`;
-  // The server's words are in it, and whoever reads them may sit at a terminal.
+  // The report may contain text from the server, so escape control characters before they reach a terminal.
   return harmless(`Error: ${report.message}\n${why}${hint}`);
 }
 
@@ -100,10 +108,11 @@ function parseReport(error: Error): ErrorReport {
   return { ...plainReport(exitCode.usage, "USAGE", message), hint };
 }
 
-const unsureText = "the request was sent and may have been applied: read before you write again";
+const unknownOutcomeText =
+  "the request was sent and may have been applied; check the current state before retrying";
 
 export function callReport(error: MetaStoreError): ErrorReport {
-  const isUnsure = error.outcome === "unknown";
+  const isOutcomeUnknown = error.outcome === "unknown";
   const base = {
     code: error.code,
     endpoint: error.endpoint,
@@ -112,12 +121,12 @@ export function callReport(error: MetaStoreError): ErrorReport {
     ...(error.etcdCode === undefined ? {} : { etcdCode: error.etcdCode }),
   };
   const known = knownCallReport(error);
-  return { ...base, ...known, why: isUnsure ? unsureText : known.why };
+  return { ...base, ...known, why: isOutcomeUnknown ? unknownOutcomeText : known.why };
 }
 
 type CallText = Pick<ErrorReport, "exitCode" | "message" | "why" | "hint">;
 
-/** What the transport says of a request so large that no service sees it. */
+/** The gRPC error for a request that is too large to reach the service. */
 const oversizedText = /received message larger than max/;
 
 export function isTooLarge({ etcdCode, message }: MetaStoreError): boolean {
@@ -128,14 +137,15 @@ function knownCallReport(error: MetaStoreError): CallText {
   const at = `${error.endpoint}`;
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;
   const text = code === undefined ? undefined : requestErrorTexts[code];
-  // Known texts are said in our words; of the transport's own the size is in none of ours.
+  // Known errors get the CLI's own wording. A gRPC size error is kept as the cause, because only it states
+  // the sizes.
   if (text !== undefined) return { ...text, why: error.etcdCode === undefined ? error.message : undefined };
   if (error.etcdCode === "tooManyRequests") {
     return {
       exitCode: exitCode.unavailable,
       message: `${at} is overloaded`,
       why: undefined,
-      hint: "wait a moment",
+      hint: "wait a moment and retry",
     };
   }
   return memberReport(error) ?? codeReport(error, at);
@@ -148,7 +158,7 @@ function memberReport(error: MetaStoreError): CallText | undefined {
   return { exitCode: exit, ...text, why: undefined };
 }
 
-const loginTexts = new Set([
+const authErrorTexts = new Set([
   "etcdserver: user name is empty",
   "etcdserver: authentication failed, invalid user ID or password",
 ]);
@@ -157,13 +167,13 @@ function codeReport(error: MetaStoreError, at: string): CallText {
   if (
     error.code === "UNAUTHENTICATED" ||
     error.code === "PERMISSION_DENIED" ||
-    loginTexts.has(error.message)
+    authErrorTexts.has(error.message)
   ) {
     return {
       exitCode: exitCode.forbidden,
       message: error.message,
       why: undefined,
-      hint: "name a user that may do this with --user and --password-file",
+      hint: "authenticate as a user with the required permission, using --user and --password-file",
     };
   }
   if (error.code === "UNAVAILABLE" && !error.message.startsWith("etcdserver:")) {
@@ -171,41 +181,43 @@ function codeReport(error: MetaStoreError, at: string): CallText {
       exitCode: exitCode.unavailable,
       message: error.outcome === "unknown" ? `lost the connection to ${at}` : `cannot reach ${at}`,
       why: connectionCause(error.message),
-      hint:
-        "metastore serve starts a server here; --endpoints names another. One that runs and does not answer yet waits for " +
-        "a majority of the members: its log names those that it misses",
+      hint: "start a local server with metastore serve, or choose another server with --endpoints. A running server may be waiting for quorum; its log lists the unreachable peers",
     };
   }
   if (error.code === "UNAVAILABLE" || error.code === "DEADLINE_EXCEEDED") {
-    const isRefused = error.code === "UNAVAILABLE";
+    const isUnavailable = error.code === "UNAVAILABLE";
     return {
       exitCode: exitCode.unavailable,
-      message: isRefused ? `${at} cannot serve this now` : `${at} did not answer in time`,
-      why: isRefused ? error.message : undefined,
-      hint: isLeaderless(error) ? quorumHint : `${quorumHint}. If all run, wait longer with --timeout`,
+      message: isUnavailable ? `${at} cannot serve the request right now` : `${at} did not respond in time`,
+      why: isUnavailable ? error.message : undefined,
+      hint: isLeaderless(error)
+        ? quorumHint
+        : `${quorumHint}. If all members are running, increase --timeout`,
     };
   }
   const message = error.message.replace(/^etcdserver: /, "");
   const hint = message.startsWith("Auth.Authenticate")
-    ? "leave out --user (METASTORE_USER, ETCDCTL_USER)"
+    ? "omit --user and unset METASTORE_USER and ETCDCTL_USER"
     : undefined;
   return { exitCode: exitCode.runtime, message, why: undefined, hint };
 }
 
 const quorumHint =
-  "metastore cluster status --once shows which members run: a majority must. Start those that are missing; if they are " +
-  "lost for good: metastore serve --force-new-cluster on one that is left";
+  "check with metastore cluster status --once that a majority of the members is running, and start any that are down. If a majority is permanently lost, run metastore serve --force-new-cluster on a surviving member";
 
-/** No wait helps while the cluster has no leader. */
+/**
+ * Returns whether the call failed because the cluster has no leader, in which case a longer timeout does not
+ * help.
+ */
 function isLeaderless({ etcdCode }: MetaStoreError): boolean {
   return etcdCode === "noLeader" || etcdCode === "timeoutConnectionLost";
 }
 
 const socketCauses = new Map([
-  ["ECONNREFUSED", "connection refused: nothing listens there"],
+  ["ECONNREFUSED", "connection refused: nothing is listening at that address"],
   ["ENOTFOUND", "the host name does not resolve"],
   ["Name resolution failed", "the host name does not resolve"],
-  ["EAI_AGAIN", "the host name could not be resolved just now"],
+  ["EAI_AGAIN", "temporary failure in name resolution"],
   ["ECONNRESET", "the server closed the connection"],
   ["ETIMEDOUT", "the connection timed out"],
   ["EHOSTUNREACH", "no route to the host"],

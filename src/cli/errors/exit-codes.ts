@@ -1,4 +1,6 @@
-/** What the process exits with; `metastore help exit-codes` prints this table. */
+/** The CLI's exit codes, and the errors that commands throw to select one. */
+
+/** Process exit codes. `metastore help exit-codes` prints them with their meanings. */
 export const exitCode = {
   ok: 0,
   runtime: 1,
@@ -21,31 +23,36 @@ export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 
 export const exitCodeMeanings: readonly (readonly [ExitCode, string])[] = [
   [exitCode.ok, "success"],
-  [exitCode.runtime, "the command failed for a reason without a code of its own"],
-  [exitCode.usage, "wrong flags or arguments; nothing was sent"],
+  [exitCode.runtime, "general failure that no other code covers"],
+  [exitCode.usage, "invalid flags or arguments; no request was sent"],
   [exitCode.notFound, "the key, lease or member does not exist"],
-  [exitCode.unavailable, "no server could be reached, or none answered within --timeout"],
-  [exitCode.forbidden, "the user is unknown, the password wrong or the permission missing"],
-  [exitCode.conditionFailed, "an --if-* condition or a transaction without else block did not hold"],
-  [exitCode.noSpace, "the storage quota is reached or an alarm is raised"],
-  [exitCode.compacted, "the revision asked for has been compacted"],
-  [exitCode.partial, "some members answered and some did not or are unhealthy"],
-  [exitCode.expiring, "a certificate has ended, or ends soon"],
-  [exitCode.assertion, "a defect in MetaStore itself"],
-  [exitCode.storageFailure, "a disk failed, or data or a snapshot is damaged"],
+  [exitCode.unavailable, "no server was reachable, or none responded within --timeout"],
+  [exitCode.forbidden, "authentication failed or permission was denied"],
+  [
+    exitCode.conditionFailed,
+    "an --if-* condition failed, or the comparisons of a transaction without an else block failed",
+  ],
+  [exitCode.noSpace, "the storage quota is exceeded or an alarm is active"],
+  [exitCode.compacted, "the requested revision has been compacted"],
+  [exitCode.partial, "partial failure: some members are unreachable or unhealthy"],
+  [exitCode.expiring, "a certificate has expired or expires soon"],
+  [exitCode.assertion, "internal error (a bug in MetaStore)"],
+  [exitCode.storageFailure, "disk failure, corrupt data or a corrupt snapshot"],
   [exitCode.hungUp, "the terminal was closed (SIGHUP)"],
   [exitCode.interrupted, "interrupted by Ctrl-C"],
-  [exitCode.terminated, "told to end (SIGTERM)"],
+  [exitCode.terminated, "terminated by SIGTERM"],
 ];
 
-/** The signals that end a command, after it has tidied up. */
-export const endingSignals = [
+/** Signals that stop a command, and the exit code for each. The command cleans up before it exits. */
+export const exitSignals = [
   ["SIGHUP", exitCode.hungUp],
   ["SIGINT", exitCode.interrupted],
   ["SIGTERM", exitCode.terminated],
 ] as const;
 
-/** Ends a command with a code of its own after it has printed all there is to say. */
+/**
+ * Thrown to exit with a given code without printing an error, after the command has printed its own output.
+ */
 export class ExitWith extends Error {
   override readonly name = "ExitWith";
   readonly exitCode: number;
@@ -56,13 +63,13 @@ export class ExitWith extends Error {
   }
 }
 
-/** A failure that the command itself found: no such key, a condition that did not hold. */
+/** A failure detected by the command itself, such as a missing key or a failed condition. */
 export class CommandError extends Error {
   override readonly name = "CommandError";
   readonly exitCode: ExitCode;
-  /** The name in JSON errors. */
+  /** The value of `code` in JSON error output. */
   readonly code: string;
-  /** What to do next; undefined when there is nothing to suggest. */
+  /** What to do next, or undefined if there is no suggestion. */
   readonly hint: string | undefined;
 
   constructor(code: string, exit: ExitCode, message: string, hint?: string) {
@@ -73,8 +80,8 @@ export class CommandError extends Error {
   }
 }
 
-/** What was to be printed has not reached its file. */
+/** Returns the error for a failed write to stdout. */
 export function outputError(cause: Error): CommandError {
-  const hint = "look at the space and the permissions where the output goes";
+  const hint = "check the free space and permissions of the output destination";
   return new CommandError("OUTPUT", exitCode.runtime, `cannot write to stdout: ${cause.message}`, hint);
 }

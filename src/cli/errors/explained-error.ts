@@ -1,21 +1,25 @@
+/** An error that wraps a failed client call with extra information for the error report. */
+
 import type { MetaStoreError } from "../../client/index.ts";
 import type { ExitCode } from "./exit-codes.ts";
 
-/** What is wrong with a connection, and what to type. */
-export interface Trouble {
+/** The cause of a connection failure and a hint for fixing it. */
+export interface Diagnosis {
   readonly why: string;
   readonly hint: string;
 }
 
-/** What the failure of a call does not know. It takes the place of what the failure says. */
-export interface Explanation extends Partial<Trouble> {
+/** Fields that override those of the failed call in the error report. */
+export interface Explanation extends Partial<Diagnosis> {
   readonly exitCode?: ExitCode;
   readonly message?: string;
   readonly outcome?: "unknown";
   readonly retryable?: false;
 }
 
-/** A call that failed, and what more is known of it: by a second look at the server, or by what came before it. */
+/**
+ * A failed call with extra information, obtained by probing the server or from the command's earlier steps.
+ */
 export class ExplainedError extends Error {
   override readonly name = "ExplainedError";
   override readonly cause: MetaStoreError;

@@ -1,59 +1,57 @@
 import type { ErrorName } from "../../lib/errors.ts";
 
-/** What lies behind etcd's refusals of changes to the members and the leader, and what to do next. */
+/** Messages and hints for the etcd errors that membership changes and leadership transfers return. */
 export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hint: string }>>> = {
   memberNotFound: {
     message: "no such member",
-    hint: "metastore member list; the id of a member that was removed never comes back",
+    hint: "metastore member list shows the current members; the id of a removed member is never reused",
   },
   memberExists: {
-    message: "a member with that id exists",
-    hint: "metastore member list; try again in a second",
+    message: "a member with that id already exists",
+    hint: "check metastore member list, and retry in a second",
   },
   peerUrlExists: {
-    message: "another member has one of these peer URLs",
-    hint: "metastore member list shows whose it is",
+    message: "another member already uses one of these peer URLs",
+    hint: "metastore member list shows each member's peer URLs",
   },
   memberUrlsInvalid: {
-    message: "these peer URLs are no addresses of a member",
-    hint: "write http://HOST:PORT, without a path",
+    message: "invalid peer URLs",
+    hint: "use http://HOST:PORT, without a path",
   },
   memberNotLearner: {
     message: "only a learner can be promoted",
-    hint: "metastore member list shows who is one",
+    hint: "metastore member list shows which members are learners",
   },
   learnerNotReady: {
     message: "the learner has not caught up with the leader yet",
-    hint: "metastore cluster status --once shows how far it lags; try again when that is little",
+    hint: "metastore cluster status --once shows the learner's lag; retry when it is small",
   },
   learnerTooMany: {
-    message: "the cluster has as many learners as it may",
-    hint: "promote or remove one first, or start the servers with a larger --max-learners",
+    message: "the cluster already has the maximum number of learners",
+    hint: "promote or remove a learner first, or start the servers with a larger --max-learners",
   },
   learner: {
-    message: "a learner serves no such request",
-    hint: "name a voter in --endpoints: metastore member list",
+    message: "a learner cannot serve this request",
+    hint: "use a voting member in --endpoints; see metastore member list",
   },
   memberNotEnoughStarted: {
-    message: "too few members would be left that run: the cluster could lose its quorum",
-    hint: "start the members that metastore member list shows as unstarted, or remove one of those first",
+    message: "the change would leave too few started members for a quorum",
+    hint: "start or remove the members that metastore member list shows as unstarted",
   },
   unhealthy: {
     message: "the cluster is not healthy enough for this change",
-    hint:
-      "metastore cluster health --cluster shows who is missing: start it, or, if it does not come back, metastore member " +
-      "remove it before you add another. Who was started just now counts after 5 seconds",
+    hint: "find the unreachable member with metastore cluster health --cluster, then start it, or remove it with metastore member remove before adding another. A member counts as healthy after it has been connected for 5 seconds",
   },
   notLeader: {
     message: "that member is not the leader",
     hint: "metastore leader show",
   },
   badLeaderTransferee: {
-    message: "leadership can be handed to voters of the cluster only",
+    message: "leadership can only be transferred to a voting member",
     hint: "metastore member list",
   },
   leaderTransferTimeout: {
-    message: "the leader could not hand over in time, and stays the leader",
-    hint: "metastore cluster status --once shows whether the other member keeps up",
+    message: "the leadership transfer timed out; the leader has not changed",
+    hint: "metastore cluster status --once shows whether the target member is lagging",
   },
 };

@@ -1,6 +1,11 @@
+/** Rewords the errors of oclif's argument parser and adds hints. */
+
 import { suggest } from "../dispatch/suggestion.ts";
 
-/** The parts of oclif's errors that we look at: flags or arguments that are wrong, and what the command knows. */
+/**
+ * The fields of an oclif parser error that are used here: the offending flags or arguments, and the command's
+ * definitions.
+ */
 interface ParserError extends Error {
   readonly flags?: readonly string[];
   readonly args?: readonly (string | { readonly name: string })[];
@@ -13,19 +18,19 @@ interface ParserError extends Error {
 }
 
 const helpHint = "add --help to the command to see its arguments and flags";
-const dashHint = "write -- before a key or value that begins with a dash";
+const dashHint = "put -- before a key or value that starts with a dash";
 
-/** What oclif's parser complains of, in our words, and what to type. */
+/** Returns the message and hint for an error from oclif's parser. */
 export function parserErrorText(error: ParserError): { readonly message: string; readonly hint: string } {
   const { flags, args, parse } = error;
   if (flags?.[0] !== undefined) return unknownFlagText(flags[0], parse?.input ?? {});
   if (error.message.startsWith("Unexpected argument") && typeof args?.[0] === "string") {
-    const hint = "put a key or value that holds spaces in quotes";
-    return { message: `one argument too many: ${JSON.stringify(args[0])}`, hint };
+    const hint = "quote keys and values that contain spaces";
+    return { message: `unexpected argument ${JSON.stringify(args[0])}`, hint };
   }
   if (error.message.startsWith("Missing ") && args !== undefined) {
     const names = args.map((arg) => (typeof arg === "string" ? arg : arg.name).toUpperCase());
-    return { message: `no ${names.join(" and no ")} given`, hint: helpHint };
+    return { message: `missing ${names.join(" and ")}`, hint: helpHint };
   }
   return { message: plainMessage(error.message), hint: helpHint };
 }
@@ -39,39 +44,45 @@ function unknownFlagText(
     .filter(([, { hidden }]) => hidden !== true)
     .flatMap(([name, { aliases = [] }]) => [name, ...aliases]);
   const nearest = flag.startsWith("--") ? suggest(flag.slice(2), names) : undefined;
-  const message = `there is no flag ${flag}`;
+  const message = `unknown flag ${flag}`;
   if (nearest !== undefined) return { message, hint: `--${nearest}` };
   return { message, hint: Object.keys(args).length > 0 ? `${dashHint}; ${helpHint}` : helpHint };
 }
 
-/** What oclif says, and how we say it. */
-const wordings: readonly (readonly [RegExp, string])[] = [
+/** Replacements applied, in order, to oclif's error messages. */
+const replacements: readonly (readonly [RegExp, string])[] = [
   // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are control sequences
   [/\u001b\[[\d;]*m/g, ""],
   [/^The following errors? occurred:\s*/, ""],
-  [/Missing required flag (\S+)/g, "--$1 is missing"],
-  [/Flag (--\S+) expects a value/, "$1 has no value"],
-  [/Expected (--\S+?)=(.*) to be one of: /, "$1 cannot be $2, but one of: "],
-  [/(--[\w-]+)=.* cannot also be provided when using (--[\w-]+)/g, "$1 and $2 exclude each other"],
+  [/Missing required flag (\S+)/g, "missing required flag --$1"],
+  [/Flag (--\S+) expects a value/, "$1 requires a value"],
+  [/Expected (--\S+?)=(.*) to be one of: /, "invalid value $2 for $1; expected one of:"],
+  [/(--[\w-]+)=.* cannot also be provided when using (--[\w-]+)/g, "$1 and $2 cannot be used together"],
   [/\s*\n\s*/g, "; "],
 ];
 
-/** The one message that does not name its flag. */
+/**
+ * Rewords oclif's integer error, whose flag name appears only in the "Parsing --flag" prefix that
+ * `unwrapParserMessage` removes.
+ */
 const integerWording = [
   /^Parsing (--\S+)\s+Expected an integer (.*) but received: (.*)/,
-  "$1 has to be an integer $2, not $3",
+  "$1 must be an integer $2, but got $3",
 ] as const;
 
 function plainMessage(message: string): string {
-  return wordings
+  return replacements
     .reduce(
       (text, [pattern, words]) => text.replace(pattern, words),
-      ownMessage(message.replace(...integerWording)),
+      unwrapParserMessage(message.replace(...integerWording)),
     )
     .trim();
 }
 
-/** The message of an error that was thrown while oclif read a flag: it writes which, and a remark about --help. */
-export function ownMessage(message: string): string {
+/**
+ * Removes the "Parsing --flag" prefix and the --help remark that oclif adds to an error thrown while it
+ * parses a flag.
+ */
+export function unwrapParserMessage(message: string): string {
   return message.replace(/^Parsing --\S+\s+/, "").replace(/\nSee more help with --help$/, "");
 }

@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { UsageError } from "../../lib/errors.ts";
-import { isSwitchedOn } from "../dispatch/boolean-flags.ts";
+import { parseBooleanFlag } from "../dispatch/boolean-flags.ts";
 import type { CompareSpec, OperationSpec, TxnSpec } from "./txn-spec.ts";
 
 /**
@@ -186,7 +186,7 @@ function splitFlags(
     if (kind === undefined)
       throw new UsageError(`${name} has no flag --${flag}`, `one of ${flagList(known)}`);
     if (kind === "switch") {
-      if (inline === undefined || isSwitchedOn(`--${flag}`, inline)) flags.set(flag, "true");
+      if (inline === undefined || parseBooleanFlag(`--${flag}`, inline)) flags.set(flag, "true");
       else flags.delete(flag);
       continue;
     }

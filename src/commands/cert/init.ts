@@ -43,7 +43,7 @@ A member that runs takes new files by itself, so --overwrite is all that it take
     const { argv, flags } = await this.parse(CertInit);
     const out = this.outputFor(flags);
     const owners = (argv as string[]).map(parseOwner);
-    const { authority, peerAuthority, made } = await makeCertificates(owners, {
+    const { authority, peerCa, made } = await makeCertificates(owners, {
       ...{ folder: flags.dir, days: flags.days, isOverwriting: flags.overwrite },
     });
     const dateOf = ({ endsWallMs }: { readonly endsWallMs: number }): string =>
@@ -52,7 +52,7 @@ A member that runs takes new files by itself, so --overwrite is all that it take
       const recordOf = (ca: typeof authority) => ({ cert: ca.certPath, isNew: ca.isNew, ends: dateOf(ca) });
       await out.json({
         authority: recordOf(authority),
-        ...(peerAuthority && { peerAuthority: recordOf(peerAuthority) }),
+        ...(peerCa && { peerAuthority: recordOf(peerCa) }),
         certificates: made.map((each) => ({
           ...{ name: each.name, hosts: [...each.hosts], cert: each.certPath, key: each.keyPath },
           ends: dateOf(each),
@@ -60,7 +60,7 @@ A member that runs takes new files by itself, so --overwrite is all that it take
       });
       return;
     }
-    const authorities = peerAuthority === undefined ? [authority] : [authority, peerAuthority];
+    const authorities = peerCa === undefined ? [authority] : [authority, peerCa];
     const written = [...authorities.filter(({ isNew }) => isNew), ...made];
     const rows = written.map((each) => [
       each.certPath,

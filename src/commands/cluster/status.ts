@@ -71,7 +71,7 @@ Exit code 9 when some member is not healthy, 4 when none answers; 0 when the liv
       const isColored = !flags["no-color"] && wantsColor(true, process.env);
       await showScreen(connected, intervalMs, isColored);
     } else {
-      if (flags.watch) await this.followReader();
+      if (flags.watch) await this.exitWhenPipeCloses();
       await print(connected, out, flags.watch ? intervalMs : undefined);
     }
   }

@@ -23,7 +23,7 @@ export default class LeaseKeepAlive extends ConnectedCommand {
     const id = parseLeaseId(args.id);
     const { client } = await this.connect(flags);
     // Who has started it may be who needs the lease: both are to end together.
-    if (!flags.once) await this.followReader();
+    if (!flags.once) await this.exitWhenPipeCloses();
     // The first renewal decides, within --timeout, whether there is a server and a lease.
     await printRenewal(out, id, await client.lease.keepAliveOnce(id));
     if (flags.once) return;

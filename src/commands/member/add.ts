@@ -1,5 +1,11 @@
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, joinGuide, parsePeerUrls, toHexId, toMemberRecord } from "../../cli/index.ts";
+import {
+  ConnectedCommand,
+  joinInstructions,
+  parsePeerUrls,
+  toHexId,
+  toMemberRecord,
+} from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 
 export default class MemberAdd extends ConnectedCommand {
@@ -31,7 +37,7 @@ Add one member at a time, and only to a healthy cluster; an unsafe change is ref
     const peerUrls = parsePeerUrls(flags["peer-urls"]);
     const { client } = await this.connect(flags);
     const added = await client.cluster.memberAdd(peerUrls, { learner: flags.learner });
-    const { environment, command, note } = joinGuide(added, args.name);
+    const { environment, command, note } = joinInstructions(added, args.name);
     // The list tells what it is for now.
     const member = added.members.find(({ id }) => id === added.member.id) ?? added.member;
     if (out.isJson) {

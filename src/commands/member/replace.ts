@@ -6,7 +6,7 @@ import {
   ConnectedCommand,
   findMember,
   findReplacement,
-  joinGuide,
+  joinInstructions,
   memberArg,
   memberLabel,
   parsePeerUrls,
@@ -66,7 +66,7 @@ Start the new member, with an empty data directory, while this command waits. In
       begun === undefined
         ? await until(() => cluster.memberAdd(peerUrls, { learner: true }), isUnsettled, addPatienceMs)
         : { ...list, member: begun };
-    const { command, note } = joinGuide(added, name);
+    const { command, note } = joinInstructions(added, name);
     const id = toHexId(added.member.id);
     const removed = old === undefined ? {} : { removed: toHexId(old.id) };
     if (out.isJson) await out.json({ ...removed, member: toMemberRecord(added.member), command });

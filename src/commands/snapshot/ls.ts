@@ -28,7 +28,7 @@ In a pipe it is a key a line, escaped as get does it; -o json and jsonl have the
     prefix: Args.string({ ignoreStdin: true, description: "Only the keys that begin with this" }),
   };
 
-  protected override endsWithReader = true;
+  protected override exitsOnBrokenPipe = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(SnapshotLs);

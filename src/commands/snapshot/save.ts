@@ -57,7 +57,7 @@ export default class SnapshotSave extends ConnectedCommand {
     if (isStdout && out.isTerminal) {
       throw new UsageError("a snapshot is no text for a terminal", "name a file, or pipe it somewhere");
     }
-    this.endsWithReader = isStdout;
+    this.exitsOnBrokenPipe = isStdout;
     const server = await import("../../server/index.ts");
     const { signal } = this.#ending;
     const dataDir = flags["data-dir"];

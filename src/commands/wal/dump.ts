@@ -24,7 +24,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
     }),
   };
 
-  protected override endsWithReader = true;
+  protected override exitsOnBrokenPipe = true;
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(WalDumpCommand);

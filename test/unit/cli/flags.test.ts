@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
-import { withoutSwitchValues } from "../../../src/cli/dispatch/boolean-flags.ts";
+import { normalizeBooleanFlags } from "../../../src/cli/dispatch/boolean-flags.ts";
 import { suggest } from "../../../src/cli/dispatch/suggestion.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../../../src/cli/errors/exit-codes.ts";
@@ -91,7 +91,7 @@ describe("flags", () => {
   });
 
   it("without a value may have one, of which the last counts: a range that was called off is none", () => {
-    const words = (...argv: string[]) => withoutSwitchValues(argv, targetFlags);
+    const words = (...argv: string[]) => normalizeBooleanFlags(argv, targetFlags);
     assert.deepEqual(words("a", "--prefix", "--prefix=false"), ["a"]);
     assert.deepEqual(words("a", "--prefix=0", "--prefix=1"), ["a", "--prefix"]);
     assert.deepEqual(words("--prefix=f", "--", "--prefix=t"), ["--", "--prefix=t"]);
@@ -103,7 +103,7 @@ describe("flags", () => {
       quiet: { type: "boolean", char: "q" },
       output: { type: "option", char: "o" },
     };
-    const words = (...argv: string[]) => withoutSwitchValues(argv, flags);
+    const words = (...argv: string[]) => normalizeBooleanFlags(argv, flags);
     assert.deepEqual(words("-y", "--yes=false"), []);
     assert.deepEqual(words("--yes", "-y=0"), []);
     assert.deepEqual(words("-qy", "--yes=false"), ["-q"]);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { joinGuide, shellWord } from "../../../../src/cli/cluster/join-instructions.ts";
+import { joinInstructions, shellWord } from "../../../../src/cli/cluster/join-instructions.ts";
 import { loadConfig } from "../../../../src/server/index.ts";
 
 const member = (id: bigint, name: string, ...peerUrls: string[]) => ({
@@ -12,7 +12,7 @@ const member = (id: bigint, name: string, ...peerUrls: string[]) => ({
 
 describe("What an added member is started with", () => {
   const added = member(3n, "", "http://10.0.0.3:2380", "http://10.1.0.3:2380");
-  const guide = joinGuide(
+  const guide = joinInstructions(
     {
       header: { clusterId: 1n, memberId: 1n, revision: 0, raftTerm: 2 },
       member: added,
@@ -50,7 +50,10 @@ describe("What an added member is started with", () => {
     assert.equal(guide.note, undefined);
     const secured = member(3n, "", "https://10.0.0.3:2380");
     const header = { clusterId: 1n, memberId: 1n, revision: 0, raftTerm: 2 };
-    assert.match(joinGuide({ header, member: secured, members: [secured] }, "n3").note!, /--peer-cert-file/);
+    assert.match(
+      joinInstructions({ header, member: secured, members: [secured] }, "n3").note!,
+      /--peer-cert-file/,
+    );
   });
 
   it("is one word of a shell each", () => {

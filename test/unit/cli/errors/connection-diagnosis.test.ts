@@ -5,7 +5,7 @@ import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import type { AddressInfo, Server } from "node:net";
 import { createServer as createTlsServer, type TlsOptions as ServerTls } from "node:tls";
-import { explain } from "../../../../src/cli/errors/connection-diagnosis.ts";
+import { withDiagnosis } from "../../../../src/cli/errors/connection-diagnosis.ts";
 import { type ErrorReport, toErrorReport } from "../../../../src/cli/errors/error-report.ts";
 import * as library from "../../../../src/client/index.ts";
 import { startFakeServer, stopFakeServers } from "../../client/fake-server.ts";
@@ -40,7 +40,7 @@ describe("A server that cannot be reached although it listens", () => {
       ...{ outcome: "unknown", retryable: true },
     });
     const options = { endpoints: failure.endpoint };
-    assert.equal(await explain(failure, { options, library }), failure);
+    assert.equal(await withDiagnosis(failure, { options, library }), failure);
   });
 
   /** What a person is told of a read. */
@@ -52,7 +52,7 @@ describe("A server that cannot be reached although it listens", () => {
         () => assert.fail("it answered"),
         (failure: Error) => failure,
       );
-      const report = toErrorReport(await explain(error, { options, library }));
+      const report = toErrorReport(await withDiagnosis(error, { options, library }));
       assert.equal(report.exitCode, 4);
       assert.equal(report.endpoint, endpoints.replace(/^\w+:\/\//, ""));
       return report;
