@@ -138,7 +138,7 @@ function describeEntry(
   return {
     kind: command.kind,
     skipped,
-    id: { member: id.proposer.toString(16), incarnation: id.runId, sequence: id.sequence },
+    id: { member: id.proposer.toString(16), incarnation: id.incarnationId, sequence: id.sequence },
     user: caller?.user || undefined,
     request: describeCommand(command),
   };

@@ -333,6 +333,6 @@ export class Applier {
   }
 
   #isOurs(id: CommandId): boolean {
-    return id.runId === this.#incarnation.runId && id.proposer === this.#incarnation.proposer;
+    return id.incarnationId === this.#incarnation.incarnationId && id.proposer === this.#incarnation.proposer;
   }
 }

@@ -38,7 +38,7 @@ export async function replayLog(options: {
     clock,
     log,
     // No member has this id.
-    incarnation: { proposer: 0n, runId: clock.wallMs() },
+    incarnation: { proposer: 0n, incarnationId: clock.wallMs() },
     slowMs: Number.POSITIVE_INFINITY,
     observer: undefined,
     sink: noopSink,

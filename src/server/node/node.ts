@@ -219,7 +219,7 @@ export class MemberNode implements ServerNode {
       sizeBytesMax: options.memory?.proposalBytes ?? limits.proposalBytesInFlightMax,
     });
     const earlierRuns = { memberId, applied: state.incarnationOf(memberId), entries: recovered.entries };
-    const run = { proposer: memberId, runId: incarnationIdAt(clock.wallMs(), earlierRuns) };
+    const run = { proposer: memberId, incarnationId: incarnationIdAt(clock.wallMs(), earlierRuns) };
     this.#proposer = this.#newProposer(run);
     this.#forwarded = this.#newForwarded();
     this.#applier = this.#newApplier(run);
@@ -303,7 +303,7 @@ export class MemberNode implements ServerNode {
       },
       sink: {
         matches: (sequence, data) => this.#proposals.matches(sequence, data),
-        cachedCommand: (sequence) => this.#proposals.proposed(sequence),
+        cachedCommand: (sequence) => this.#proposals.cachedCommand(sequence),
         takeForwardedCommand: (data) => this.#forwarded.take(data),
         resolve: (sequence, answer) => this.#proposals.resolve(sequence, answer),
         reject: (sequence, error) => this.#proposals.reject(sequence, error),
@@ -421,11 +421,11 @@ export class MemberNode implements ServerNode {
       appliedLogBytesMax: this.#appliedLogBytesMax,
       catchUpLogBytesMax: memory?.catchUpLogBytes,
       sink: {
-        apply:
+        applyCommitted:
           beforeApply === undefined
             ? apply
             : (committed) => andThen(beforeApply(committed), () => apply(committed)),
-        confirmed: (states) => this.#reads.confirmed(decodeOwnReads(this.#readNonce, states)),
+        readIndexConfirmed: (states) => this.#reads.confirmed(decodeOwnReads(this.#readNonce, states)),
         leaderChanged: () => this.#leaderChanged(),
         beforeCycle: () => this.#beforeTurn(),
         beforeReady,
@@ -522,7 +522,7 @@ export class MemberNode implements ServerNode {
 
   /**
    * Whoever is known to have served has had its cluster's first command on its disk, the one that tells the cluster from others
-   * (IdentityInfo.markHeld): nothing is applied before. In a new cluster it is a transaction that does nothing.
+   * (IdentityInfo.fingerprintOnDisk): nothing is applied before. In a new cluster it is a transaction that does nothing.
    */
   async #holdFirstCommand(): Promise<void> {
     if (!this.#state.isBeforeFirstCommand) return;
@@ -813,7 +813,10 @@ export class MemberNode implements ServerNode {
   }
 
   #handler(): PeerHandler {
-    const work = { ...this.#leadership.work, hashKv: (revision: number) => this.#hashWhenApplied(revision) };
+    const work = {
+      ...this.#leadership.rpcHandlers,
+      hashKv: (revision: number) => this.#hashWhenApplied(revision),
+    };
     const itself = () => ({
       ...{ id: this.memberId, name: this.#options.name },
       peerUrls: this.#state.membership.get(this.memberId)?.peerUrls ?? [],
@@ -890,9 +893,9 @@ export class MemberNode implements ServerNode {
    * find the same, so the run is drawn, and no command of the one passes for one of the other.
    */
   #beginRun(): void {
-    const runId =
+    const incarnationId =
       this.#state.incarnationOf(this.memberId) + 1 + this.#options.prng.below(INCARNATION_JUMP_MAX);
-    const run = { proposer: this.memberId, runId };
+    const run = { proposer: this.memberId, incarnationId };
     this.#applier.beginIncarnation(run);
     this.#proposer.beginIncarnation(run);
   }

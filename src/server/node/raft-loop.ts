@@ -33,8 +33,8 @@ export interface LogWriter {
 /** What the loop tells the member. Called synchronously from the loop. */
 export interface RaftLoopSink {
   /** Committed entries in log order; each exactly once. Not called again before a promise it gave is settled. */
-  apply(entries: readonly Entry[]): MaybePromise<void>;
-  confirmed(states: readonly ReadState[]): void;
+  applyCommitted(entries: readonly Entry[]): MaybePromise<void>;
+  readIndexConfirmed(states: readonly ReadState[]): void;
   leaderChanged(): void;
   /** Called at the start of each turn, so that what has gathered since the last is asked in one go. */
   beforeCycle(): void;
@@ -181,7 +181,7 @@ export class RaftLoop {
         const ready = this.#raw.ready();
         if (ready.softState !== undefined) this.#sink.leaderChanged();
         this.#handleReadyMessages(ready.messages);
-        if (ready.readStates.length > 0) this.#sink.confirmed(ready.readStates);
+        if (ready.readStates.length > 0) this.#sink.readIndexConfirmed(ready.readStates);
         if (this.#clock.nowMs() >= endMs) {
           if (this.#raw.hasReady()) this.wake();
           break;
@@ -299,7 +299,7 @@ export class RaftLoop {
       this.#appliesWaiting.push(message);
       return;
     }
-    const applying = this.#sink.apply(message.entries);
+    const applying = this.#sink.applyCommitted(message.entries);
     if (applying instanceof Promise) this.#applying = this.#whenApplied(applying, message);
     else this.#applied(message);
   }

@@ -1,8 +1,8 @@
 import type { CommandId } from "./command-codec.ts";
 
 /** The mark of a cluster whose first command was proposed under this id: when its proposer's process began is part of it. */
-export function clusterFingerprintOf({ proposer, runId }: CommandId): string {
-  return `${proposer.toString(16)}-${runId.toString(36)}`;
+export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): string {
+  return `${proposer.toString(16)}-${incarnationId.toString(36)}`;
 }
 
 /**

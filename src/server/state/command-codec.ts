@@ -27,7 +27,7 @@ import { UnknownFieldError } from "./unknown-field.ts";
  */
 export interface CommandId {
   readonly proposer: bigint;
-  readonly runId: number;
+  readonly incarnationId: number;
   readonly sequence: number;
 }
 
@@ -52,7 +52,7 @@ export const encodeProposed = encoder((writer: Writer, { id, command, caller }: 
   writer.message(0x82, caller, writeCaller);
   writeCommand(writer, command);
   writer.int64(SEQUENCE_TAG, id.sequence);
-  writer.int64(INCARNATION_TAG, id.runId);
+  writer.int64(INCARNATION_TAG, id.incarnationId);
   writer.bigUint64(PROPOSER_TAG, id.proposer);
 });
 
@@ -84,9 +84,9 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
 
 /** How a command of the run begins: all that is before the value of its sequence number. */
 const encodeIncarnationPrefix = encoder(
-  (writer: Writer, { proposer, runId }: Omit<CommandId, "sequence">) => {
+  (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {
     writer.presentInt64(SEQUENCE_TAG, 0);
-    writer.int64(INCARNATION_TAG, runId);
+    writer.int64(INCARNATION_TAG, incarnationId);
     writer.bigUint64(PROPOSER_TAG, proposer);
   },
 );
@@ -154,7 +154,7 @@ function writeCommand(writer: Writer, command: Command): void {
 export function decodeCommand(bytes: Uint8Array): ProposedCommand {
   const reader = new Reader(bytes);
   let proposer = 0n;
-  let runId = 0;
+  let incarnationId = 0;
   let sequence = 0;
   let command: Command | undefined;
   let caller: Caller | undefined;
@@ -165,7 +165,7 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
         proposer = reader.bigUint64();
         break;
       case INCARNATION_TAG:
-        runId = reader.uint64();
+        incarnationId = reader.uint64();
         break;
       case SEQUENCE_TAG:
         sequence = reader.uint64();
@@ -214,7 +214,7 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
     }
   }
   if (command === undefined) throw new DecodeError("a command is of no known kind");
-  const id = { proposer, runId, sequence };
+  const id = { proposer, incarnationId, sequence };
   return caller === undefined ? { id, command } : { id, command, caller };
 }
 

@@ -6,7 +6,7 @@ const MISSING_RANGES_MAX = 1_000;
 /** What one member has proposed in its present run: all up to `last` is applied but what is missing. */
 export interface AppliedSequences {
   readonly proposer: bigint;
-  readonly runId: number;
+  readonly incarnationId: number;
   readonly last: number;
   /** First and last numbers of each stretch that did not come yet, ascending. */
   readonly missing: readonly number[];
@@ -16,7 +16,7 @@ export interface AppliedSequences {
 export type DedupVerdict = "first" | "repeated" | "outdated";
 
 interface MutableSequences {
-  runId: number;
+  incarnationId: number;
   last: number;
   missing: number[];
 }
@@ -29,14 +29,14 @@ export class CommandDedup {
   readonly #byMember = new Map<bigint, MutableSequences>();
 
   /** Takes note of a command that is about to be applied. */
-  record(proposer: bigint, runId: number, sequence: number): DedupVerdict {
+  record(proposer: bigint, incarnationId: number, sequence: number): DedupVerdict {
     const applied = this.#byMember.get(proposer);
-    if (applied === undefined || runId > applied.runId) {
+    if (applied === undefined || incarnationId > applied.incarnationId) {
       const missing = sequence > 1 ? [1, sequence - 1] : [];
-      this.#byMember.set(proposer, { runId, last: sequence, missing });
+      this.#byMember.set(proposer, { incarnationId, last: sequence, missing });
       return "first";
     }
-    if (runId < applied.runId) return "outdated";
+    if (incarnationId < applied.incarnationId) return "outdated";
     if (sequence === applied.last + 1) {
       applied.last = sequence;
       return "first";
@@ -52,13 +52,13 @@ export class CommandDedup {
 
   /** Of the newest run of the member that has had a command applied; 0: none. */
   incarnationOf(proposer: bigint): number {
-    return this.#byMember.get(proposer)?.runId ?? 0;
+    return this.#byMember.get(proposer)?.incarnationId ?? 0;
   }
 
   /** Returns the highest sequence number of the run that has been applied, or 0 if it is not the member's newest run. */
-  lastSequenceOf({ proposer, runId }: Omit<CommandId, "sequence">): number {
+  lastSequenceOf({ proposer, incarnationId }: Omit<CommandId, "sequence">): number {
     const applied = this.#byMember.get(proposer);
-    return applied?.runId === runId ? applied.last : 0;
+    return applied?.incarnationId === incarnationId ? applied.last : 0;
   }
 
   /** The member was removed, and its id does not come back. */
@@ -69,9 +69,9 @@ export class CommandDedup {
   /** `inProgress`: a command that was admitted, and of whose changes nothing counts yet. */
   list(inProgress?: CommandId): AppliedSequences[] {
     return [...this.#byMember]
-      .map(([proposer, { runId, last, missing }]) => ({
+      .map(([proposer, { incarnationId, last, missing }]) => ({
         proposer,
-        runId,
+        incarnationId,
         last,
         missing: proposer === inProgress?.proposer ? withMissing(missing, inProgress.sequence) : [...missing],
       }))
@@ -80,8 +80,8 @@ export class CommandDedup {
 
   restore(all: readonly AppliedSequences[]): void {
     this.#byMember.clear();
-    for (const { proposer, runId, last, missing } of all)
-      this.#byMember.set(proposer, { runId, last, missing: [...missing] });
+    for (const { proposer, incarnationId, last, missing } of all)
+      this.#byMember.set(proposer, { incarnationId, last, missing: [...missing] });
   }
 }
 

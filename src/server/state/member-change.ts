@@ -17,7 +17,7 @@ export interface MemberChange {
   readonly isPendingVoter: boolean;
 }
 
-const noCommandId: CommandId = { proposer: 0n, runId: 0, sequence: 0 };
+const noCommandId: CommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 
 /** The bytes of a change (proto/metastore.proto, MemberChange). */
 export const encodeMemberChange = encoder((writer: Writer, change: MemberChange) => {
@@ -26,14 +26,14 @@ export const encodeMemberChange = encoder((writer: Writer, change: MemberChange)
   writer.bool(0x28, change.isPromotion);
   writer.texts(0x22, change.peerUrls);
   writer.int64(0x18, change.id.sequence);
-  writer.int64(0x10, change.id.runId);
+  writer.int64(0x10, change.id.incarnationId);
   writer.bigUint64(0x08, change.id.proposer);
 });
 
 /** Throws DecodeError, also for a field this version does not know, as for commands. */
 export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
   let proposer = 0n;
-  let runId = 0;
+  let incarnationId = 0;
   let sequence = 0;
   const peerUrls: string[] = [];
   let isPromotion = false;
@@ -42,7 +42,7 @@ export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x08) proposer = reader.bigUint64();
-    else if (tag === 0x10) runId = reader.uint64();
+    else if (tag === 0x10) incarnationId = reader.uint64();
     else if (tag === 0x18) sequence = reader.uint64();
     else if (tag === 0x22) peerUrls.push(reader.text());
     else if (tag === 0x28) isPromotion = reader.bool();
@@ -50,7 +50,7 @@ export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
     else if (tag === 0x38) isPendingVoter = reader.bool();
     else throw new UnknownFieldError("a member change", tag);
   }
-  return { id: { proposer, runId, sequence }, peerUrls, isPromotion, learnersMax, isPendingVoter };
+  return { id: { proposer, incarnationId, sequence }, peerUrls, isPromotion, learnersMax, isPendingVoter };
 });
 
 /**

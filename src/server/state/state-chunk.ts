@@ -98,7 +98,7 @@ function readMeta(reader: Reader): StateMeta {
     members: [] as Member[],
     removed: [] as bigint[],
     clusterVersion: 0,
-    sessions: [] as AppliedSequences[],
+    appliedSequences: [] as AppliedSequences[],
     clusterFingerprint: "",
     pendingVoters: [] as bigint[],
     auth: EMPTY,
@@ -134,7 +134,7 @@ function readMeta(reader: Reader): StateMeta {
         meta.clusterVersion = reader.int64();
         break;
       case 0x4a:
-        meta.sessions.push(reader.message(readAppliedSequences));
+        meta.appliedSequences.push(reader.message(readAppliedSequences));
         break;
       case 0x52:
         meta.clusterFingerprint = reader.text();
@@ -166,16 +166,16 @@ function readUint64(reader: Reader): bigint {
 function writeAppliedSequences(writer: Writer, applied: AppliedSequences): void {
   writer.packedBigInt64(0x22, applied.missing.map(BigInt));
   writer.int64(0x18, applied.last);
-  writer.int64(0x10, applied.runId);
+  writer.int64(0x10, applied.incarnationId);
   writer.bigUint64(0x08, applied.proposer);
 }
 
 function readAppliedSequences(reader: Reader): AppliedSequences {
-  const applied = { proposer: 0n, runId: 0, last: 0, missing: [] as number[] };
+  const applied = { proposer: 0n, incarnationId: 0, last: 0, missing: [] as number[] };
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x08) applied.proposer = reader.bigUint64();
-    else if (tag === 0x10) applied.runId = reader.int64();
+    else if (tag === 0x10) applied.incarnationId = reader.int64();
     else if (tag === 0x18) applied.last = reader.int64();
     else if (tag === 0x22) reader.packed(applied.missing, readNumber);
     else reader.skip(tag);

@@ -223,7 +223,7 @@ export class StateMachine {
     // Its session has ended: what comes of it now may have been applied.
     if (this.membership.isRemoved(id.proposer)) return "outdated";
     this.#lastRecordedId = id;
-    return this.#dedup.record(id.proposer, id.runId, id.sequence);
+    return this.#dedup.record(id.proposer, id.incarnationId, id.sequence);
   }
 
   /** The newest run of the member of which a command was applied; 0: none. */

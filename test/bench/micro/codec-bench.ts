@@ -100,7 +100,7 @@ const txn: codec.TxnRequest = {
   failure: [{ case: "range", request: range }],
 };
 const lease = 0x1234_5678_9abc_def0n;
-const commandId = { proposer: header.memberId, runId: 123_456_789, sequence: 987_654 };
+const commandId = { proposer: header.memberId, incarnationId: 123_456_789, sequence: 987_654 };
 
 function ours<T>(
   name: string,

@@ -175,7 +175,7 @@ export const nodeMutants: readonly Mutant[] = [
     number: 124,
     rule: "an answer to a read of an earlier run is nobody's",
     file: "read-context.ts",
-    from: "if (view.getUint32(0) === runId) reads.push",
+    from: "if (view.getUint32(0) === incarnationId) reads.push",
     to: "if (view.getUint32(0) >= 0) reads.push",
     tests: amongOthers,
   },
@@ -519,7 +519,7 @@ export const nodeMutants: readonly Mutant[] = [
     number: 174,
     rule: "membership changes of an earlier run answer nobody",
     file: "applier.ts",
-    from: "id.runId === this.#run.runId && id.proposer",
+    from: "id.incarnationId === this.#run.incarnationId && id.proposer",
     to: "id.proposer",
   },
   {

@@ -8,7 +8,7 @@ const BYTES_MAX = 40;
 /** What no version writes, and whoever reaches a peer port can hand on to be proposed. */
 export function strangeEntry(random: Random): Pick<Entry, "type" | "data"> {
   const bytes = Uint8Array.from({ length: random.between(1, BYTES_MAX) }, () => random.below(256));
-  const id = { proposer: 1n, runId: 1, sequence: 1 };
+  const id = { proposer: 1n, incarnationId: 1, sequence: 1 };
   const remove = { key: EMPTY, rangeEnd: EMPTY, prevKv: false };
   const command = encodeCommand(id, { kind: "deleteRange", request: remove });
   const grant = encodeCommand(id, { kind: "leaseGrant", id: 0n, ttl: 0, leaseTimeMs: 0 });

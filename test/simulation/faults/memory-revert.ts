@@ -13,7 +13,7 @@ export function discardedProposals(
   state: StateMachine,
   count: number,
 ): Pick<Entry, "type" | "data">[] {
-  const run = { proposer: memberId, runId: state.incarnationOf(memberId) };
+  const run = { proposer: memberId, incarnationId: state.incarnationOf(memberId) };
   const first = state.lastSequenceOf(run) + 1;
   const request = { compare: [], success: [], failure: [] };
   return Array.from({ length: count }, (_, i) => ({

@@ -33,7 +33,7 @@ export class CrashingMember {
   #member: LogMember | undefined;
   #snapshot: LogSnapshot | undefined;
   #failure: Error | undefined;
-  #runId = 1;
+  #incarnationId = 1;
   #reads: LogRead[] = [];
   /** Taken while the log was applied. */
   #snapshots: LogSnapshot[] = [];
@@ -46,7 +46,7 @@ export class CrashingMember {
   }
 
   get run(): Omit<CommandId, "sequence"> {
-    return { proposer: PROPOSER, runId: this.#runId };
+    return { proposer: PROPOSER, incarnationId: this.#incarnationId };
   }
 
   get #running(): LogMember {
@@ -73,7 +73,7 @@ export class CrashingMember {
   #reboot(): void {
     const random = this.#random;
     this.#member?.stop();
-    this.#runId++;
+    this.#incarnationId++;
     const crashAt = random.between(1, CRASH_OPERATIONS_MAX);
     const seed = random.below(1_000_000);
     const options = random.chance(0.5) ? { seed, crashAt } : { seed };

@@ -155,8 +155,8 @@ export class ExploredMember {
       entriesKept: () => 0,
       appliedLogBytesMax: Number.POSITIVE_INFINITY,
       sink: {
-        apply: (entries) => this.#begin(entries),
-        confirmed: () => {},
+        applyCommitted: (entries) => this.#begin(entries),
+        readIndexConfirmed: () => {},
         leaderChanged: () => {},
         beforeCycle: () => {},
         send: (messages) => this.#tell(messages),

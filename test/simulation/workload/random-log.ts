@@ -72,7 +72,7 @@ export class RandomLog {
     const random = this.#random;
     this.#state = state;
     if (random.chance(0.05)) this.#isOfKeys = !this.#isOfKeys;
-    const by = random.chance(0.6) ? run : { proposer: 2n, runId: random.chance(0.03) ? 2 : 1 };
+    const by = random.chance(0.6) ? run : { proposer: 2n, incarnationId: random.chance(0.03) ? 2 : 1 };
     const draw = random.below(100);
     if (draw === 0) this.#add(entryType.normal, new Uint8Array(0));
     else if (draw < 4) this.#add(entryType.confChange, this.#memberChange(by));
@@ -87,7 +87,7 @@ export class RandomLog {
   }
 
   #idOf(run: Run): CommandId {
-    const name = `${run.proposer} ${run.runId}`;
+    const name = `${run.proposer} ${run.incarnationId}`;
     const sequence = (this.#sequences.get(name) ?? 0) + 1;
     this.#sequences.set(name, sequence);
     return { ...run, sequence };

@@ -24,12 +24,12 @@ import { putRequest } from "./node/node-fixture.ts";
 
 type Content = Pick<Entry, "type" | "data">;
 
-function command(body: Command, sequence: number, runId = 1, proposer = 0xan): Content {
-  return { type: entryType.normal, data: encodeCommand({ proposer, runId, sequence }, body) };
+function command(body: Command, sequence: number, incarnationId = 1, proposer = 0xan): Content {
+  return { type: entryType.normal, data: encodeCommand({ proposer, incarnationId, sequence }, body) };
 }
 
-function put(sequence: number, runId?: number, proposer?: bigint): Content {
-  return command({ kind: "put", request: putRequest("k", "v") }, sequence, runId, proposer);
+function put(sequence: number, incarnationId?: number, proposer?: bigint): Content {
+  return command({ kind: "put", request: putRequest("k", "v") }, sequence, incarnationId, proposer);
 }
 
 function change(type: ConfChangeType, nodeId: bigint): Content {

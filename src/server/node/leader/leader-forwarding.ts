@@ -28,7 +28,7 @@ export class LeaderForwarding {
    * and with what the work rejects with. No attempt begins once `call` is abandoned.
    */
   async run<T>(
-    local: () => Promise<T>,
+    runLocally: () => Promise<T>,
     remote: (leader: bigint) => Promise<T>,
     call?: ClientCall,
   ): Promise<T> {
@@ -38,7 +38,7 @@ export class LeaderForwarding {
       if (isEnded()) throw new RequestError("stopped");
       if (call?.isAbandoned) throw new RequestError("timeout");
       try {
-        if (raw.isLeader) return await local();
+        if (raw.isLeader) return await runLocally();
         if (raw.leader !== 0n) return await remote(raw.leader);
       } catch (error) {
         if (!(error instanceof RequestError) || !isLeadershipError(error.code)) throw error;
@@ -49,8 +49,8 @@ export class LeaderForwarding {
   }
 
   /** As done(), for what may be done twice: a leader that stands still is not waited for once it is deposed. */
-  runIdempotent<T>(local: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
-    return this.run(local, (leader) => {
+  runIdempotent<T>(runLocally: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
+    return this.run(runLocally, (leader) => {
       return new Promise<T>((resolve, reject) => {
         const abort = (): void => reject(new RequestError("leaderChanged"));
         this.#inFlight.set(abort, leader);
@@ -69,7 +69,7 @@ export class LeaderForwarding {
 
   /** As done(), for what must not be done twice. Rejects with timeoutLeaderFailed where the leader that was asked has stopped over it. */
   runAtMostOnce<T>(
-    local: () => Promise<T>,
+    runLocally: () => Promise<T>,
     remote: (leader: bigint) => Promise<T>,
     call?: ClientCall,
   ): Promise<T> {
@@ -82,11 +82,11 @@ export class LeaderForwarding {
         throw isOutcomeUnknown ? new RequestError("timeoutLeaderFailed") : error;
       }
     };
-    return this.run(local, remoteOnce, call);
+    return this.run(runLocally, remoteOnce, call);
   }
 
   /** Done here, for another member that asks. Rejects with notLeader where this one does not lead. */
-  async local<T>(work: () => Promise<T>): Promise<T> {
+  async runLocally<T>(work: () => Promise<T>): Promise<T> {
     if (!this.#options.raw.isLeader) throw new RequestError("notLeader");
     return await work();
   }

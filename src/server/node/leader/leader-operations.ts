@@ -151,17 +151,17 @@ export class LeaderOperations {
   }
 
   /** What other members ask for, who take this one for the leader. */
-  get work(): LeaderRpcHandlers {
+  get rpcHandlers(): LeaderRpcHandlers {
     const forwarding = this.#forwarding;
     return {
-      leaseRenew: (id) => forwarding.local(() => this.leases.renew(id)),
-      leaseTimeToLive: (id, keys) => forwarding.local(() => this.leases.timeToLive(id, keys)),
-      memberPromote: (id) => forwarding.local(() => this.#changes.promote(id)),
+      leaseRenew: (id) => forwarding.runLocally(() => this.leases.renew(id)),
+      leaseTimeToLive: (id, keys) => forwarding.runLocally(() => this.leases.timeToLive(id, keys)),
+      memberPromote: (id) => forwarding.runLocally(() => this.#changes.promote(id)),
       memberChange: (change) =>
-        forwarding.local(() =>
+        forwarding.runLocally(() =>
           this.#proposeChange(change.type, change.nodeId, decodeForwardedChange(change)),
         ),
-      leaderResign: () => forwarding.local(() => this.#transfer.transferAway(this.#options.timeoutMs)),
+      leaderResign: () => forwarding.runLocally(() => this.#transfer.transferAway(this.#options.timeoutMs)),
     };
   }
 

@@ -180,7 +180,7 @@ export class MemberChanges {
   }
 }
 
-const noCommandId = { proposer: 0n, runId: 0, sequence: 0 };
+const noCommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 const emptyChange: Omit<MemberChange, "id"> = {
   peerUrls: [],
   isPromotion: false,

@@ -112,12 +112,12 @@ export class ForwardedProposals {
    */
   #validateId(id: CommandId): string | undefined {
     const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
-    const { proposer, runId } = id;
+    const { proposer, incarnationId } = id;
     if (!isMember(proposer)) return "its proposer is no member";
     if (proposer === memberId) return isPending(id) ? undefined : "this member has not proposed it";
     const isPossible =
-      runId <= clock.wallMs() + INCARNATION_AHEAD_MS_MAX ||
-      runId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
+      incarnationId <= clock.wallMs() + INCARNATION_AHEAD_MS_MAX ||
+      incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
     return isPossible ? undefined : "its run is of the future";
   }
 

@@ -18,12 +18,12 @@ export function incarnationIdAt(
   startMs: number,
   { memberId, applied, entries }: EarlierIncarnations,
 ): number {
-  let runId = startMs;
-  while (runId === applied || isIn(entries, memberId, runId)) runId++;
-  return runId;
+  let incarnationId = startMs;
+  while (incarnationId === applied || isIn(entries, memberId, incarnationId)) incarnationId++;
+  return incarnationId;
 }
 
-function isIn(entries: readonly Entry[], proposer: bigint, runId: number): boolean {
-  const sequenceOf = sequenceReader({ proposer, runId });
+function isIn(entries: readonly Entry[], proposer: bigint, incarnationId: number): boolean {
+  const sequenceOf = sequenceReader({ proposer, incarnationId });
   return entries.some(({ data }) => sequenceOf(data) > 0);
 }

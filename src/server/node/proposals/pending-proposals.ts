@@ -126,7 +126,7 @@ export class PendingProposals {
   }
 
   /** What is waited for, where it was given to `wait`. */
-  proposed(sequence: number): ProposedCommand | undefined {
+  cachedCommand(sequence: number): ProposedCommand | undefined {
     return this.#bySequence.get(sequence)?.proposed;
   }
 

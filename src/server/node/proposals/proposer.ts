@@ -75,7 +75,7 @@ export class Proposer {
     if (this.#options.isSuspended()) throw new RequestError("noLeader");
     if (call?.isAbandoned) throw new RequestError("timeout");
     const sequence = this.#nextSequence();
-    const id = { proposer: incarnation.proposer, runId: incarnation.runId, sequence };
+    const id = { proposer: incarnation.proposer, incarnationId: incarnation.incarnationId, sequence };
     const proposed = this.#options.isAuthenticated() ? { id, command, caller } : { id, command };
     const data = encodeProposed(proposed);
     if (data.length > requestSizeBytesMax + COMMAND_OVERHEAD_BYTES) {
@@ -132,8 +132,9 @@ export class Proposer {
   }
 
   /** Whether this member has proposed the command and waits for its answer. */
-  isPending({ proposer, runId, sequence }: CommandId): boolean {
-    const isOfIncarnation = proposer === this.#incarnation.proposer && runId === this.#incarnation.runId;
+  isPending({ proposer, incarnationId, sequence }: CommandId): boolean {
+    const isOfIncarnation =
+      proposer === this.#incarnation.proposer && incarnationId === this.#incarnation.incarnationId;
     return isOfIncarnation && this.#options.proposals.isPending(sequence);
   }
 

@@ -61,7 +61,7 @@ export class StoppedWorld {
   }
 
   put(key: string, value = "v"): this {
-    const id = { proposer: self, runId: 1, sequence: this.#entries.length + 1 };
+    const id = { proposer: self, incarnationId: 1, sequence: this.#entries.length + 1 };
     return this.#add(entryType.normal, encodeCommand(id, { kind: "put", request: putRequest(key, value) }));
   }
 

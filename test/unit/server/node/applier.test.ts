@@ -22,7 +22,7 @@ import { createState, digestOf } from "../../../simulation/members/state-member.
 import { rangeRequest } from "../api/requests.ts";
 import { putRequest } from "./node-fixture.ts";
 
-const run = { proposer: 1n, runId: 7 };
+const run = { proposer: 1n, incarnationId: 7 };
 
 function setUp() {
   const answers: unknown[] = [];
@@ -55,7 +55,7 @@ function setUp() {
   let index = 0;
   const apply = (type: Entry["type"], data: Uint8Array): void =>
     assert.equal(applier.applyEntries([{ term: 3, index: ++index, type, data }]), undefined);
-  const command = (each: Command, id: { proposer: bigint; runId: number } = run): void =>
+  const command = (each: Command, id: { proposer: bigint; incarnationId: number } = run): void =>
     apply(entryType.normal, encodeCommand({ ...id, sequence: index + 1 }, each));
   const change = (type: ConfChangeType, nodeId: bigint, peerUrls: readonly string[], by = run): void => {
     const id = { ...by, sequence: index + 1 };
@@ -75,8 +75,8 @@ describe("Applier", () => {
   it("answers the commands of its own run, and nobody for those of others", () => {
     const { answers, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
-    command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, runId: 8 });
-    command({ kind: "put", request: putRequest("a", "3") }, { proposer: 2n, runId: 7 });
+    command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, incarnationId: 8 });
+    command({ kind: "put", request: putRequest("a", "3") }, { proposer: 2n, incarnationId: 7 });
     assert.equal(answers.length, 1);
     assert.equal(state.store.currentRevision, 4);
     const { index, term } = state.position;
@@ -91,7 +91,7 @@ describe("Applier", () => {
     for (const sequence of [1, 2]) atHand.set(sequence, { id: { ...run, sequence }, command: asProposed });
     command({ kind: "put", request: putRequest("a", "in the log") });
     assert.equal(await valueNow(), "at hand");
-    command({ kind: "put", request: putRequest("a", "in the log") }, { proposer: 1n, runId: 8 });
+    command({ kind: "put", request: putRequest("a", "in the log") }, { proposer: 1n, incarnationId: 8 });
     assert.equal(await valueNow(), "in the log");
   });
 
@@ -192,8 +192,8 @@ describe("Applier", () => {
 
   it("answers nobody for membership changes of other runs", () => {
     const { answers, installed, change } = setUp();
-    change(confChangeType.addNode, 5n, ["http://a:1"], { proposer: 1n, runId: 6 });
-    change(confChangeType.addNode, 6n, ["http://b:1"], { proposer: 2n, runId: 7 });
+    change(confChangeType.addNode, 5n, ["http://a:1"], { proposer: 1n, incarnationId: 6 });
+    change(confChangeType.addNode, 6n, ["http://b:1"], { proposer: 2n, incarnationId: 7 });
     assert.equal(installed.length, 2);
     assert.deepEqual(answers, []);
   });
@@ -201,9 +201,9 @@ describe("Applier", () => {
   it("applies a command once, however often it is in the log, and none of a run that is over", () => {
     const { answers, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
-    const again = (sequence: number, runId = run.runId): void => {
+    const again = (sequence: number, incarnationId = run.incarnationId): void => {
       const data = encodeCommand(
-        { proposer: 1n, runId, sequence },
+        { proposer: 1n, incarnationId, sequence },
         { kind: "put", request: putRequest("a", "") },
       );
       apply(entryType.normal, data);
@@ -215,7 +215,7 @@ describe("Applier", () => {
       [1, 2, 4, 2, 3, 3, 4, 5],
     );
     assert.match(String((answers[3] as unknown[])[1]), /timed out/);
-    again(1, run.runId + 1);
+    again(1, run.incarnationId + 1);
     again(6);
     assert.deepEqual([state.store.currentRevision, seen], [before + 6, ["outdated"]]);
   });

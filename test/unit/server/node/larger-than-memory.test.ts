@@ -17,7 +17,7 @@ const KEYS = 200;
 const VALUE_BYTES = 4_000;
 const READ_BYTES_MAX = 100_000;
 const LOADED_BYTES_MAX = 50_000;
-const run = { proposer: 1n, runId: 7 };
+const run = { proposer: 1n, incarnationId: 7 };
 const value = "v".repeat(VALUE_BYTES);
 const keyOf = (i: number): string => `k${String(i).padStart(3, "0")}`;
 const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i));
@@ -148,7 +148,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     const { engine, apply } = await setUp();
     const loads = watchLoads(engine);
     const success = [op.put("a"), op.range("k", { rangeEnd: "l" })];
-    assert.deepEqual(await apply([txn({ success })], { proposer: 2n, runId: 7 }), []);
+    assert.deepEqual(await apply([txn({ success })], { proposer: 2n, incarnationId: 7 }), []);
     assert.ok(loads.every(([loaded, wanted]) => loaded === wanted));
     await engine.close();
   });

@@ -9,7 +9,7 @@ import { putRequest } from "./node-fixture.ts";
 
 const entries = Array.from({ length: 2_500 }, (_, i): Entry => {
   const command = { kind: "put", request: putRequest(`k${i}`, "v") } as const;
-  const data = encodeCommand({ proposer: 1n, runId: 1, sequence: i + 1 }, command);
+  const data = encodeCommand({ proposer: 1n, incarnationId: 1, sequence: i + 1 }, command);
   return { term: 1, index: i + 1, type: entryType.normal, data };
 });
 

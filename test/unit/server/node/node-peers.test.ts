@@ -188,7 +188,7 @@ describe("A member among others", () => {
 
   it("rejects a forwarded grant that carries the lease time of another member", async () => {
     const grant: Command = { kind: "leaseGrant", id: 9n, ttl: 60, leaseTimeMs: 3_600_000 };
-    const data = encodeCommand({ proposer: THIRD, runId: 5, sequence: 1 }, grant);
+    const data = encodeCommand({ proposer: THIRD, incarnationId: 5, sequence: 1 }, grant);
     const entries = [{ term: 0, index: 0, type: entryType.normal, data }];
     network.handler.receive([message({ type: messageType.prop, from: THIRD, to: ID, entries })]);
     await world.pass(200);
@@ -360,7 +360,7 @@ describe("A member among others", () => {
   it("ends, an election timeout later, when it applies its own removal", async () => {
     const { term, raftIndex } = world.node;
     depose();
-    const id = { proposer: OTHER, runId: 1, sequence: 1 };
+    const id = { proposer: OTHER, incarnationId: 1, sequence: 1 };
     const context = encodeMemberChange({
       id,
       peerUrls: [],

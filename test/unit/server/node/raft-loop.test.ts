@@ -85,7 +85,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
     clock,
     appliedLogBytesMax: limits.appliedLogBytesMax,
     sink: {
-      apply(entries) {
+      applyCommitted(entries) {
         if (world.applyFails !== undefined) throw world.applyFails;
         for (const entry of entries) {
           applied.push(entry);
@@ -93,7 +93,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
         }
         return world.applying;
       },
-      confirmed: (states) => reads.push(...states),
+      readIndexConfirmed: (states) => reads.push(...states),
       leaderChanged: () => {
         counts.leaderChanges++;
       },

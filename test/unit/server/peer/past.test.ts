@@ -7,13 +7,13 @@ import { introduce, isConnected, message, PeerWorld, type TestMember, until } fr
 const past = (
   clusterFingerprint: string,
   started: readonly bigint[] = [],
-  markHeld: string | undefined = clusterFingerprint,
+  fingerprintOnDisk: string | undefined = clusterFingerprint,
 ) => ({
-  ...{ ...unknownIdentityInfo, clusterFingerprint, markHeld },
+  ...{ ...unknownIdentityInfo, clusterFingerprint, fingerprintOnDisk },
   hasStarted: (peer: bigint) => started.includes(peer),
 });
 
-const atBeginning = { ...past(""), markHeld: undefined };
+const atBeginning = { ...past(""), fingerprintOnDisk: undefined };
 
 const hasSeenOtherCluster = ({ log }: TestMember): boolean =>
   log.lines.some(({ fields }) => /the data of another cluster/.test(String(fields["reason"])));

@@ -68,7 +68,7 @@ describe("A member whose membership is out of date", () => {
     let marks = 0;
     const rolledBack = await world.member(1n, { markSuperseded: async () => void marks++ });
     const added = await world.member(2n);
-    const past = { ...added.past, clusterFingerprint: "x", markHeld: "x", hasStarted: () => true };
+    const past = { ...added.past, clusterFingerprint: "x", fingerprintOnDisk: "x", hasStarted: () => true };
     [rolledBack.past, added.past] = [{ ...past, isEmpty: true, isOnlyVoterWithout: () => true }, past];
     introduce(rolledBack, []);
     introduce(added, [rolledBack]);

@@ -4,8 +4,8 @@ import {
   clusterFingerprintOf,
 } from "../../../../src/server/state/cluster-fingerprint.ts";
 
-const id = { proposer: 7n, runId: 1_000, sequence: 1 };
-const later = { proposer: 8n, runId: 2_000, sequence: 1 };
+const id = { proposer: 7n, incarnationId: 1_000, sequence: 1 };
+const later = { proposer: 8n, incarnationId: 2_000, sequence: 1 };
 
 describe("The mark of a cluster", () => {
   it("is that of its first command, and stays", () => {
@@ -14,7 +14,7 @@ describe("The mark of a cluster", () => {
     mark.setIfUnset(id);
     mark.setIfUnset(later);
     assert.deepEqual([mark.text, mark.isUnset], [clusterFingerprintOf(id), false]);
-    assert.notEqual(clusterFingerprintOf(id), clusterFingerprintOf({ ...id, runId: 1_001 }));
+    assert.notEqual(clusterFingerprintOf(id), clusterFingerprintOf({ ...id, incarnationId: 1_001 }));
   });
 
   it("is drawn anew where nobody has served yet, as after a restore", () => {

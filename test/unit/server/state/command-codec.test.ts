@@ -107,7 +107,7 @@ const requestCommands = requests.map(([kind, field, message]) =>
 
 const samples = fc.oneof(...ownCommands, ...requestCommands);
 const ids: fc.Arbitrary<CommandId> = fc.record(
-  { proposer: uint64, runId: fc.maxSafeNat(), sequence: fc.maxSafeNat() },
+  { proposer: uint64, incarnationId: fc.maxSafeNat(), sequence: fc.maxSafeNat() },
   { noNullPrototype: true },
 );
 const callers: fc.Arbitrary<Caller | undefined> = fc.option(
@@ -137,7 +137,7 @@ describe("command codec", () => {
         assert.deepEqual(reference.decode(encodeProposed({ id, command, caller })), {
           caller: callerOnWire(caller),
           proposer: String(id.proposer),
-          run_id: String(id.runId),
+          run_id: String(id.incarnationId),
           sequence: String(id.sequence),
           ...wire,
         });
@@ -151,7 +151,7 @@ describe("command codec", () => {
       fc.property(ids, samples, (id, { command, wire }) => {
         const bytes = reference.encode({
           proposer: String(id.proposer),
-          run_id: String(id.runId),
+          run_id: String(id.incarnationId),
           sequence: String(id.sequence),
           ...wire,
         });
@@ -167,19 +167,22 @@ describe("command codec", () => {
   });
 
   it("finds the sequence number of the commands of one run without decoding, and of no other", () => {
-    const run = fc.record({ proposer: uint64, runId: fc.nat(0xffff_ffff) }, { noNullPrototype: true });
+    const run = fc.record(
+      { proposer: uint64, incarnationId: fc.nat(0xffff_ffff) },
+      { noNullPrototype: true },
+    );
     const sequences = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
     fc.assert(
       fc.property(run, run, sequences, (ours, theirs, sequence) => {
         const sequenceOf = sequenceReader(ours);
         assert.equal(sequenceOf(encodeCommand({ ...ours, sequence }, command)), sequence);
-        if (ours.proposer === theirs.proposer && ours.runId === theirs.runId) return;
+        if (ours.proposer === theirs.proposer && ours.incarnationId === theirs.incarnationId) return;
         assert.equal(sequenceOf(encodeCommand({ ...theirs, sequence }, command)), 0);
       }),
     );
-    const sequenceOf = sequenceReader({ proposer: 1n, runId: 2 });
-    const whole = encodeCommand({ proposer: 1n, runId: 2, sequence: 300 }, command);
+    const sequenceOf = sequenceReader({ proposer: 1n, incarnationId: 2 });
+    const whole = encodeCommand({ proposer: 1n, incarnationId: 2, sequence: 300 }, command);
     for (const length of [0, 1, 5, 6]) assert.equal(sequenceOf(whole.subarray(0, length)), 0);
     assert.equal(sequenceOf(whole.subarray(0, 7)), 300);
   });
@@ -200,7 +203,10 @@ describe("command codec", () => {
   });
 
   it("refuses fields of a newer version instead of passing over them", () => {
-    const put = encodeCommand({ proposer: 1n, runId: 2, sequence: 3 }, { kind: "leaseFloat", ids: [1n] });
+    const put = encodeCommand(
+      { proposer: 1n, incarnationId: 2, sequence: 3 },
+      { kind: "leaseFloat", ids: [1n] },
+    );
     assert.throws(() => decodeCommand(Buffer.concat([put, Buffer.from("7001", "hex")])), /newer version/);
     for (const inner of ["42022001", "52021801", "5a021801", "520412021801", "6a022001"]) {
       assert.throws(() => decodeCommand(Buffer.from(inner, "hex")), /newer version/, inner);

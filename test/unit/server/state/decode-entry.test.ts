@@ -10,7 +10,7 @@ import {
   encodePeerUrls,
 } from "../../../../src/server/state/index.ts";
 
-const id = { proposer: 2n, runId: 1, sequence: 1 };
+const id = { proposer: 2n, incarnationId: 1, sequence: 1 };
 const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
 const change = { type: confChangeType.addNode, nodeId: 5n, context: encodePeerUrls(["http://a:1"]) };
 /** Field 31, a number: as a newer version would write it. */

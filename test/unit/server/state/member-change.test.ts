@@ -15,7 +15,7 @@ describe("A membership change in the log", () => {
         fc.record({
           id: fc.record({
             proposer: fc.bigInt({ min: 0n, max: 0xffff_ffff_ffff_ffffn }),
-            runId: fc.nat(),
+            incarnationId: fc.nat(),
             sequence: fc.maxSafeNat(),
           }),
           peerUrls: fc.array(fc.string({ unit: "grapheme" }), { maxLength: 4 }),
@@ -30,7 +30,7 @@ describe("A membership change in the log", () => {
 
   it("of the first members is waited for by nobody", () => {
     assert.deepEqual(decodeMemberChange(encodePeerUrls(["http://a:1", "https://ü:2"])), {
-      id: { proposer: 0n, runId: 0, sequence: 0 },
+      id: { proposer: 0n, incarnationId: 0, sequence: 0 },
       peerUrls: ["http://a:1", "https://ü:2"],
       isPromotion: false,
       learnersMax: 0,

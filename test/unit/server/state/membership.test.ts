@@ -7,7 +7,7 @@ const { addNode, addLearnerNode, removeNode, updateNode } = confChangeType;
 
 function change(type: ConfChangeType, nodeId: bigint, details: Partial<MemberChange> = {}) {
   const context = encodeMemberChange({
-    id: { proposer: 0n, runId: 0, sequence: 0 },
+    id: { proposer: 0n, incarnationId: 0, sequence: 0 },
     peerUrls: [],
     isPromotion: false,
     learnersMax: 0,
@@ -101,7 +101,7 @@ describe("Membership", () => {
     members.applyConfChange(change(updateNode, 4n, { peerUrls: ["http://moved:2380"] }));
     assert.deepEqual(members.pendingVoters, [4n, 5n]);
     members.check(addLearnerNode, 6n, {
-      ...{ id: { proposer: 0n, runId: 0, sequence: 0 }, peerUrls: [] },
+      ...{ id: { proposer: 0n, incarnationId: 0, sequence: 0 }, peerUrls: [] },
       ...{ isPromotion: false, isPendingVoter: false, learnersMax: 2 },
     });
     members.applyConfChange(change(addNode, 4n, { isPromotion: true }));

@@ -14,7 +14,7 @@ import {
 } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
 
-const id = { proposer: 1n, runId: 50, sequence: 1 };
+const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const normal = (index: number, data: Uint8Array): Entry => ({ term: 2, index, type: entryType.normal, data });
 const founder = (nodeId: bigint): Entry => ({
   ...{ term: 1, index: Number(nodeId), type: entryType.confChange },

@@ -37,10 +37,10 @@ const chunks = record<StateChunk>({
       clusterVersion: number,
       clusterFingerprint: fc.string(),
       auth: bytes,
-      sessions: fc.array(
+      appliedSequences: fc.array(
         record({
           proposer: uint64,
-          runId: number,
+          incarnationId: number,
           last: number,
           missing: fc.array(number, { maxLength: 4 }),
         }),
@@ -95,7 +95,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
             cluster_version: String(meta.clusterVersion),
             sessions: meta.appliedSequences.map((session) => ({
               proposer: String(session.proposer),
-              run_id: String(session.runId),
+              run_id: String(session.incarnationId),
               last: String(session.last),
               missing: session.missing.map(String),
             })),

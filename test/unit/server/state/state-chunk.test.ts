@@ -34,10 +34,10 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       clusterVersion: count,
       clusterFingerprint: fc.string(),
       auth: bytes,
-      sessions: fc.array(
+      appliedSequences: fc.array(
         fc.record({
           proposer: fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
-          runId: count,
+          incarnationId: count,
           last: count,
           missing: fc.array(count),
         }),

@@ -212,7 +212,7 @@ describe("StateMachine", () => {
 
   it("knows after a snapshot which commands it has applied", async () => {
     const state = createState();
-    const id = { proposer: 5n, runId: 9, sequence: 1 };
+    const id = { proposer: 5n, incarnationId: 9, sequence: 1 };
     assert.equal(state.recordCommandId(id), "first");
     const copy = await copyOf(state);
     assert.equal(copy.recordCommandId(id), "repeated");
@@ -225,10 +225,10 @@ describe("StateMachine", () => {
       const context = encodePeerUrls([`http://m${nodeId}:2380`]);
       state.applyConfChange({ type: confChangeType.addNode, nodeId, context });
     }
-    assert.equal(state.recordCommandId({ proposer: 5n, runId: 9, sequence: 1 }), "first");
+    assert.equal(state.recordCommandId({ proposer: 5n, incarnationId: 9, sequence: 1 }), "first");
     state.applyConfChange({ type: confChangeType.removeNode, nodeId: 5n, context: new Uint8Array(0) });
-    assert.equal(state.recordCommandId({ proposer: 5n, runId: 9, sequence: 1 }), "outdated");
-    assert.equal(state.recordCommandId({ proposer: 6n, runId: 9, sequence: 1 }), "first");
+    assert.equal(state.recordCommandId({ proposer: 5n, incarnationId: 9, sequence: 1 }), "outdated");
+    assert.equal(state.recordCommandId({ proposer: 6n, incarnationId: 9, sequence: 1 }), "first");
   });
 
   it("is not to be kept after a command that ended with what is no answer", () => {

@@ -77,7 +77,7 @@ describe("Auth service", () => {
   it("lets no password into the log", async () => {
     await call("AuthEnable", NOTHING);
     await signIn("alice", "hers");
-    const id = { proposer: 1n, runId: 1, sequence: 1 };
+    const id = { proposer: 1n, incarnationId: 1, sequence: 1 };
     const log = Buffer.concat(node.commands.map((command) => encodeCommand(id, command))).toString("latin1");
     assert.match(log, /\$2b\$04\$/);
     assert.doesNotMatch(log, /of all|hers/);

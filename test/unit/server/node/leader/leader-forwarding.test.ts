@@ -115,9 +115,9 @@ describe("What only the leader can do", () => {
 
   it("is not done for others by a member that does not lead", async () => {
     const { raw, leaderOnly, asked, here } = setUp();
-    await assert.rejects(leaderOnly.local(here), refusal("notLeader"));
+    await assert.rejects(leaderOnly.runLocally(here), refusal("notLeader"));
     assert.deepEqual(asked, []);
     raw.isLeader = true;
-    assert.equal(await leaderOnly.local(here), "done here");
+    assert.equal(await leaderOnly.runLocally(here), "done here");
   });
 });

@@ -11,7 +11,7 @@ import { clusterFingerprintOf } from "../../../../../src/server/state/cluster-fi
 import { encodeCommand, encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 
-const id = { proposer: 1n, runId: 50, sequence: 1 };
+const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const members = [1n, 2n, 3n].map(
   (each): Member => ({
     ...{ id: each, name: "", peerUrls: [`http://m${each}:2380`] },

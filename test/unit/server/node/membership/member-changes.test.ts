@@ -9,7 +9,7 @@ import { encodeMemberChange, type MemberChange } from "../../../../../src/server
 import { createState } from "../../../../simulation/members/state-member.ts";
 
 const { addNode, addLearnerNode, removeNode, updateNode } = confChangeType;
-const nobody = { proposer: 0n, runId: 0, sequence: 0 };
+const nobody = { proposer: 0n, incarnationId: 0, sequence: 0 };
 const SELF = 1n;
 const HOUR_MS = 3_600_000;
 

@@ -26,11 +26,11 @@ import { putRequest } from "../node-fixture.ts";
 
 const entry = (type: Entry["type"], data: Uint8Array): Entry => ({ type, data, term: 0, index: 0 });
 const command = (each: Command): Entry =>
-  entry(entryType.normal, encodeCommand({ proposer: 2n, runId: 1, sequence: 1 }, each));
+  entry(entryType.normal, encodeCommand({ proposer: 2n, incarnationId: 1, sequence: 1 }, each));
 const change = (nodeId: bigint, context: Uint8Array): Entry =>
   entry(entryType.confChange, encodeConfChange({ type: confChangeType.addNode, nodeId, context }));
 const added: MemberChange = {
-  id: { proposer: 2n, runId: 1, sequence: 1 },
+  id: { proposer: 2n, incarnationId: 1, sequence: 1 },
   peerUrls: ["http://a:1"],
   isPromotion: false,
   learnersMax: 0,
@@ -119,10 +119,10 @@ describe("Proposals that other members hand on", () => {
     const forwarded = createForwarded({
       clock,
       incarnationOf: (member) => (member === 3n ? 2 ** 50 : 0),
-      isPending: ({ runId, sequence }) => runId === 7 && sequence === 5,
+      isPending: ({ incarnationId, sequence }) => incarnationId === 7 && sequence === 5,
     });
-    const isAdmitted = (proposer: bigint, runId: number, sequence = 1): boolean => {
-      const id = { proposer, runId, sequence };
+    const isAdmitted = (proposer: bigint, incarnationId: number, sequence = 1): boolean => {
+      const id = { proposer, incarnationId, sequence };
       const put = encodeCommand(id, { kind: "put", request: putRequest("a", "1") });
       const context = encodeMemberChange({ ...added, id });
       const [isPutTaken, isChangeTaken] = [entry(entryType.normal, put), change(5n, context)].map(

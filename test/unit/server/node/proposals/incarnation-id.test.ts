@@ -3,11 +3,11 @@ import { incarnationIdAt } from "../../../../../src/server/node/proposals/incarn
 import { entryType } from "../../../../../src/server/raft/index.ts";
 import { encodeCommand } from "../../../../../src/server/state/index.ts";
 
-const entryOf = (proposer: bigint, runId: number) => ({
+const entryOf = (proposer: bigint, incarnationId: number) => ({
   term: 1,
   index: 1,
   type: entryType.normal,
-  data: encodeCommand({ proposer, runId, sequence: 7 }, { kind: "leaseRevoke", request: { id: 1n } }),
+  data: encodeCommand({ proposer, incarnationId, sequence: 7 }, { kind: "leaseRevoke", request: { id: 1n } }),
 });
 
 describe("The id of a member's run", () => {

@@ -5,7 +5,7 @@ import { PendingProposals } from "../../../../../src/server/node/proposals/pendi
 import type { Command } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
-const limits = { timeoutMs: 7000, patienceMs: 500, countMax: 3, sizeBytesMax: 100 };
+const limits = { timeoutMs: 7000, retryAfterMs: 500, countMax: 3, sizeBytesMax: 100 };
 
 describe("Proposals", () => {
   it("answers each command once", async () => {
@@ -22,14 +22,14 @@ describe("Proposals", () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
     const given = proposals.nextSequence;
-    const proposed = { id: { proposer: 1n, runId: 1, sequence: given }, command };
+    const proposed = { id: { proposer: 1n, incarnationId: 1, sequence: given }, command };
     void proposals.register(given, Buffer.alloc(10), { term: 1, proposed });
     const other = proposals.nextSequence;
     void proposals.register(other, Buffer.alloc(10), { term: 1 });
-    assert.equal(proposals.proposed(given), proposed);
-    assert.equal(proposals.proposed(other), undefined);
+    assert.equal(proposals.cachedCommand(given), proposed);
+    assert.equal(proposals.cachedCommand(other), undefined);
     proposals.resolve(given, "answer");
-    assert.equal(proposals.proposed(given), undefined);
+    assert.equal(proposals.cachedCommand(given), undefined);
   });
 
   it("matches a log entry only if it has the bytes that were proposed or re-proposed", () => {
@@ -161,8 +161,8 @@ describe("Proposals", () => {
   it("gives the next leader what the last one was given and nobody has answered, once for each, in order", () => {
     const proposals = new PendingProposals(new SimClock(), { ...limits, countMax: 10 });
     const data = ["1", "2", "3", "4"].map((text) => Buffer.from(text));
-    for (const repeatable of data) {
-      void proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1, retryData: repeatable });
+    for (const retryData of data) {
+      void proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1, retryData: retryData });
     }
     // Not to be passed on: only the leader that it was for may have it.
     void proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
@@ -210,8 +210,8 @@ describe("Proposals", () => {
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];
     for (const text of ["1", "2", "3"]) {
-      const repeatable = Buffer.from(text);
-      const options = { term: 1, repeatable };
+      const retryData = Buffer.from(text);
+      const options = { term: 1, retryData };
       proposals
         .register(proposals.nextSequence, Buffer.alloc(1), options)
         .listen({ onValue: () => {}, onError: () => {} });

@@ -9,7 +9,7 @@ import { type Command, decodeCommand, decodeMemberChange } from "../../../../../
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const revoke: Command = { kind: "leaseRevoke", request: { id: 5n } };
-const run = { proposer: 1n, runId: 7 };
+const run = { proposer: 1n, incarnationId: 7 };
 const requestSizeBytesMax = 1_000;
 const promotion = { peerUrls: [], isPromotion: true, learnersMax: 1, isPendingVoter: false };
 

@@ -200,7 +200,14 @@ describe("Snapshots between members", () => {
     const { exchange, events, world } = setUp();
     const meta = {
       ...{ currentRevision: 4, compactRevision: 0, finishedCompactRevision: 0, leaseTimeMs: 0 },
-      ...{ alarms: [], members: [], removed: [], clusterVersion: 0, sessions: [], clusterFingerprint: "" },
+      ...{
+        alarms: [],
+        members: [],
+        removed: [],
+        clusterVersion: 0,
+        appliedSequences: [],
+        clusterFingerprint: "",
+      },
       auth: EMPTY,
       pendingVoters: [],
     };

@@ -12,7 +12,11 @@ const meta = fc.record({
   compactRevision: fc.integer({ min: -1, max: 4 }),
   finishedCompactRevision: fc.integer({ min: -1, max: 4 }),
   ...{ leaseTimeMs: revision, alarms: fc.constant([]), members: fc.constant([]), removed: fc.constant([]) },
-  ...{ clusterVersion: fc.nat({ max: 2 }), sessions: fc.constant([]), clusterFingerprint: fc.constant("") },
+  ...{
+    clusterVersion: fc.nat({ max: 2 }),
+    appliedSequences: fc.constant([]),
+    clusterFingerprint: fc.constant(""),
+  },
   auth: fc.constant(EMPTY),
   pendingVoters: fc.constant([]),
 });

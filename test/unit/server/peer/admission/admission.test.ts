@@ -32,7 +32,7 @@ function fixture(past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOpt
     past: {
       ...unknownIdentityInfo,
       clusterFingerprint: "x",
-      markHeld: "x",
+      fingerprintOnDisk: "x",
       isReplayed: true,
       lastIndex: 10,
       ...past,
@@ -162,7 +162,7 @@ describe("Peer admission", () => {
 
   describe("of a sender that is not a verified member", () => {
     it("never admits a client certificate or stops because of it", () => {
-      for (const past of [{}, { markHeld: undefined }, { isOnlyVoterWithout: () => true }]) {
+      for (const past of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
         for (const from of [2n, UNKNOWN]) {
           for (const fingerprint of ["x", "y"]) {
             const verdict = fixture(past).request({ from, fingerprint, hasLeaderContact: true }, "client");

@@ -9,7 +9,7 @@ import { type Command, encodeCommand } from "../../../../../../src/server/state/
 
 const longestId = {
   proposer: 0xffff_ffff_ffff_ffffn,
-  runId: 0xffff_ffff,
+  incarnationId: 0xffff_ffff,
   sequence: Number.MAX_SAFE_INTEGER,
 };
 const tag = `"${Number.MAX_SAFE_INTEGER}"`;
