@@ -1,20 +1,24 @@
 import {
-  authStatusResponse,
+  decodeAuthRoleGetResponse,
+  decodeAuthRoleListResponse,
+  decodeAuthStatusResponse,
+  decodeAuthUserGetResponse,
+  decodeAuthUserListResponse,
   decodeHeaderOnlyResponse,
+  encodeAuthRoleAddRequest,
+  encodeAuthRoleDeleteRequest,
+  encodeAuthRoleGetRequest,
+  encodeAuthRoleGrantPermissionRequest,
+  encodeAuthRoleRevokePermissionRequest,
+  encodeAuthUserAddRequest,
+  encodeAuthUserChangePasswordRequest,
+  encodeAuthUserDeleteRequest,
+  encodeAuthUserGetRequest,
+  encodeAuthUserGrantRoleRequest,
+  encodeAuthUserRevokeRoleRequest,
+  encodeEmptyMessage,
   type HeaderOnlyResponse,
-  type MessageCodec,
-  nameRequest,
   permissionType,
-  roleGetResponse,
-  roleGrantPermissionRequest,
-  roleRequest,
-  roleRevokePermissionRequest,
-  rolesResponse,
-  userAddRequest,
-  userChangePasswordRequest,
-  userGrantRoleRequest,
-  userListResponse,
-  userRevokeRoleRequest,
 } from "../codec/index.ts";
 import { toBytes } from "../lib/bytes.ts";
 import { type KeyTarget, toInterval } from "./kv/key.ts";
@@ -26,7 +30,7 @@ import { checkArgument, checkOptions, checkText, oneOf } from "./validate.ts";
 
 export type PermissionType = keyof typeof permissionType;
 
-/** The keys from `key` to `rangeEnd`: `key` alone where that is empty, all that follow where it is a single zero byte. */
+/** The keys from `key` to `rangeEnd`: `key` alone where that is encodeEmptyMessage, all that follow where it is a single zero byte. */
 export interface GrantedPermission {
   readonly type: PermissionType;
   readonly key: Buffer;
@@ -48,8 +52,8 @@ export class AuthClient {
   ): Promise<{ readonly isEnabled: boolean; readonly revision: number }> {
     const { enabled, authRevision } = await this.#ask(
       "AuthStatus",
-      empty,
-      authStatusResponse.decode,
+      encodeEmptyMessage,
+      decodeAuthStatusResponse,
       {},
       options,
     );
@@ -58,11 +62,11 @@ export class AuthClient {
 
   /** From now on every call needs a user. There has to be a user root with the role root. */
   enable(options: CallOptions = {}): Promise<Header> {
-    return this.#change("AuthEnable", empty, {}, options);
+    return this.#change("AuthEnable", encodeEmptyMessage, {}, options);
   }
 
   disable(options: CallOptions = {}): Promise<Header> {
-    return this.#change("AuthDisable", empty, {}, options);
+    return this.#change("AuthDisable", encodeEmptyMessage, {}, options);
   }
 
   /** @param password undefined: the user signs in by a certificate that has the name as its common name */
@@ -73,47 +77,49 @@ export class AuthClient {
       options: { noPassword: password === undefined },
       hashedPassword: "",
     };
-    return this.#change("UserAdd", userAddRequest, request, options);
+    return this.#change("UserAdd", encodeAuthUserAddRequest, request, options);
   }
 
   userRemove(name: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("UserDelete", nameRequest, { name }, options);
+    return this.#change("UserDelete", encodeAuthUserDeleteRequest, { name }, options);
   }
 
   /** Who signed in with the old one has to sign in again. */
   userPassword(name: string, password: string, options: CallOptions = {}): Promise<Header> {
     return this.#change(
       "UserChangePassword",
-      userChangePasswordRequest,
+      encodeAuthUserChangePasswordRequest,
       { name, password, hashedPassword: "" },
       options,
     );
   }
 
   userGrant(name: string, role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("UserGrantRole", userGrantRoleRequest, { user: name, role }, options);
+    return this.#change("UserGrantRole", encodeAuthUserGrantRoleRequest, { user: name, role }, options);
   }
 
   userRevoke(name: string, role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("UserRevokeRole", userRevokeRoleRequest, { name, role }, options);
+    return this.#change("UserRevokeRole", encodeAuthUserRevokeRoleRequest, { name, role }, options);
   }
 
   /** The user's roles. */
   async user(name: string, options: CallOptions = {}): Promise<string[]> {
-    return (await this.#ask("UserGet", nameRequest, rolesResponse.decode, { name }, options)).roles;
+    return (
+      await this.#ask("UserGet", encodeAuthUserGetRequest, decodeAuthUserGetResponse, { name }, options)
+    ).roles;
   }
 
   async users(options: CallOptions = {}): Promise<string[]> {
-    return (await this.#ask("UserList", empty, userListResponse.decode, {}, options)).users;
+    return (await this.#ask("UserList", encodeEmptyMessage, decodeAuthUserListResponse, {}, options)).users;
   }
 
   roleAdd(role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("RoleAdd", nameRequest, { name: role }, options);
+    return this.#change("RoleAdd", encodeAuthRoleAddRequest, { name: role }, options);
   }
 
   /** Users who have it lose it. */
   roleRemove(role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("RoleDelete", roleRequest, { role }, options);
+    return this.#change("RoleDelete", encodeAuthRoleDeleteRequest, { role }, options);
   }
 
   async roleGrant(
@@ -125,7 +131,12 @@ export class AuthClient {
     checkArgument("auth.roleGrant", "the type", type, oneOf(...Object.keys(permissionType)));
     const { key, rangeEnd } = toInterval(target);
     const perm = { permType: permissionType[type], key, rangeEnd };
-    return this.#change("RoleGrantPermission", roleGrantPermissionRequest, { name: role, perm }, options);
+    return this.#change(
+      "RoleGrantPermission",
+      encodeAuthRoleGrantPermissionRequest,
+      { name: role, perm },
+      options,
+    );
   }
 
   /** @param target just as it was granted */
@@ -133,7 +144,7 @@ export class AuthClient {
     const { key, rangeEnd } = toInterval(target);
     return this.#change(
       "RoleRevokePermission",
-      roleRevokePermissionRequest,
+      encodeAuthRoleRevokePermissionRequest,
       { role, key, rangeEnd },
       options,
     );
@@ -141,7 +152,13 @@ export class AuthClient {
 
   /** The role's permissions. */
   async role(role: string, options: CallOptions = {}): Promise<GrantedPermission[]> {
-    const { perm } = await this.#ask("RoleGet", roleRequest, roleGetResponse.decode, { role }, options);
+    const { perm } = await this.#ask(
+      "RoleGet",
+      encodeAuthRoleGetRequest,
+      decodeAuthRoleGetResponse,
+      { role },
+      options,
+    );
     const types = Object.keys(permissionType) as PermissionType[];
     return perm.map(({ permType, key, rangeEnd }) => ({
       type: types[permType] ?? "read",
@@ -151,19 +168,19 @@ export class AuthClient {
   }
 
   async roles(options: CallOptions = {}): Promise<string[]> {
-    return (await this.#ask("RoleList", empty, rolesResponse.decode, {}, options)).roles;
+    return (await this.#ask("RoleList", encodeEmptyMessage, decodeAuthRoleListResponse, {}, options)).roles;
   }
 
   async #change<T extends object>(
     name: string,
-    codec: Pick<MessageCodec<T>, "encode">,
+    encode: (request: T) => Buffer,
     request: T,
     options: CallOptions,
   ): Promise<Header> {
     const response: HeaderOnlyResponse = await this.#call(
       name,
       false,
-      codec,
+      encode,
       decodeHeaderOnlyResponse,
       request,
       options,
@@ -173,18 +190,18 @@ export class AuthClient {
 
   #ask<T extends object, R>(
     name: string,
-    codec: Pick<MessageCodec<T>, "encode">,
+    encode: (request: T) => Buffer,
     decode: (bytes: Buffer) => R,
     request: T,
     options: CallOptions,
   ): Promise<R> {
-    return this.#call(name, true, codec, decode, request, options);
+    return this.#call(name, true, encode, decode, request, options);
   }
 
   #call<T extends object, R>(
     name: string,
     isRead: boolean,
-    { encode }: Pick<MessageCodec<T>, "encode">,
+    encode: (request: T) => Buffer,
     decode: (bytes: Buffer) => R,
     request: T,
     options: CallOptions,
@@ -196,6 +213,3 @@ export class AuthClient {
     return this.#caller.call(method, request, options);
   }
 }
-
-/** Of requests without fields. */
-const empty = { encode: (): Buffer => Buffer.alloc(0) };

@@ -250,18 +250,20 @@ export interface MemberAddResponse {
   members: Member[];
 }
 
-/** MemberRemoveRequest and MemberPromoteRequest. */
-export interface MemberIdRequest {
+export interface MemberRemoveRequest {
   id: bigint;
 }
+
+export type MemberPromoteRequest = MemberRemoveRequest;
 
 export interface MemberUpdateRequest {
   id: bigint;
   peerUrls: string[];
 }
 
-/** MemberRemoveResponse, MemberUpdateResponse and MemberPromoteResponse: all members, as in MemberListResponse. */
-export type MembersResponse = MemberListResponse;
+export type MemberRemoveResponse = MemberListResponse;
+export type MemberUpdateResponse = MemberListResponse;
+export type MemberPromoteResponse = MemberListResponse;
 
 export const alarmType = { none: 0, noSpace: 1, corrupt: 2 } as const;
 export const alarmAction = { get: 0, activate: 1, deactivate: 2 } as const;
@@ -446,10 +448,22 @@ export interface AuthenticateResponse {
   token: string;
 }
 
+export type AuthenticateRequest = { name: string; password: string };
+export type AuthUserGetRequest = { name: string };
+export type AuthUserDeleteRequest = { name: string };
+export type AuthUserChangePasswordRequest = { name: string; password: string; hashedPassword: string };
+export type AuthUserGrantRoleRequest = { user: string; role: string };
+export type AuthUserRevokeRoleRequest = { name: string; role: string };
+export type AuthRoleAddRequest = { name: string };
+export type AuthRoleGetRequest = { role: string };
+export type AuthRoleDeleteRequest = { role: string };
+export type AuthRoleListResponse = AuthUserGetResponse;
+export type UserAddOptions = { noPassword: boolean };
+
 export interface AuthUserAddRequest {
   name: string;
   password: string;
-  options: { noPassword: boolean } | undefined;
+  options: UserAddOptions | undefined;
   /** Base64 of a bcrypt hash. */
   hashedPassword: string;
 }

@@ -1,9 +1,9 @@
-// Made by `node scripts/api-schema.js && npm run format` of proto/; do not edit.
+// Generated from proto/ by scripts/generate-codecs.js (npm run generate). Do not edit.
 
-/** A field: its number, its name, its type, and what else it is. */
+/** Describes one field of a message. `kind` is set if the field is repeated or belongs to a oneof. */
 export type FieldRow = readonly [number: number, name: string, type: string, kind?: "list" | "oneof"];
 
-/** By full name, in the order of the field numbers. */
+/** Maps the full name of each message to its fields, in ascending order of field number. */
 export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
   "v3electionpb.CampaignRequest": [
     [1, "name", "bytes"],
@@ -14,18 +14,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "leader", "v3electionpb.LeaderKey"],
   ],
-  "etcdserverpb.ResponseHeader": [
-    [1, "cluster_id", "uint64"],
-    [2, "member_id", "uint64"],
-    [3, "revision", "int64"],
-    [4, "raft_term", "uint64"],
-  ],
-  "v3electionpb.LeaderKey": [
-    [1, "name", "bytes"],
-    [2, "key", "bytes"],
-    [3, "rev", "int64"],
-    [4, "lease", "int64"],
-  ],
   "v3electionpb.ProclaimRequest": [
     [1, "leader", "v3electionpb.LeaderKey"],
     [2, "value", "bytes"],
@@ -35,14 +23,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
   "v3electionpb.LeaderResponse": [
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "kv", "mvccpb.KeyValue"],
-  ],
-  "mvccpb.KeyValue": [
-    [1, "key", "bytes"],
-    [2, "create_revision", "int64"],
-    [3, "mod_revision", "int64"],
-    [4, "version", "int64"],
-    [5, "value", "bytes"],
-    [6, "lease", "int64"],
   ],
   "v3electionpb.ResignRequest": [[1, "leader", "v3electionpb.LeaderKey"]],
   "v3electionpb.ResignResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
@@ -94,33 +74,10 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [2, "success", "etcdserverpb.RequestOp", "list"],
     [3, "failure", "etcdserverpb.RequestOp", "list"],
   ],
-  "etcdserverpb.Compare": [
-    [1, "result", "etcdserverpb.Compare.CompareResult"],
-    [2, "target", "etcdserverpb.Compare.CompareTarget"],
-    [3, "key", "bytes"],
-    [4, "version", "int64", "oneof"],
-    [5, "create_revision", "int64", "oneof"],
-    [6, "mod_revision", "int64", "oneof"],
-    [7, "value", "bytes", "oneof"],
-    [8, "lease", "int64", "oneof"],
-    [64, "range_end", "bytes"],
-  ],
-  "etcdserverpb.RequestOp": [
-    [1, "request_range", "etcdserverpb.RangeRequest", "oneof"],
-    [2, "request_put", "etcdserverpb.PutRequest", "oneof"],
-    [3, "request_delete_range", "etcdserverpb.DeleteRangeRequest", "oneof"],
-    [4, "request_txn", "etcdserverpb.TxnRequest", "oneof"],
-  ],
   "etcdserverpb.TxnResponse": [
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "succeeded", "bool"],
     [3, "responses", "etcdserverpb.ResponseOp", "list"],
-  ],
-  "etcdserverpb.ResponseOp": [
-    [1, "response_range", "etcdserverpb.RangeResponse", "oneof"],
-    [2, "response_put", "etcdserverpb.PutResponse", "oneof"],
-    [3, "response_delete_range", "etcdserverpb.DeleteRangeResponse", "oneof"],
-    [4, "response_txn", "etcdserverpb.TxnResponse", "oneof"],
   ],
   "etcdserverpb.CompactionRequest": [
     [1, "revision", "int64"],
@@ -132,18 +89,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [2, "cancel_request", "etcdserverpb.WatchCancelRequest", "oneof"],
     [3, "progress_request", "etcdserverpb.WatchProgressRequest", "oneof"],
   ],
-  "etcdserverpb.WatchCreateRequest": [
-    [1, "key", "bytes"],
-    [2, "range_end", "bytes"],
-    [3, "start_revision", "int64"],
-    [4, "progress_notify", "bool"],
-    [5, "filters", "etcdserverpb.WatchCreateRequest.FilterType", "list"],
-    [6, "prev_kv", "bool"],
-    [7, "watch_id", "int64"],
-    [8, "fragment", "bool"],
-  ],
-  "etcdserverpb.WatchCancelRequest": [[1, "watch_id", "int64"]],
-  "etcdserverpb.WatchProgressRequest": [],
   "etcdserverpb.WatchResponse": [
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "watch_id", "int64"],
@@ -153,11 +98,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [6, "cancel_reason", "string"],
     [7, "fragment", "bool"],
     [11, "events", "mvccpb.Event", "list"],
-  ],
-  "mvccpb.Event": [
-    [1, "type", "mvccpb.Event.EventType"],
-    [2, "kv", "mvccpb.KeyValue"],
-    [3, "prev_kv", "mvccpb.KeyValue"],
   ],
   "etcdserverpb.LeaseGrantRequest": [
     [1, "TTL", "int64"],
@@ -193,7 +133,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "leases", "etcdserverpb.LeaseStatus", "list"],
   ],
-  "etcdserverpb.LeaseStatus": [[1, "ID", "int64"]],
   "etcdserverpb.MemberAddRequest": [
     [1, "peerURLs", "string", "list"],
     [2, "isLearner", "bool"],
@@ -202,13 +141,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "member", "etcdserverpb.Member"],
     [3, "members", "etcdserverpb.Member", "list"],
-  ],
-  "etcdserverpb.Member": [
-    [1, "ID", "uint64"],
-    [2, "name", "string"],
-    [3, "peerURLs", "string", "list"],
-    [4, "clientURLs", "string", "list"],
-    [5, "isLearner", "bool"],
   ],
   "etcdserverpb.MemberRemoveRequest": [[1, "ID", "uint64"]],
   "etcdserverpb.MemberRemoveResponse": [
@@ -242,10 +174,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "alarms", "etcdserverpb.AlarmMember", "list"],
   ],
-  "etcdserverpb.AlarmMember": [
-    [1, "memberID", "uint64"],
-    [2, "alarm", "etcdserverpb.AlarmType"],
-  ],
   "etcdserverpb.StatusRequest": [],
   "etcdserverpb.StatusResponse": [
     [1, "header", "etcdserverpb.ResponseHeader"],
@@ -261,10 +189,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [11, "storageVersion", "string"],
     [12, "dbSizeQuota", "int64"],
     [13, "downgradeInfo", "etcdserverpb.DowngradeInfo"],
-  ],
-  "etcdserverpb.DowngradeInfo": [
-    [1, "enabled", "bool"],
-    [2, "targetVersion", "string"],
   ],
   "etcdserverpb.DefragmentRequest": [],
   "etcdserverpb.DefragmentResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
@@ -321,7 +245,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [3, "options", "authpb.UserAddOptions"],
     [4, "hashedPassword", "string"],
   ],
-  "authpb.UserAddOptions": [[1, "no_password", "bool"]],
   "etcdserverpb.AuthUserAddResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
   "etcdserverpb.AuthUserGetRequest": [[1, "name", "string"]],
   "etcdserverpb.AuthUserGetResponse": [
@@ -358,11 +281,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [1, "header", "etcdserverpb.ResponseHeader"],
     [2, "perm", "authpb.Permission", "list"],
   ],
-  "authpb.Permission": [
-    [1, "permType", "authpb.Permission.Type"],
-    [2, "key", "bytes"],
-    [3, "range_end", "bytes"],
-  ],
   "etcdserverpb.AuthRoleListRequest": [],
   "etcdserverpb.AuthRoleListResponse": [
     [1, "header", "etcdserverpb.ResponseHeader"],
@@ -391,22 +309,105 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   "v3lockpb.UnlockRequest": [[1, "key", "bytes"]],
   "v3lockpb.UnlockResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
+  "etcdserverpb.ResponseHeader": [
+    [1, "cluster_id", "uint64"],
+    [2, "member_id", "uint64"],
+    [3, "revision", "int64"],
+    [4, "raft_term", "uint64"],
+  ],
+  "v3electionpb.LeaderKey": [
+    [1, "name", "bytes"],
+    [2, "key", "bytes"],
+    [3, "rev", "int64"],
+    [4, "lease", "int64"],
+  ],
+  "mvccpb.KeyValue": [
+    [1, "key", "bytes"],
+    [2, "create_revision", "int64"],
+    [3, "mod_revision", "int64"],
+    [4, "version", "int64"],
+    [5, "value", "bytes"],
+    [6, "lease", "int64"],
+  ],
+  "etcdserverpb.Compare": [
+    [1, "result", "etcdserverpb.Compare.CompareResult"],
+    [2, "target", "etcdserverpb.Compare.CompareTarget"],
+    [3, "key", "bytes"],
+    [4, "version", "int64", "oneof"],
+    [5, "create_revision", "int64", "oneof"],
+    [6, "mod_revision", "int64", "oneof"],
+    [7, "value", "bytes", "oneof"],
+    [8, "lease", "int64", "oneof"],
+    [64, "range_end", "bytes"],
+  ],
+  "etcdserverpb.RequestOp": [
+    [1, "request_range", "etcdserverpb.RangeRequest", "oneof"],
+    [2, "request_put", "etcdserverpb.PutRequest", "oneof"],
+    [3, "request_delete_range", "etcdserverpb.DeleteRangeRequest", "oneof"],
+    [4, "request_txn", "etcdserverpb.TxnRequest", "oneof"],
+  ],
+  "etcdserverpb.ResponseOp": [
+    [1, "response_range", "etcdserverpb.RangeResponse", "oneof"],
+    [2, "response_put", "etcdserverpb.PutResponse", "oneof"],
+    [3, "response_delete_range", "etcdserverpb.DeleteRangeResponse", "oneof"],
+    [4, "response_txn", "etcdserverpb.TxnResponse", "oneof"],
+  ],
+  "etcdserverpb.WatchCreateRequest": [
+    [1, "key", "bytes"],
+    [2, "range_end", "bytes"],
+    [3, "start_revision", "int64"],
+    [4, "progress_notify", "bool"],
+    [5, "filters", "etcdserverpb.WatchCreateRequest.FilterType", "list"],
+    [6, "prev_kv", "bool"],
+    [7, "watch_id", "int64"],
+    [8, "fragment", "bool"],
+  ],
+  "etcdserverpb.WatchCancelRequest": [[1, "watch_id", "int64"]],
+  "etcdserverpb.WatchProgressRequest": [],
+  "mvccpb.Event": [
+    [1, "type", "mvccpb.Event.EventType"],
+    [2, "kv", "mvccpb.KeyValue"],
+    [3, "prev_kv", "mvccpb.KeyValue"],
+  ],
+  "etcdserverpb.LeaseStatus": [[1, "ID", "int64"]],
+  "etcdserverpb.Member": [
+    [1, "ID", "uint64"],
+    [2, "name", "string"],
+    [3, "peerURLs", "string", "list"],
+    [4, "clientURLs", "string", "list"],
+    [5, "isLearner", "bool"],
+  ],
+  "etcdserverpb.AlarmMember": [
+    [1, "memberID", "uint64"],
+    [2, "alarm", "etcdserverpb.AlarmType"],
+  ],
+  "etcdserverpb.DowngradeInfo": [
+    [1, "enabled", "bool"],
+    [2, "targetVersion", "string"],
+  ],
+  "authpb.UserAddOptions": [[1, "no_password", "bool"]],
+  "authpb.Permission": [
+    [1, "permType", "authpb.Permission.Type"],
+    [2, "key", "bytes"],
+    [3, "range_end", "bytes"],
+  ],
 };
 
+/** Maps the full name of each enum to its values by name. */
 export const enumValues: Readonly<Record<string, Readonly<Record<string, number>>>> = {
-  "etcdserverpb.AlarmType": { NONE: 0, NOSPACE: 1, CORRUPT: 2 },
   "etcdserverpb.RangeRequest.SortOrder": { NONE: 0, ASCEND: 1, DESCEND: 2 },
   "etcdserverpb.RangeRequest.SortTarget": { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 },
+  "etcdserverpb.AlarmRequest.AlarmAction": { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 },
+  "etcdserverpb.AlarmType": { NONE: 0, NOSPACE: 1, CORRUPT: 2 },
+  "etcdserverpb.DowngradeRequest.DowngradeAction": { VALIDATE: 0, ENABLE: 1, CANCEL: 2 },
   "etcdserverpb.Compare.CompareResult": { EQUAL: 0, GREATER: 1, LESS: 2, NOT_EQUAL: 3 },
   "etcdserverpb.Compare.CompareTarget": { VERSION: 0, CREATE: 1, MOD: 2, VALUE: 3, LEASE: 4 },
   "etcdserverpb.WatchCreateRequest.FilterType": { NOPUT: 0, NODELETE: 1 },
   "mvccpb.Event.EventType": { PUT: 0, DELETE: 1 },
-  "etcdserverpb.AlarmRequest.AlarmAction": { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 },
-  "etcdserverpb.DowngradeRequest.DowngradeAction": { VALIDATE: 0, ENABLE: 1, CANCEL: 2 },
   "authpb.Permission.Type": { READ: 0, WRITE: 1, READWRITE: 2 },
 };
 
-/** Of each HTTP path: the gRPC path, and the types of request and response. */
+/** Maps each HTTP path of the gateway to its gRPC method and that method's request and response types. */
 export const httpRoutes: Readonly<
   Record<string, readonly [path: string, request: string, response: string]>
 > = {

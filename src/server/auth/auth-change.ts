@@ -1,4 +1,10 @@
-import { type Permission, permissionCodec, type Reader, type Writer } from "../../codec/index.ts";
+import {
+  type Permission,
+  type Reader,
+  readPermission,
+  type Writer,
+  writePermission,
+} from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 
 /** In the order of their numbers in the log: new ones go to the end. */
@@ -46,7 +52,7 @@ export function authChange(kind: AuthChangeKind, fields: Partial<Omit<AuthChange
 
 export function writeAuthChange(writer: Writer, change: AuthChange): void {
   writer.bytes(0x3a, change.tokenKey);
-  writer.message(0x32, change.permission, permissionCodec.write);
+  writer.message(0x32, change.permission, writePermission);
   writer.bool(0x28, change.hasNoPassword);
   writer.text(0x22, change.passwordHash);
   writer.text(0x1a, change.role);
@@ -64,7 +70,7 @@ export function readAuthChange(reader: Reader, refuse: (tag: number) => never): 
     else if (tag === 0x1a) fields.role = reader.text();
     else if (tag === 0x22) fields.passwordHash = reader.text();
     else if (tag === 0x28) fields.hasNoPassword = reader.bool();
-    else if (tag === 0x32) fields.permission = reader.message(permissionCodec.read);
+    else if (tag === 0x32) fields.permission = reader.message(readPermission);
     else if (tag === 0x3a) fields.tokenKey = reader.bytes();
     else refuse(tag);
   }

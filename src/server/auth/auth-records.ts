@@ -2,9 +2,10 @@ import {
   decoder,
   encoder,
   type Permission,
-  permissionCodec,
   type Reader,
+  readPermission,
   type Writer,
+  writePermission,
 } from "../../codec/index.ts";
 import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import type { Role, User } from "./types.ts";
@@ -75,7 +76,7 @@ function readUser(reader: Reader): User {
 }
 
 function writeRole(writer: Writer, role: Role): void {
-  writer.messages(0x12, role.permissions, permissionCodec.write);
+  writer.messages(0x12, role.permissions, writePermission);
   writer.text(0x0a, role.name);
 }
 
@@ -85,7 +86,7 @@ function readRole(reader: Reader): Role {
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x0a) role.name = reader.text();
-    else if (tag === 0x12) permissions.push(reader.message(permissionCodec.read));
+    else if (tag === 0x12) permissions.push(reader.message(readPermission));
     else reader.skip(tag);
   }
   return role;

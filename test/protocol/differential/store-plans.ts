@@ -11,7 +11,8 @@ import {
   encodeLeaseRevokeRequest,
   encodeLeaseTimeToLiveRequest,
   encodeMemberAddRequest,
-  encodeMemberIdRequest,
+  encodeMemberPromoteRequest,
+  encodeMemberRemoveRequest,
   encodeMemberUpdateRequest,
   encodeMoveLeaderRequest,
   encodePutRequest,
@@ -181,7 +182,7 @@ const recipes: readonly StoreRecipe[] = [
   {
     weight: 2,
     path: "/etcdserverpb.Cluster/MemberRemove",
-    request: (draw) => encodeMemberIdRequest({ id: draw.pick([77n, 5n]) }),
+    request: (draw) => encodeMemberRemoveRequest({ id: draw.pick([77n, 5n]) }),
   },
   {
     weight: 1,
@@ -191,7 +192,7 @@ const recipes: readonly StoreRecipe[] = [
   {
     weight: 1,
     path: "/etcdserverpb.Cluster/MemberPromote",
-    request: (draw) => encodeMemberIdRequest({ id: draw.pick(memberIds) }),
+    request: (draw) => encodeMemberPromoteRequest({ id: draw.pick(memberIds) }),
   },
   {
     weight: 3,

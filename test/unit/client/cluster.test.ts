@@ -2,14 +2,15 @@ import assert from "node:assert/strict";
 import { MetaStoreError } from "../../../src/client/index.ts";
 import {
   decodeMemberAddRequest,
-  decodeMemberIdRequest,
+  decodeMemberPromoteRequest,
+  decodeMemberRemoveRequest,
   decodeMemberUpdateRequest,
   decodeMoveLeaderRequest,
   encodeAlarmResponse,
   encodeHeaderOnlyResponse,
   encodeLeaseGrantResponse,
   encodeMemberAddResponse,
-  encodeMembersResponse,
+  encodeMemberListResponse,
   encodePutResponse,
   encodeRangeResponse,
   encodeStatusResponse,
@@ -52,7 +53,7 @@ describe("calls about members", () => {
 
   it("add, remove, update and promote a member by its 64-bit id", async () => {
     const asked: unknown[] = [];
-    const all = encodeMembersResponse({ header, members: [member] });
+    const all = encodeMemberListResponse({ header, members: [member] });
     const server = await startFakeServer({
       unary: {
         "Cluster/MemberAdd": (request) => {
@@ -60,7 +61,7 @@ describe("calls about members", () => {
           return encodeMemberAddResponse({ header, member, members: [member] });
         },
         "Cluster/MemberRemove": (request) => {
-          asked.push(decodeMemberIdRequest(request));
+          asked.push(decodeMemberRemoveRequest(request));
           return all;
         },
         "Cluster/MemberUpdate": (request) => {
@@ -68,7 +69,7 @@ describe("calls about members", () => {
           return all;
         },
         "Cluster/MemberPromote": (request) => {
-          asked.push(decodeMemberIdRequest(request));
+          asked.push(decodeMemberPromoteRequest(request));
           return all;
         },
       },
@@ -112,7 +113,7 @@ describe("calls about members", () => {
   it("answer what JSON can write, with ids as decimal text", async () => {
     const server = await startFakeServer({
       unary: {
-        "Cluster/MemberList": () => encodeMembersResponse({ header, members: [member] }),
+        "Cluster/MemberList": () => encodeMemberListResponse({ header, members: [member] }),
         "Maintenance/Status": () => statusOf(2n, 2n),
         "Maintenance/Alarm": () => encodeAlarmResponse({ header, alarms: [{ memberId: 2n, alarm: 1 }] }),
         "KV/Range": () => emptyRange,

@@ -1,21 +1,25 @@
 import {
-  authenticateRequest,
-  authenticateResponse,
-  authStatusResponse,
+  decodeAuthenticateRequest,
+  decodeAuthRoleAddRequest,
+  decodeAuthRoleDeleteRequest,
+  decodeAuthRoleGetRequest,
+  decodeAuthRoleGrantPermissionRequest,
+  decodeAuthRoleRevokePermissionRequest,
+  decodeAuthUserAddRequest,
+  decodeAuthUserChangePasswordRequest,
+  decodeAuthUserDeleteRequest,
+  decodeAuthUserGetRequest,
+  decodeAuthUserGrantRoleRequest,
+  decodeAuthUserRevokeRoleRequest,
+  encodeAuthenticateResponse,
+  encodeAuthRoleGetResponse,
+  encodeAuthRoleListResponse,
+  encodeAuthStatusResponse,
+  encodeAuthUserGetResponse,
+  encodeAuthUserListResponse,
   encodeHeaderOnlyResponse,
-  nameRequest,
   type Permission,
   permissionType,
-  roleGetResponse,
-  roleGrantPermissionRequest,
-  roleRequest,
-  roleRevokePermissionRequest,
-  rolesResponse,
-  userAddRequest,
-  userChangePasswordRequest,
-  userGrantRoleRequest,
-  userListResponse,
-  userRevokeRoleRequest,
 } from "../../../codec/index.ts";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
@@ -56,35 +60,35 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
       guard.admit(call, false);
       await node.readBarrier();
       const { isEnabled: enabled, revision: authRevision } = users;
-      return authStatusResponse.encode({ header: header(), enabled, authRevision });
+      return encodeAuthStatusResponse({ header: header(), enabled, authRevision });
     },
     // Not an async function, which would keep the request's bytes in memory while the login waits for its turn.
     Authenticate: (bytes, call) => {
-      const { name, password } = authenticateRequest.decode(bytes);
+      const { name, password } = decodeAuthenticateRequest(bytes);
       call.audit?.setRequest({ name });
       guard.admit(call, false);
       return credentials
         .authenticate(name, password, call)
-        .then((token) => authenticateResponse.encode({ header: header(), token }));
+        .then((token) => encodeAuthenticateResponse({ header: header(), token }));
     },
     UserGet: answered((bytes, caller, call) => {
-      const { name } = recorded(nameRequest.decode(bytes), call);
+      const { name } = recorded(decodeAuthUserGetRequest(bytes), call);
       if (name !== caller?.user) authorizer.assertRoot(caller);
       const user = users.user(name);
       if (user === undefined) throw new RequestError("userNotFound");
-      return rolesResponse.encode({ header: header(), roles: [...user.roles] });
+      return encodeAuthUserGetResponse({ header: header(), roles: [...user.roles] });
     }),
-    UserList: answered(() => userListResponse.encode({ header: header(), users: users.userNames() })),
+    UserList: answered(() => encodeAuthUserListResponse({ header: header(), users: users.userNames() })),
     RoleGet: answered((bytes, caller, call) => {
-      const { role: name } = recorded(roleRequest.decode(bytes), call);
+      const { role: name } = recorded(decodeAuthRoleGetRequest(bytes), call);
       const isOwn = users.user(caller?.user ?? "")?.roles.includes(name) === true;
       if (!isOwn) authorizer.assertRoot(caller);
       const role = users.role(name);
       if (role === undefined) throw new RequestError("roleNotFound");
       const perm = name === ROOT ? [rootPermission] : [...role.permissions];
-      return roleGetResponse.encode({ header: header(), perm });
+      return encodeAuthRoleGetResponse({ header: header(), perm });
     }),
-    RoleList: answered(() => rolesResponse.encode({ header: header(), roles: users.roleNames() })),
+    RoleList: answered(() => encodeAuthRoleListResponse({ header: header(), roles: users.roleNames() })),
   };
 }
 
@@ -104,30 +108,30 @@ function changes(context: ServiceContext): Record<string, UnaryHandler> {
     AuthEnable: changed(enabling),
     AuthDisable: changed(() => authChange("disable")),
     UserAdd: changed(async (bytes, call) => {
-      const { name, password, options } = userAddRequest.decode(bytes);
+      const { name, password, options } = decodeAuthUserAddRequest(bytes);
       if (options?.noPassword === true) return authChange("userAdd", { name, hasNoPassword: true });
       return authChange("userAdd", { name, passwordHash: await credentials.hash(password, call) });
     }),
-    UserDelete: changed((bytes) => authChange("userDelete", nameRequest.decode(bytes))),
+    UserDelete: changed((bytes) => authChange("userDelete", decodeAuthUserDeleteRequest(bytes))),
     UserChangePassword: changed(async (bytes, call) => {
-      const { name, password, hashedPassword } = userChangePasswordRequest.decode(bytes);
+      const { name, password, hashedPassword } = decodeAuthUserChangePasswordRequest(bytes);
       const given = Buffer.from(hashedPassword, "base64").toString("latin1");
       const passwordHash = password === "" ? given : await credentials.hash(password, call);
       return authChange("userChangePassword", { name, passwordHash });
     }),
     UserGrantRole: changed((bytes) => {
-      const { user: name, role } = userGrantRoleRequest.decode(bytes);
+      const { user: name, role } = decodeAuthUserGrantRoleRequest(bytes);
       return authChange("userGrantRole", { name, role });
     }),
-    UserRevokeRole: changed((bytes) => authChange("userRevokeRole", userRevokeRoleRequest.decode(bytes))),
-    RoleAdd: changed((bytes) => authChange("roleAdd", { role: nameRequest.decode(bytes).name })),
-    RoleDelete: changed((bytes) => authChange("roleDelete", roleRequest.decode(bytes))),
+    UserRevokeRole: changed((bytes) => authChange("userRevokeRole", decodeAuthUserRevokeRoleRequest(bytes))),
+    RoleAdd: changed((bytes) => authChange("roleAdd", { role: decodeAuthRoleAddRequest(bytes).name })),
+    RoleDelete: changed((bytes) => authChange("roleDelete", decodeAuthRoleDeleteRequest(bytes))),
     RoleGrantPermission: changed((bytes) => {
-      const { name: role, perm: permission } = roleGrantPermissionRequest.decode(bytes);
+      const { name: role, perm: permission } = decodeAuthRoleGrantPermissionRequest(bytes);
       return authChange("roleGrantPermission", { role, permission });
     }),
     RoleRevokePermission: changed((bytes) => {
-      const { role, ...range } = roleRevokePermissionRequest.decode(bytes);
+      const { role, ...range } = decodeAuthRoleRevokePermissionRequest(bytes);
       return authChange("roleRevokePermission", { role, permission: { permType: 0, ...range } });
     }),
   };

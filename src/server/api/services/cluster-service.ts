@@ -1,10 +1,11 @@
 import {
   decodeMemberAddRequest,
-  decodeMemberIdRequest,
   decodeMemberListRequest,
+  decodeMemberPromoteRequest,
+  decodeMemberRemoveRequest,
   decodeMemberUpdateRequest,
   encodeMemberAddResponse,
-  encodeMembersResponse,
+  encodeMemberListResponse,
   type Member,
 } from "../../../codec/index.ts";
 import { headerAt } from "../response-header.ts";
@@ -20,7 +21,7 @@ export function createClusterService(context: ServiceContext): Record<string, Me
 
   const header = () => headerAt(0, node);
   const answer = (members: readonly Member[]): Buffer =>
-    encodeMembersResponse({ header: header(), members: byId(members) });
+    encodeMemberListResponse({ header: header(), members: byId(members) });
 
   const memberList: UnaryHandler = (bytes, call) =>
     operations.members(decodeMemberListRequest(bytes).linearizable, call).then(answer);
@@ -38,13 +39,13 @@ export function createClusterService(context: ServiceContext): Record<string, Me
   };
 
   const memberRemove: UnaryHandler = (bytes, call) =>
-    operations.memberRemove(decodeMemberIdRequest(bytes).id, call).then(answer);
+    operations.memberRemove(decodeMemberRemoveRequest(bytes).id, call).then(answer);
 
   const memberUpdate: UnaryHandler = (bytes, call) =>
     operations.memberUpdate(decodeMemberUpdateRequest(bytes), call).then(answer);
 
   const memberPromote: UnaryHandler = (bytes, call) =>
-    operations.memberPromote(decodeMemberIdRequest(bytes).id, call).then(answer);
+    operations.memberPromote(decodeMemberPromoteRequest(bytes).id, call).then(answer);
 
   return {
     MemberAdd: { kind: "unary", handle: memberAdd },

@@ -2,9 +2,10 @@ import {
   decoder,
   encoder,
   type Permission,
-  permissionCodec,
   type Reader,
+  readPermission,
   type Writer,
+  writePermission,
 } from "../../../codec/index.ts";
 import { type ByteString, EMPTY, fromUtf8, toUtf8 } from "../../../lib/bytes.ts";
 import { decodeAuthRecords, encodeAuthRecords, type Role, type User } from "../../auth/index.ts";
@@ -84,7 +85,7 @@ function readNoPassword(reader: Reader): boolean {
 }
 
 const encodeRole = encoder((writer: Writer, role: Role) => {
-  writer.messages(0x12, role.permissions, permissionCodec.write);
+  writer.messages(0x12, role.permissions, writePermission);
   writer.bytes(0x0a, fromUtf8(role.name));
 });
 
@@ -94,7 +95,7 @@ const decodeRole = decoder((reader: Reader): Role => {
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x0a) role.name = toUtf8(reader.bytes());
-    else if (tag === 0x12) permissions.push(reader.message(permissionCodec.read));
+    else if (tag === 0x12) permissions.push(reader.message(readPermission));
     else reader.skip(tag);
   }
   return role;

@@ -5,14 +5,14 @@ import {
   decodeLeaseKeepAliveResponse,
   decodeLeaseTimeToLiveRequest,
   decodeLeaseTimeToLiveResponse,
-  decodeMembersResponse,
+  decodeMemberListResponse,
   encodeHashKvRequest,
   encodeHashKvResponse,
   encodeLeaseKeepAliveRequest,
   encodeLeaseKeepAliveResponse,
   encodeLeaseTimeToLiveRequest,
   encodeLeaseTimeToLiveResponse,
-  encodeMembersResponse,
+  encodeMemberListResponse,
   type LeaseTimeToLiveResponse,
   type Member,
 } from "../../../codec/index.ts";
@@ -69,12 +69,12 @@ export class RemoteLeader {
 
   async memberPromote(leader: bigint, id: bigint): Promise<Member[]> {
     const request = encodeLeaseKeepAliveRequest({ id: BigInt.asIntN(64, id) });
-    return [...decodeMembersResponse(await this.#call(leader, methods.memberPromote, request)).members];
+    return [...decodeMemberListResponse(await this.#call(leader, methods.memberPromote, request)).members];
   }
 
   async memberChange(leader: bigint, change: ConfChange): Promise<Member[]> {
     const bytes = await this.#call(leader, methods.memberChange, encodeConfChange(change));
-    return [...decodeMembersResponse(bytes).members];
+    return [...decodeMemberListResponse(bytes).members];
   }
 
   async leaderResign(leader: bigint): Promise<void> {
@@ -114,13 +114,13 @@ export async function handlePeerCall(
     }
     case methods.memberPromote: {
       const { id } = decodeLeaseKeepAliveRequest(body);
-      return encodeMembersResponse({
+      return encodeMemberListResponse({
         header: undefined,
         members: await handlers.memberPromote(BigInt.asUintN(64, id)),
       });
     }
     case methods.memberChange:
-      return encodeMembersResponse({
+      return encodeMemberListResponse({
         header: undefined,
         members: await handlers.memberChange(decodeConfChange(body)),
       });

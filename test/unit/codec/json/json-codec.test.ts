@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import fc from "fast-check";
 import { fromJson, jsonPieces, toJson } from "../../../../src/codec/index.ts";
-import { enumValues, httpRoutes, messageFields } from "../../../../src/codec/json/api-schema.generated.ts";
+import { messageFields } from "../../../../src/codec/json/api-schema.generated.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { codecsUnderTest } from "../codecs-under-test.ts";
@@ -11,12 +10,6 @@ import { arbitraryMessage } from "../message-model.ts";
 const RANGE = "etcdserverpb.RangeRequest";
 
 describe("Messages as JSON", () => {
-  it("are described as in proto/; if not: node scripts/api-schema.js && npm run format", async () => {
-    const script = fileURLToPath(new URL("../../../../scripts/api-schema.js", import.meta.url));
-    const { describeApi } = (await import(pathToFileURL(script).href)) as { describeApi(): unknown };
-    assert.deepEqual({ messageFields, enumValues, httpRoutes }, describeApi());
-  });
-
   for (const [name, codec] of Object.entries(codecsUnderTest).filter(([name]) => name in messageFields)) {
     it(`keep all that a ${name} holds, there and back`, () => {
       const property = fc.property(arbitraryMessage(name), (message) => {

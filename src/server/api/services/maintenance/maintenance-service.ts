@@ -11,7 +11,6 @@ import {
   decodeMoveLeaderRequest,
   downgradeAction,
   encodeAlarmResponse,
-  encodeDefragmentResponse,
   encodeDowngradeResponse,
   encodeHashKvResponse,
   encodeHashResponse,
@@ -58,7 +57,7 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   const defragment: UnaryHandler = (_bytes, call) => {
     guard.admit(call, false);
     return node.defragment().then(
-      () => encodeDefragmentResponse({ header: undefined }),
+      () => encodeHeaderOnlyResponse({ header: undefined }),
       (error: Error) => {
         throw isDiskFull(error) ? new StatusError(grpcCode.resourceExhausted, error.message) : error;
       },

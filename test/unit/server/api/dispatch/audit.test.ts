@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import {
-  authenticateRequest,
-  authenticateResponse,
+  decodeAuthenticateResponse,
+  encodeAuthenticateRequest,
+  encodeAuthUserAddRequest,
   encodePutRequest,
   encodeTxnRequest,
   encodeWatchRequest,
   fromJson,
   httpRoutes,
   type RequestOp,
-  userAddRequest,
 } from "../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
@@ -47,14 +47,14 @@ describe("The audit log", () => {
     for (const user of users)
       await api.call(
         "/etcdserverpb.Auth/UserAdd",
-        userAddRequest.encode({ ...user, options: undefined, hashedPassword: "" }),
+        encodeAuthUserAddRequest({ ...user, options: undefined, hashedPassword: "" }),
       );
     await node.propose({ kind: "auth", change: authChange("userGrantRole", { name: "root", role: "root" }) });
     await node.propose({ kind: "auth", change: authChange("enable", { tokenKey: fromUtf8("key") }) });
     const logins = users.map((user) =>
-      api.call("/etcdserverpb.Auth/Authenticate", authenticateRequest.encode(user)),
+      api.call("/etcdserverpb.Auth/Authenticate", encodeAuthenticateRequest(user)),
     );
-    return (await Promise.all(logins)).map((bytes) => ({ token: authenticateResponse.decode(bytes).token }));
+    return (await Promise.all(logins)).map((bytes) => ({ token: decodeAuthenticateResponse(bytes).token }));
   }
 
   it("records the user, address, request and result, but no value, password or hash", async () => {
@@ -129,7 +129,7 @@ describe("The audit log", () => {
     const success = Array.from({ length: 100 }, (_, i) => put(String(i).padEnd(10_000, "\0")));
     await api.rejects(TXN, encodeTxnRequest({ compare: [], success, failure: [] }), "userEmpty");
     await api.rejects(PUT, encodePutRequest(putRequest("\0".repeat(1_000_000), "")), "userEmpty");
-    const login = authenticateRequest.encode({ name: "\0".repeat(1_000_000), password: "" });
+    const login = encodeAuthenticateRequest({ name: "\0".repeat(1_000_000), password: "" });
     await api.rejects("/etcdserverpb.Auth/Authenticate", login, "authFailed");
     assert.equal(lines.length, 3);
     assert.ok(longestLineBytes() <= limits.auditLineBytesMax);

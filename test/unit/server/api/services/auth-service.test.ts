@@ -1,15 +1,16 @@
 import assert from "node:assert/strict";
 import {
-  authenticateRequest,
-  authenticateResponse,
-  authStatusResponse,
-  nameRequest,
-  roleGetResponse,
-  roleRequest,
-  rolesResponse,
-  userAddRequest,
-  userChangePasswordRequest,
-  userGrantRoleRequest,
+  decodeAuthenticateResponse,
+  decodeAuthRoleGetResponse,
+  decodeAuthStatusResponse,
+  decodeAuthUserGetResponse,
+  encodeAuthenticateRequest,
+  encodeAuthRoleAddRequest,
+  encodeAuthRoleGetRequest,
+  encodeAuthUserAddRequest,
+  encodeAuthUserChangePasswordRequest,
+  encodeAuthUserGetRequest,
+  encodeAuthUserGrantRoleRequest,
 } from "../../../../../src/codec/index.ts";
 import { EMPTY, toUtf8 } from "../../../../../src/lib/bytes.ts";
 import { StatusError } from "../../../../../src/lib/errors.ts";
@@ -27,17 +28,20 @@ describe("Auth service", () => {
   const call = (method: string, request: Buffer, token?: string): Promise<Buffer> =>
     api.call(`/etcdserverpb.Auth/${method}`, request, token === undefined ? {} : { token });
   const add = (name: string, password: string, noPassword = false): Promise<Buffer> =>
-    call("UserAdd", userAddRequest.encode({ name, password, options: { noPassword }, hashedPassword: "" }));
+    call(
+      "UserAdd",
+      encodeAuthUserAddRequest({ name, password, options: { noPassword }, hashedPassword: "" }),
+    );
   const signIn = async (name: string, password: string): Promise<string> => {
-    const request = authenticateRequest.encode({ name, password });
-    return authenticateResponse.decode(await call("Authenticate", request)).token;
+    const request = encodeAuthenticateRequest({ name, password });
+    return decodeAuthenticateResponse(await call("Authenticate", request)).token;
   };
 
   beforeEach(async () => {
     node = new FakeNode();
     api = new FakeApi(node);
     await add("root", "of all");
-    await call("UserGrantRole", userGrantRoleRequest.encode({ user: "root", role: "root" }));
+    await call("UserGrantRole", encodeAuthUserGrantRoleRequest({ user: "root", role: "root" }));
     await add("alice", "hers");
   });
   afterEach(() => node.watchHub.close());
@@ -47,7 +51,8 @@ describe("Auth service", () => {
     await call("AuthEnable", NOTHING);
     const token = await signIn("alice", "hers");
     assert.deepEqual(
-      rolesResponse.decode(await call("UserGet", nameRequest.encode({ name: "alice" }), token)).roles,
+      decodeAuthUserGetResponse(await call("UserGet", encodeAuthUserGetRequest({ name: "alice" }), token))
+        .roles,
       [],
     );
     for (const [name, password] of [
@@ -63,8 +68,12 @@ describe("Auth service", () => {
     await call("AuthEnable", NOTHING);
     const root = await signIn("root", "of all");
     const token = await signIn("alice", "hers");
-    const own = nameRequest.encode({ name: "alice" });
-    const changed = userChangePasswordRequest.encode({ name: "alice", password: "new", hashedPassword: "" });
+    const own = encodeAuthUserGetRequest({ name: "alice" });
+    const changed = encodeAuthUserChangePasswordRequest({
+      name: "alice",
+      password: "new",
+      hashedPassword: "",
+    });
     await call("UserChangePassword", changed, root);
     await assert.rejects(call("UserGet", own, token), { code: "authTokenInvalid" });
     await assert.rejects(signIn("alice", "hers"), { code: "authFailed" });
@@ -93,15 +102,17 @@ describe("Auth service", () => {
   });
 
   it("tells everybody whether it is on, and how often it was changed", async () => {
-    const ask = async () => authStatusResponse.decode(await call("AuthStatus", NOTHING));
+    const ask = async () => decodeAuthStatusResponse(await call("AuthStatus", NOTHING));
     assert.deepEqual([(await ask()).enabled, (await ask()).authRevision], [false, 4]);
     await call("AuthEnable", NOTHING);
     assert.deepEqual([(await ask()).enabled, (await ask()).authRevision], [true, 4]);
   });
 
   it("shows the role root as one that may do everything", async () => {
-    await call("RoleAdd", nameRequest.encode({ name: "root" }));
-    const { perm } = roleGetResponse.decode(await call("RoleGet", roleRequest.encode({ role: "root" })));
+    await call("RoleAdd", encodeAuthRoleAddRequest({ name: "root" }));
+    const { perm } = decodeAuthRoleGetResponse(
+      await call("RoleGet", encodeAuthRoleGetRequest({ role: "root" })),
+    );
     assert.deepEqual(
       perm.map(({ permType, key, rangeEnd }) => [permType, key, toUtf8(rangeEnd)]),
       [[2, EMPTY, "\0"]],
@@ -113,7 +124,7 @@ describe("Auth service", () => {
     const { users } = node.authorizer;
     const token = await signIn("alice", "hers");
     users.restore(encodeAuthRecords({ ...decodeAuthRecords(users.encoded()), tokenKey: EMPTY }));
-    await assert.rejects(call("UserGet", nameRequest.encode({ name: "alice" }), token), {
+    await assert.rejects(call("UserGet", encodeAuthUserGetRequest({ name: "alice" }), token), {
       code: "authTokenInvalid",
     });
     assert.notEqual(await signIn("alice", "hers"), token);

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import {
   decodeMemberAddResponse,
   decodeMemberListResponse,
-  decodeMembersResponse,
   encodeMemberAddRequest,
-  encodeMemberIdRequest,
   encodeMemberListRequest,
+  encodeMemberPromoteRequest,
+  encodeMemberRemoveRequest,
   encodeMemberUpdateRequest,
 } from "../../../../../src/codec/index.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
@@ -45,9 +45,9 @@ describe("Cluster service", () => {
   const newMember = { peerUrls: ["http://127.0.0.1:4380"], isLearner: true };
   const changes: [string, Buffer][] = [
     ["/etcdserverpb.Cluster/MemberAdd", encodeMemberAddRequest(newMember)],
-    ["/etcdserverpb.Cluster/MemberRemove", encodeMemberIdRequest({ id: 2n })],
+    ["/etcdserverpb.Cluster/MemberRemove", encodeMemberRemoveRequest({ id: 2n })],
     ["/etcdserverpb.Cluster/MemberUpdate", encodeMemberUpdateRequest({ id: 2n, peerUrls: ["http://a:1"] })],
-    ["/etcdserverpb.Cluster/MemberPromote", encodeMemberIdRequest({ id: 2n })],
+    ["/etcdserverpb.Cluster/MemberPromote", encodeMemberPromoteRequest({ id: 2n })],
   ];
 
   it("adds a member and answers with it and with all", async () => {
@@ -66,7 +66,7 @@ describe("Cluster service", () => {
     const node = new FakeNode();
     const api = new FakeApi(node);
     for (const [path, request] of changes.slice(1).reverse()) {
-      const { members, header } = decodeMembersResponse(await api.call(path, request));
+      const { members, header } = decodeMemberListResponse(await api.call(path, request));
       assert.deepEqual(
         members.map((member) => member.id),
         path.endsWith("Remove") ? [9n, node.memberId] : [2n, 9n, node.memberId],
