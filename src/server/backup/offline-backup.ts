@@ -37,8 +37,8 @@ export async function* readStoppedMember(options: {
   await DataDir.assertUnlocked(fs, path);
   const { identity, engine, paths } = member;
   const wal = await readWal({ fs, log: silentLogger, directory: paths.wal, ...identity });
-  const snapshotMark = wal.snapshots.at(-1);
-  const entries = wal.entries.filter(({ index }) => index > (snapshotMark?.index ?? 0));
+  const snapshotRecord = wal.snapshots.at(-1);
+  const entries = wal.entries.filter(({ index }) => index > (snapshotRecord?.index ?? 0));
   const { state, durable, close } = await openState(paths.database, engine);
   try {
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
@@ -46,7 +46,7 @@ export async function* readStoppedMember(options: {
       state,
       durable,
       snapshots,
-      { entries, snapshotRecord: snapshotMark },
+      { entries, snapshotRecord: snapshotRecord },
       { log: silentLogger },
     );
     await replayLog({ state, entries, clock, log: silentLogger });

@@ -196,7 +196,7 @@ export async function recover(
   state: StateMachine,
   durable: DurableState | undefined,
   snapshots: FileSnapshotStore,
-  opened: Pick<OpenedWal, "entries" | "snapshotMark">,
+  opened: Pick<OpenedWal, "entries" | "snapshotRecord">,
   { log, capacity }: Pick<MemberStorageOptions, "log" | "capacity">,
 ): Promise<void> {
   assertNotAhead(state, opened);
@@ -245,7 +245,7 @@ function assertEngine(
 /** What an engine has applied was durable in the log before; a log that ends earlier is not the one it came from. */
 function assertNotAhead(
   { appliedIndex: index }: StateMachine,
-  opened: Pick<OpenedWal, "entries" | "snapshotMark">,
+  opened: Pick<OpenedWal, "entries" | "snapshotRecord">,
 ): void {
   const lastIndex = opened.entries.at(-1)?.index ?? opened.snapshotRecord?.index ?? 0;
   if (index <= lastIndex) return;

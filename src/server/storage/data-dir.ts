@@ -15,23 +15,26 @@ import { removeSnapshotDrafts } from "./snapshot/index.ts";
  */
 export const dataDirFormats = { first: 4, last: 4 } as const;
 
-/** Whose data a directory holds. */
+/** Identifies the member that a data directory belongs to. */
 export interface MemberIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
-/** A server opens the directory, a restore makes it, or a server makes its own of one of etcd's. */
+/**
+ * Why the directory is opened: to run a member, to restore a backup into it, or to convert a directory that
+ * etcdutl restored.
+ */
 export type DataDirPurpose = "serve" | "restore" | "takeOver";
 
 const lockName = "lock";
-/** What is to become `member`, while it is made. */
-const draftNames = { serve: "member.tmp", restore: "member.restore", takeOver: "member.tmp" } as const;
+/** Name of the staging directory that is renamed to `member` when it is complete. */
+const stagingNames = { serve: "member.tmp", restore: "member.restore", takeOver: "member.tmp" } as const;
 
-/** What keeps a member's records: it is chosen when the directory is made. */
+/** The storage engine of a member. It is chosen when the data directory is created. */
 export type EngineKind = "memory" | "rocksdb";
 
-/** What the metadata file says. */
+/** Contents of the file `member/metadata`. */
 interface Metadata {
   readonly format: number;
   readonly identity: MemberIdentity;
@@ -39,25 +42,28 @@ interface Metadata {
 }
 
 /**
- * A member's data directory, locked for this process:
- *   <dir>/lock.*              the lock entry of the process that uses the directory (lib/fs/file-lock.ts)
- *   <dir>/member/metadata     format version, cluster and member id, engine
- *   <dir>/member/db           the records, where the engine keeps them on disk
- *   <dir>/member/wal, snap    the log and the snapshots
- *   and marks: MemberPaths
- *   <dir>/member.etcd         what etcdutl had restored here, if the member was made of that; not read again
- * `member` appears by a rename once all in it is durable, so there is never half of one. What a restore gathers has
- * another name than what a new member begins with: a server does not start from a directory whose restore broke off.
+ * A member's data directory, locked for this process.
+ *
+ * - `lock.*`: the lock of the process that uses the directory (lib/fs/file-lock.ts)
+ * - `member/metadata`: format version, cluster id, member id and engine
+ * - `member/wal`, `member/snap`: the write-ahead log and the snapshots
+ * - `member/db`: the database of the RocksDB engine
+ * - marker files in `member` (see MemberPaths)
+ * - `member.etcd`: the files that etcdutl restored, if the member was converted from them; never read again
+ *
+ * `member` is built under a staging name and renamed once its contents are durable, so it is never
+ * incomplete. A restore uses a different staging name than a new member, so that a server can detect an
+ * interrupted restore and fail to start.
  */
 export class DataDir {
   readonly path: string;
-  /** Undefined while the directory is new: initialize() makes it a member's. */
+  /** Undefined until initialize() has assigned a new directory to a member. */
   #metadata: Metadata | undefined;
   readonly #fs: Fs;
   readonly #lock: FsLock;
   readonly #purpose: DataDirPurpose;
-  /** The last raiseFormat(); never rejects. */
-  #raised: Promise<void> = Promise.resolve();
+  /** Resolves when the latest raiseFormat() call has finished. Never rejects. */
+  #formatRaised: Promise<void> = Promise.resolve();
 
   private constructor(
     fs: Fs,
@@ -74,9 +80,11 @@ export class DataDir {
   }
 
   /**
-   * Creates the directory when there is none, locks it and reads whose it is. Throws UsageError when another
-   * process uses it, it is etcd's or a restore into it broke off, StorageFailure when it is corrupt or has an
-   * unsupported format.
+   * Creates the directory if it does not exist, locks it and reads its metadata.
+   *
+   * @throws UsageError if another process uses the directory, it belongs to etcd, or a restore into it was
+   *   interrupted.
+   * @throws StorageFailure if the directory is corrupt or has an unsupported format.
    */
   static async open(fs: Fs, path: string, log: Log, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
     await guard(path, () => fs.createDirectory(path));
@@ -91,18 +99,21 @@ export class DataDir {
     }
   }
 
-  /** Whether nothing is at `path` but what a restore that broke off leaves. Looks only. Throws StorageFailure. */
+  /**
+   * Returns whether `path` is missing, empty, or holds only lock files and the remains of an interrupted
+   * restore. Changes nothing. Throws StorageFailure.
+   */
   static async isUnused(fs: Fs, path: string): Promise<boolean> {
     return await guard(path, async () => {
       const found = await fs.stat(path);
       if (found === undefined) return true;
       if (found.kind !== "directory") return false;
       const names = await fs.readDirectory(path);
-      return names.every((name) => isOfLock(name) || name === draftNames.restore);
+      return names.every((name) => isLockFile(name) || name === stagingNames.restore);
     });
   }
 
-  /** Whether a member's data is at `path`. Looks only: makes nothing, locks nothing. Throws StorageFailure. */
+  /** Returns whether `path` contains a member's data. Changes and locks nothing. Throws StorageFailure. */
   static async holdsMember(fs: Fs, path: string): Promise<boolean> {
     return await guard(
       path,
@@ -129,7 +140,7 @@ export class DataDir {
     await guard(path, () => fs.assertUnlocked(join(path, lockName)));
   }
 
-  /** Whether what is at `path` is etcd's. Looks only. Throws StorageFailure. */
+  /** Returns whether `path` is an etcd data directory. Changes nothing. Throws StorageFailure. */
   static async holdsEtcd(fs: Fs, path: string): Promise<boolean> {
     return await guard(path, () => holdsEtcd(fs, path));
   }
@@ -138,7 +149,7 @@ export class DataDir {
     return this.#metadata?.identity;
   }
 
-  /** Undefined while the directory is new. */
+  /** The engine recorded in the metadata, or undefined if the directory is not initialized. */
   get engine(): EngineKind | undefined {
     return this.#metadata?.engine;
   }
@@ -148,8 +159,11 @@ export class DataDir {
   }
 
   /**
-   * Makes a new directory the given member's. `populate` creates what a member starts with (its log) at the paths
-   * it is given, which are temporary. `format`: as for raiseFormat. Throws StorageFailure.
+   * Atomically initializes a new directory for the given member. Throws StorageFailure.
+   *
+   * @param populate - Creates the member's initial files, such as its log. The paths it receives are
+   *   temporary.
+   * @param format - The format version to record (see raiseFormat).
    */
   async initialize(
     identity: MemberIdentity,
@@ -157,35 +171,38 @@ export class DataDir {
     populate: (paths: MemberPaths) => Promise<void>,
     format: number = dataDirFormats.first,
   ): Promise<void> {
-    assert(this.#metadata === undefined, `${this.path} belongs to a member already`);
+    assert(this.#metadata === undefined, `${this.path} is already initialized`);
     const metadata = { format, identity, engine };
-    const draft = join(this.path, draftNames[this.#purpose]);
+    const staging = join(this.path, stagingNames[this.#purpose]);
     await guard(this.path, async () => {
-      const paths = pathsIn(draft);
+      const paths = pathsIn(staging);
       await syncAncestors(this.#fs, resolve(this.path));
-      await this.#fs.removeTree(draft);
+      await this.#fs.removeTree(staging);
       await this.#fs.createDirectory(paths.wal);
       await this.#fs.createDirectory(paths.snapshots);
-      await writeAtomically(this.#fs, join(draft, "metadata"), encodeMetadata(metadata));
+      await writeAtomically(this.#fs, join(staging, "metadata"), encodeMetadata(metadata));
       await populate(paths);
       await this.#fs.syncDirectory(paths.wal);
-      await this.#fs.syncDirectory(draft);
-      if (this.#purpose === "takeOver") await replaceEtcd(this.#fs, this.path, draft);
-      else await this.#fs.rename(draft, join(this.path, "member"));
+      await this.#fs.syncDirectory(staging);
+      if (this.#purpose === "takeOver") await replaceEtcd(this.#fs, this.path, staging);
+      else await this.#fs.rename(staging, join(this.path, "member"));
       await this.#fs.syncDirectory(this.path);
     });
     this.#metadata = metadata;
   }
 
-  /** From now on builds that do not know `format` refuse the directory. Throws StorageFailure. */
+  /**
+   * Raises the recorded format version to `format`, so that older builds reject the directory. Throws
+   * StorageFailure.
+   */
   async raiseFormat(format: number): Promise<void> {
-    const raising = this.#raised.then(() => this.#raise(format));
-    this.#raised = raising.catch(() => undefined);
+    const raising = this.#formatRaised.then(() => this.#raise(format));
+    this.#formatRaised = raising.catch(() => undefined);
     await raising;
   }
 
   async #raise(format: number): Promise<void> {
-    assert(this.#metadata !== undefined, `${this.path} belongs to no member`);
+    assert(this.#metadata !== undefined, `${this.path} is not initialized`);
     if (format <= this.#metadata.format) return;
     const metadata = { ...this.#metadata, format };
     const path = join(this.path, "member", "metadata");
@@ -193,27 +210,30 @@ export class DataDir {
     this.#metadata = metadata;
   }
 
-  /** Removes what an initialize() that failed has left, or all that one has made. Throws StorageFailure. */
+  /** Removes everything that initialize() created, whether it completed or failed. Throws StorageFailure. */
   async discard(): Promise<void> {
-    assert(this.#metadata === undefined, `${this.path} belongs to a member`);
+    assert(this.#metadata === undefined, `cannot discard ${this.path}: it is initialized`);
     await guard(this.path, async () => {
-      const draft = join(this.path, draftNames[this.#purpose]);
+      const staging = join(this.path, stagingNames[this.#purpose]);
       const member = join(this.path, "member");
-      // It may have failed to make the name durable; half a member must never have it. What etcd has left is never removed.
+      // initialize() may have failed after its rename. Rename the directory back first, so that a crash
+      // during the removal cannot leave an incomplete `member`. etcd's files are never removed.
       if (this.#purpose !== "takeOver" && (await this.#fs.stat(member)) !== undefined) {
-        await this.#fs.rename(member, draft);
+        await this.#fs.rename(member, staging);
         await this.#fs.syncDirectory(this.path);
       }
-      await this.#fs.removeTree(draft);
+      await this.#fs.removeTree(staging);
     });
   }
 
   /**
-   * The directory is as new again, unless somebody has put files of theirs into the member's. Its files must be closed. Throws
-   * StorageFailure, also when another process has taken the directory.
+   * Returns the directory to its uninitialized state, unless `member` contains files that MetaStore did not
+   * create. All files in it must be closed.
+   *
+   * @throws StorageFailure on an I/O error, or if another process has taken the lock.
    */
   async empty(): Promise<void> {
-    await this.#raised;
+    await this.#formatRaised;
     await this.assertHeld();
     if (await guard(this.path, () => holdsForeignFiles(this.#fs, this.paths))) return;
     this.#metadata = undefined;
@@ -221,34 +241,34 @@ export class DataDir {
   }
 
   /**
-   * Throws StorageFailure when another process has taken the directory. On this computer none can; on another one, with
-   * the same volume, nobody sees that this process lives.
+   * Throws StorageFailure if another process has taken the lock. That cannot happen on the same host, but a
+   * process on another host that shares the volume cannot see that this process is alive.
    */
   async assertHeld(): Promise<void> {
-    // Where that cannot be told, as without a file descriptor, the next time will do.
+    // If the check itself fails, for example for lack of file descriptors, leave the decision to the next
+    // check.
     if (await this.#lock.isHeld().catch(() => true)) return;
     throw new StorageFailure(
       `another process has taken the data directory ${this.path}`,
-      "This member stops, so that it does not write into the other's log. Let one server at a time use a directory, on " +
-        "whichever computer.",
+      "This member stops so that two processes do not write to the same log. Check whether a server on another host uses the same volume, and make sure that only one runs. If both wrote to the log, it may be corrupt; the next start checks it.",
     );
   }
 
-  /** Gives the lock back; the files in it must be closed. */
+  /** Releases the lock. All files in the directory must be closed first. */
   async close(): Promise<void> {
-    await this.#raised;
+    await this.#formatRaised;
     await this.#lock.release();
   }
 }
 
-/** The lock, or what stands beside it (lib/fs/file-lock.ts). */
-function isOfLock(name: string): boolean {
+/** Returns whether `name` is one of the files of the directory lock (lib/fs/file-lock.ts). */
+function isLockFile(name: string): boolean {
   return name === lockName || name.startsWith(`${lockName}.`);
 }
 
 /**
- * Makes the directory's own name durable, and those above it: a process that was killed may have created them and
- * left them in the cache only.
+ * Syncs all ancestors of `path`, so that the path survives a power loss. A killed process may have created
+ * these directories without syncing them.
  */
 async function syncAncestors(fs: Fs, path: string): Promise<void> {
   const parent = dirname(path);
@@ -256,7 +276,8 @@ async function syncAncestors(fs: Fs, path: string): Promise<void> {
   try {
     await fs.syncDirectory(parent);
   } catch (error) {
-    // What cannot even be opened was not changed by us: the directory was there before.
+    // This process cannot have created an entry in a directory that it may not even open, so there is nothing
+    // to sync.
     if (errorCode(error) !== "EACCES" && errorCode(error) !== "EPERM") throw error;
   }
   await syncAncestors(fs, parent);
@@ -267,7 +288,8 @@ async function takeLock(fs: Fs, path: string): Promise<FsLock> {
   try {
     return await fs.lock(lock).catch(async (error: unknown) => {
       if (!isDiskFull(error)) throw error;
-      // What fills the disk may be the drafts that only a start removes, and there is no start without the lock.
+      // Unfinished snapshot files may be what fills the disk. Startup normally removes them, but only after
+      // taking the lock.
       await fs.assertUnlocked(lock);
       await removeSnapshotDrafts(fs, pathsIn(join(path, "member")).snapshots);
       return await fs.lock(lock);
@@ -293,14 +315,14 @@ async function inspect(
   const member = join(path, "member");
   const found = await fs.stat(member);
   if (found === undefined) {
-    const isHalfRestored = (await fs.stat(join(path, draftNames.restore))) !== undefined;
+    const isHalfRestored = (await fs.stat(join(path, stagingNames.restore))) !== undefined;
     if (isHalfRestored && purpose === "serve") {
       throw new UsageError(
-        `a restore into the data directory ${path} did not end`,
-        "Run the same metastore snapshot restore again, or remove the directory to start without its data.",
+        `a restore into the data directory ${path} did not finish`,
+        "Run the same metastore snapshot restore command again, or remove the directory to start with an empty store.",
       );
     }
-    await fs.removeTree(join(path, draftNames[purpose]));
+    await fs.removeTree(join(path, stagingNames[purpose]));
     return undefined;
   }
   if (await holdsEtcd(fs, path)) {
@@ -311,21 +333,23 @@ async function inspect(
   if ((await fs.stat(metadataPath)) === undefined) {
     throw new StorageFailure(
       `${metadataPath} is missing`,
-      "The directory is not MetaStore's, or damaged. Restore it from a backup, or start with another --data-dir.",
+      `Check that --data-dir names a MetaStore data directory. If it does, the directory is corrupt. ${recoveryHint}`,
     );
   }
-  // The process that created it may have been killed before it made the name durable.
+  // The process that created `member` may have been killed before it synced the parent directory.
   await fs.syncDirectory(path);
   const metadata = decodeMetadata((await readWhole(fs, metadataPath)).toString("utf8"), metadataPath);
   await fs.removeTree(`${metadataPath}.tmp`);
   if ((found.mode & 0o077) !== 0) {
-    log.warn("others could read the data directory; their permissions are taken away", { path: member });
+    log.warn("the data directory was accessible to other users; restricting its permissions to the owner", {
+      path: member,
+    });
     await fs.restrictMode(member);
   }
   return metadata;
 }
 
-/** One line of JSON, for people too; the checksum covers the line without itself. */
+/** Encodes the metadata as one line of JSON. The checksum covers all other fields. */
 function encodeMetadata({ format, identity, engine }: Metadata): Buffer {
   const { clusterId, memberId } = identity;
   const fields = { format, clusterId: clusterId.toString(16), memberId: memberId.toString(16), engine };
@@ -341,24 +365,24 @@ function decodeMetadata(text: string, path: string): Metadata {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw damagedMetadata(path, error);
+    throw corruptMetadata(path, error);
   }
-  if (typeof value !== "object" || value === null) throw damagedMetadata(path);
+  if (typeof value !== "object" || value === null) throw corruptMetadata(path);
   const { format, clusterId, memberId, engine, checksum } = value as Record<string, unknown>;
-  if (typeof format !== "number") throw damagedMetadata(path);
+  if (typeof format !== "number") throw corruptMetadata(path);
   if (format > dataDirFormats.last) {
     throw new StorageFailure(
-      `${path} has format ${format}, this MetaStore reads up to ${dataDirFormats.last}`,
-      "The data was written by a newer MetaStore: start that version or a later one.",
+      `${path} has format ${format}, but this version of MetaStore reads only formats up to ${dataDirFormats.last}`,
+      "A newer MetaStore wrote this data directory. Start that version or a later one. The directory was not changed.",
     );
   }
   if (format < dataDirFormats.first) throw unreleasedFormat(path, format);
-  if (typeof clusterId !== "string" || typeof memberId !== "string") throw damagedMetadata(path);
-  if (engine !== "memory" && engine !== "rocksdb") throw damagedMetadata(path);
+  if (typeof clusterId !== "string" || typeof memberId !== "string") throw corruptMetadata(path);
+  if (engine !== "memory" && engine !== "rocksdb") throw corruptMetadata(path);
   const fields = { format, clusterId, memberId, engine };
   const isHex = /^[0-9a-f]{1,16}$/.test(clusterId) && /^[0-9a-f]{1,16}$/.test(memberId);
   if (!isHex || checksum !== checksumOf(fields)) {
-    throw damagedMetadata(path);
+    throw corruptMetadata(path);
   }
   return {
     format,
@@ -377,8 +401,12 @@ function unreleasedFormat(path: string, format: number): StorageFailure {
   );
 }
 
-function damagedMetadata(path: string, cause?: unknown): StorageFailure {
-  return new StorageFailure(`${path} is damaged`, "Restore the data directory from a backup.", { cause });
+function corruptMetadata(path: string, cause?: unknown): StorageFailure {
+  return new StorageFailure(
+    `the metadata file ${path} is corrupt`,
+    `Check the disk for errors. ${recoveryHint}`,
+    { cause },
+  );
 }
 
 async function guard<T>(path: string, work: () => Promise<T>): Promise<T> {
@@ -394,7 +422,7 @@ function asFailure(path: string, error: unknown): unknown {
   if (error instanceof DirectoryLocked) {
     return new UsageError(
       `the data directory ${path} is in use by process ${error.pid}`,
-      "Stop that process, which may be in another container, or start with another --data-dir.",
+      "Only one server can use a data directory at a time. Stop that process (it may be in another container), or start with a different --data-dir.",
     );
   }
   if (errorCode(error) === undefined || error instanceof StorageFailure || error instanceof UsageError) {
@@ -402,8 +430,7 @@ function asFailure(path: string, error: unknown): unknown {
   }
   const reason = error instanceof Error ? error.message : String(error);
   const hint = isDiskFull(error)
-    ? "The disk is full. Free space on it, outside the data directory, or enlarge it, then start the member again; " +
-      "acknowledged writes are safe."
-    : "Check that the path is a directory, its permissions, the disk and the space on it.";
+    ? "The disk is full. Free space outside the data directory or enlarge the disk, then restart the member. Acknowledged writes are safe."
+    : "Check that the path is a directory that this user can read and write, and that the disk is healthy and has free space.";
   return new StorageFailure(`cannot use the data directory ${path}: ${reason}`, hint, { cause: error });
 }

@@ -50,8 +50,8 @@ export const storageMutants: readonly Mutant[] = [
     number: 207,
     rule: "segments go when the mark that makes them needless is durable, not when it is asked for",
     file: "wal/wal.ts",
-    from: "    frame.snapshotMark(metadata);\n",
-    to: `    frame.snapshotMark(metadata);
+    from: "    frame.snapshotRecord(metadata);\n",
+    to: `    frame.snapshotRecord(metadata);
     this.#marks.push({ index: metadata.index, segmentSequence: this.#writer.active.sequence });
 `,
   },
@@ -211,7 +211,7 @@ export const storageMutants: readonly Mutant[] = [
     rule: "history is looked for in the layers at the moment when the database is known to hold no more",
     file: "disk/history-cursor.ts",
     from: "        await this.#closeIterator();\n        continue;\n",
-    to: "        await this.#closeIterator();\n        return this.#history.end() === undefined ? this.#fromLayers(countMax) : this.#noMore();\n",
+    to: "        await this.#closeIterator();\n        return this.#history.end() === undefined ? this.#fromLayers(countMax) : this.#endOfHistory();\n",
   },
   {
     number: 238,

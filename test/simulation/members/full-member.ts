@@ -366,7 +366,7 @@ export class WorldMember {
     if (disk === undefined) return inMemory(state);
     const durable = new DurableState(state, disk);
     durable.recover();
-    return { state, durable, close: () => disk.close() };
+    return { state, durable, close: () => disk.isConsistent() };
   }
 
   /** Whatever a request deletes, it has to fit in memory. */

@@ -1,49 +1,58 @@
 /**
- * The ordered byte store on disk under the disk engine: all it needs of RocksDB, so that the binding can be exchanged
- * (docs/internals/adr/0001-rocksdb-binding.md) and the simulator can bring one that loses power (test/simulation/environment/disk-database.ts).
- * Keys are compared byte by byte. Rejections are StorageFailure; after a failed write the database takes no other.
+ * The ordered key-value store underneath the disk engine. It covers everything that the engine needs from
+ * RocksDB, so that the binding can be replaced (docs/internals/adr/0001-rocksdb-binding.md) and the simulator
+ * can supply a store that loses power (test/simulation/environment/disk-database.ts).
  *
- * Law (test/contract/disk-database-suite.ts):
- *  D1 a write is whole or not at all, also over a crash; writes happen in the order of the calls.
- *  D2 a read sees every write that was resolved before the call; getMany may also see later ones.
- *  D3 an iterator sees exactly the writes that had happened when iterate() was called, of one that was under way all or
- *     nothing: what is written later never changes what it gives.
- *  D4 once a write with `isSynced` is resolved, it and all before it survive a loss of power. Of the others, a crash
- *     leaves those of a prefix.
- *  D5 damage that a read meets is reported, never passed over.
+ * Keys are compared byte by byte. Methods reject with StorageFailure. After a failed write, all later writes
+ * fail.
+ *
+ * Contract (tested by test/contract/disk-database-suite.ts):
+ * - D1: Each write is atomic, also across a crash. Writes take effect in call order.
+ * - D2: A read sees every write that resolved before the call. getMany() may also see later writes.
+ * - D3: An iterator reads a snapshot taken when iterate() is called. It sees all or none of a write that was
+ *   in flight.
+ * - D4: Once a write with `isSynced` resolves, that write and all earlier ones survive a power loss. Of the
+ *   unsynced writes, a prefix survives.
+ * - D5: A read that encounters corruption reports it and never skips it.
  */
 export interface DiskDatabase {
-  /** The values in the order of `keys`. */
+  /** Returns the values in the order of `keys`, with undefined for a missing key. */
   getMany(keys: readonly Uint8Array[]): Promise<(Buffer | undefined)[]>;
   iterate(range: DiskRange): DiskIterator;
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void>;
-  /** Removes all keys from `start` up to, not including, `end`; for many keys. Not in one piece: a crash leaves some. */
+  /**
+   * Deletes all keys in [start, end), efficiently even if there are many. Not atomic: a crash may leave some
+   * of them.
+   */
   clear(start: Uint8Array, end: Uint8Array): Promise<void>;
   /**
    * Rewrites the range to reclaim the space of removed keys. Rejects with code ENOSPC if the disk is too full for that, and
    * the database stays usable.
    */
   compact(start: Uint8Array, end: Uint8Array): Promise<void>;
-  /** Bytes that the files take. */
+  /** Returns the size of the database files, in bytes. */
   sizeBytes(): number;
-  /** Waits for what is under way; iterators that are open are closed. */
+  /** Waits for operations in flight, closes open iterators, then closes the database. */
   close(): Promise<void>;
 }
 
 export interface DiskRange {
   readonly start: Uint8Array;
-  /** Not included. */
+  /** Exclusive upper bound. */
   readonly end: Uint8Array;
-  /** From the last key to the first. */
+  /** Iterates in descending key order. */
   readonly isReverse?: boolean;
-  /** Values are left out (empty): for counting. */
+  /** Returns empty values, which makes counting keys cheaper. */
   readonly isKeysOnly?: boolean;
 }
 
 export interface DiskIterator {
-  /** At most `countMax` more pairs in order, fewer when about `sizeBytesMax` are reached; empty at the end. One call at a time. */
+  /**
+   * Returns the next pairs: at most `countMax`, and fewer once their size reaches about `sizeBytesMax`.
+   * Returns an empty array at the end. Calls must not overlap.
+   */
   next(countMax: number, sizeBytesMax?: number): Promise<DiskPair[]>;
-  /** Never rejects: need not be waited for. */
+  /** Releases the iterator. Never rejects, so the caller need not await it. */
   close(): Promise<void>;
 }
 
@@ -52,7 +61,7 @@ export interface DiskPair {
   readonly value: Buffer;
 }
 
-/** `value` undefined: the key is removed. */
+/** A put, or a delete if `value` is undefined. */
 export interface DiskOperation {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
@@ -60,9 +69,9 @@ export interface DiskOperation {
 
 export interface DiskDatabaseOptions {
   readonly path: string;
-  /** Blocks of files kept in memory. */
+  /** Size of the block cache, in bytes. */
   readonly cacheSizeBytes: number;
-  /** Writes gathered in memory before they become a file; there may be two or three of these at a time. */
+  /** Size of a write buffer (memtable), in bytes. Two or three write buffers may exist at a time. */
   readonly writeBufferSizeBytes: number;
   /** Trades read speed for memory: the database has no block cache, and iterators do not read large values ahead. */
   readonly isMemoryLow?: boolean;

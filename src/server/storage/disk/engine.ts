@@ -28,33 +28,42 @@ import { CHANGE_BYTES_MAX, noTotals, RecordStore, type Seal, type StoreTotals } 
 import { undoBehind } from "./undo.ts";
 
 /**
- * Files are rewritten when compactions have removed this share of the records since the last time: all that is left is
- * written again each time, and automatic compaction removes a little five times a period.
+ * The database files are rewritten once compactions have removed this many records, as a fraction of those
+ * that remain. A rewrite copies all remaining data, so it must not follow each of the small removals that
+ * automatic compaction makes.
  */
 const REWRITE_SHARE = 0.3;
-/** A rewrite that somebody asks for is done when they have grown by this share since the last one, or anything was removed. */
+/**
+ * defragment() rewrites the files only if records were removed, or the files grew by this fraction, since the
+ * last rewrite.
+ */
 const GROWTH_SHARE = 0.1;
-/** A replacement brings what it has gathered to the database in pieces of this size. */
-const REPLACEMENT_PIECE_RECORDS = 8_192;
+/** Number of records of an incoming snapshot that are buffered before they are written to the database. */
+const REPLACEMENT_BATCH_RECORDS = 8_192;
 const FIRST_GENERATION = 1;
 
-/** What is kept beside the records, in the same writes: the caller's own, by name. */
+/**
+ * A change to the side data: named entries that the state machine stores in the same atomic writes as the
+ * records.
+ */
 export interface SideChange {
   readonly name: Uint8Array;
-  /** Undefined: removed. */
+  /** The new value, or undefined to delete the entry. */
   readonly value: Uint8Array | undefined;
 }
 
-/** What goes with everything appended so far. */
+/**
+ * The state machine's own state that corresponds to all records appended so far. Both are written atomically.
+ */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
-  /** Since the last seal. */
+  /** Changes to the side data since the previous checkpoint. */
   readonly changes: readonly SideChange[];
 }
 
-/** What a database held when it was opened. */
+/** The state machine's data that the database contained when it was opened. */
 export interface RecoveredEngine {
-  /** Of the last seal that became durable; undefined in a new database. */
+  /** Metadata of the last durable checkpoint, or undefined for a new database. */
   readonly meta: Buffer | undefined;
   readonly side: readonly { readonly name: Buffer; readonly value: Buffer }[];
   readonly attachments: readonly { readonly lease: bigint; readonly key: ByteString }[];
@@ -62,41 +71,47 @@ export interface RecoveredEngine {
 
 export interface DiskEngineOptions {
   readonly database: DiskDatabase;
-  /** Newest records kept in memory; the database has a cache of its own. */
+  /** Size of the cache of keys' newest records, in bytes. The database has a separate block cache. */
   readonly cacheSizeBytes: number;
-  /** RecordStoreOptions.readBytesMax: no bound when left out. */
+  /** See RecordStoreOptions.readBytesMax. Default: unlimited. */
   readonly readBytesMax?: number;
-  /** RecordStoreOptions.partBytesMax: 4 MiB when left out. */
+  /** See RecordStoreOptions.partBytesMax. Default: 4 MiB. */
   readonly partBytesMax?: number;
   readonly yieldControl: () => Promise<void>;
-  /** A write failed, or what was read is damaged. Called once. */
+  /** Called once if a write fails or a read finds corrupt data. */
   readonly onFailure: (error: Error) => void;
   /** Called if the disk is too full to rewrite the files after a compaction. The next compaction tries again. */
   readonly onRewriteSkipped?: ((error: Error) => void) | undefined;
 }
 
 /**
- * The engine whose content is on disk, in memory only what is in use. Durability is not its business: the log is, and
- * what the database holds is some state of the past, whole, with the log index it belongs to in its seal.
+ * The storage engine that keeps records on disk and only the working set in memory (see DESIGN.md in this
+ * folder).
+ *
+ * The write-ahead log provides durability, not this engine. The database always holds a consistent but
+ * possibly older state, and its checkpoint names the log index from which to replay.
  */
 export class DiskEngine implements Engine {
   readonly keysPerSlice = keysPerSliceMax;
   readonly loader: EngineLoader;
   readonly recovered: RecoveredEngine;
   readonly #options: DiskEngineOptions;
-  #content: RecordStore;
-  /** As it was last written, or found. */
+  #store: RecordStore;
+  /** Metadata of the latest checkpoint, or the metadata found at startup. */
   #meta: Uint8Array;
-  #describe: (() => EngineCheckpoint) | undefined;
+  #checkpointSource: (() => EngineCheckpoint) | undefined;
   #removedSinceRewrite = 0;
-  /** What the files took after the last rewrite. */
+  /** Size of the database files after the last rewrite. */
   #rewrittenBytes = 0;
   #rewriting: Promise<void> | undefined;
-  /** Nothing is under way in the contents that were replaced; nor is one being cleared. */
+  /** Resolves when all reads and writes on replaced generations have finished. */
   #retired: Promise<unknown> = Promise.resolve();
+  /** Resolves when the replaced generations have been deleted from the database. */
   #clearing: Promise<void> = Promise.resolve();
   #hasFailed = false;
-  /** A compaction that was under way may go on for a step, and must begin nothing. */
+  /**
+   * Set by close(). A running compaction may still finish a batch, but must not start a rewrite of the files.
+   */
   #isClosing = false;
 
   private constructor(
@@ -108,23 +123,26 @@ export class DiskEngine implements Engine {
     const meta = root === undefined ? undefined : Buffer.from(root.side, "base64");
     this.recovered = { meta, ...found };
     this.#meta = meta ?? new Uint8Array(0);
-    this.#content = this.#contentOf(root?.generation ?? FIRST_GENERATION, root ?? noTotals);
+    this.#store = this.#createStore(root?.generation ?? FIRST_GENERATION, root ?? noTotals);
     this.loader = {
-      load: (wants) => this.#content.load(wants),
-      view: (wants, isForAnswer, bytesMax) => this.#content.view(wants, isForAnswer, bytesMax),
-      viewKeys: (wants) => this.#content.viewKeys(wants),
-      beginIncrementalWrite: () => this.#content.beginChange(),
+      load: (readSet) => this.#store.load(readSet),
+      view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
+      viewKeys: (readSet) => this.#store.viewKeys(readSet),
+      beginIncrementalWrite: () => this.#store.beginIncrementalWrite(),
       responseBytesMax: options.readBytesMax ?? Number.POSITIVE_INFINITY,
     };
   }
 
-  /** Throws StorageFailure when the database is damaged or of a newer format. */
+  /**
+   * Opens the engine and cleans up after a crash. Throws StorageFailure if the database is corrupt or has a
+   * newer format.
+   */
   static async open(options: DiskEngineOptions): Promise<DiskEngine> {
     const { database } = options;
     const [bytes] = await database.getMany([rootKey]);
     const root = bytes === undefined ? undefined : decodeRoot(bytes);
     const generation = root?.generation ?? FIRST_GENERATION;
-    // What a replacement that was not finished has left.
+    // Delete all other generations, which an interrupted snapshot restore may have left behind.
     await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
     await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
     const layout = new DiskLayout(generation);
@@ -140,101 +158,108 @@ export class DiskEngine implements Engine {
       side: side.map(({ key, value }) => ({ name: layout.nameOf(key), value })),
       attachments: attachments.map(({ key }) => layout.attachmentOf(key)),
     });
-    await engine.#content.open();
+    await engine.#store.open();
     return engine;
   }
 
   append(records: readonly VersionedRecord[]): void {
-    this.#content.append(records);
+    this.#store.append(records);
   }
 
   latest(key: ByteString): VersionedRecord | undefined {
-    return this.#content.latest(key);
+    return this.#store.latest(key);
   }
 
   at(key: ByteString, revision: number): VersionedRecord | undefined {
-    return this.#content.at(key, revision);
+    return this.#store.at(key, revision);
   }
 
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
-    return this.#content.newest(key, revision);
+    return this.#store.newest(key, revision);
   }
 
   range(interval: KeyInterval, revision: number, limit: number): RangeRead {
-    return this.#content.range(interval, revision, limit);
+    return this.#store.range(interval, revision, limit);
   }
 
   page(interval: KeyInterval): KeyPage {
-    return this.#content.page(interval);
+    return this.#store.page(interval);
   }
 
   count(interval: KeyInterval, revision: number): number {
-    return this.#content.count(interval, revision);
+    return this.#store.count(interval, revision);
   }
 
-  countVisitedKeys({ start, end }: KeyInterval, _isPast: boolean): number {
-    return end === EMPTY ? 1 : this.#content.counts.count(start, end).count;
+  countVisitedKeys({ start, end }: KeyInterval, _isHistorical: boolean): number {
+    return end === EMPTY ? 1 : this.#store.counts.count(start, end).count;
   }
 
   records(fromRevision: number, toRevision: number): RecordCursor {
-    return this.#content.records(fromRevision, toRevision);
+    return this.#store.records(fromRevision, toRevision);
   }
 
   async compactStep(revision: number, recordsMax: number): Promise<boolean> {
-    const content = this.#content;
-    const before = content.totals.records;
-    const isFinished = await content.compactStep(revision, recordsMax);
-    this.#removedSinceRewrite += Math.max(0, before - content.totals.records);
-    if (isFinished && this.#removedSinceRewrite > REWRITE_SHARE * content.totals.records) this.#rewriteSoon();
+    const store = this.#store;
+    const before = store.totals.records;
+    const isFinished = await store.compactStep(revision, recordsMax);
+    this.#removedSinceRewrite += Math.max(0, before - store.totals.records);
+    if (isFinished && this.#removedSinceRewrite > REWRITE_SHARE * store.totals.records) this.#rewriteSoon();
     return isFinished;
   }
 
   stats(): EngineStats {
-    const { records, sizeBytes, sizeInUseBytes } = this.#content.totals;
-    return { liveKeys: this.#content.counts.total, records, sizeBytes, sizeInUseBytes };
+    const { records, sizeBytes, sizeInUseBytes } = this.#store.totals;
+    return { liveKeys: this.#store.counts.total, records, sizeBytes, sizeInUseBytes };
   }
 
-  /** Each call asks the database anew, in the background: not for the path of a write. */
+  /**
+   * Returns the size of the database files. Each call starts a new measurement in the background, so do not
+   * call this on the write path.
+   */
   storedBytes(): number {
     return this.#options.database.sizeBytes();
   }
 
   /**
-   * From now on `describe` is asked, between two commands, what goes with everything appended so far; all of it gets
-   * into one write.
+   * Registers the function that supplies checkpoints. It is called between two commands, and its result is
+   * written atomically with all records appended up to then.
    */
-  setCheckpointSource(describe: () => EngineCheckpoint): void {
-    this.#describe = describe;
+  setCheckpointSource(source: () => EngineCheckpoint): void {
+    this.#checkpointSource = source;
   }
 
-  /** What was appended goes to the database soon, in the background. */
+  /** Starts writing the appended records to the database in the background. */
   flushSoon(): void {
-    this.#content.flushSoon();
+    this.#store.flushSoon();
   }
 
-  /** Everything appended so far is durable when it resolves. */
+  /** Resolves once everything appended so far is durable. */
   sync(): Promise<void> {
-    return this.#content.flush(true);
+    return this.#store.flush(true);
   }
 
   /**
-   * Rewrites the files, so that what was removed gives its space back; not when next to nothing would come of it.
-   * Reads and writes continue meanwhile. Rejects with code ENOSPC if the disk is too full, and the engine stays usable.
+   * Rewrites the database files to reclaim the space of removed records, unless there is almost nothing to
+   * gain. Reads and writes continue meanwhile. Rejects with code ENOSPC if the disk is too full, and the
+   * engine stays usable.
    */
   async defragment(): Promise<void> {
-    await this.#content.flush(false);
+    await this.#store.flush(false);
     await this.#rewriting;
     const { database } = this.#options;
     const isGrown = database.sizeBytes() > (1 + GROWTH_SHARE) * this.#rewrittenBytes;
     if (isGrown || this.#removedSinceRewrite > 0) await this.#rewrite();
   }
 
-  /** Closes the database; writes before what waits, unless a command has ended halfway (`isWhole` false). */
-  async close(isWhole = true): Promise<void> {
+  /**
+   * Writes the pending records and closes the database. Pass `isConsistent` false if a command was only
+   * partly applied; the pending records are then dropped.
+   */
+  async isConsistent(isConsistent = true): Promise<void> {
     this.#isClosing = true;
     try {
-      if (isWhole && !this.#hasFailed) await this.#content.flush(true);
-      await this.#content.close();
+      if (isConsistent && !this.#hasFailed) await this.#store.flush(true);
+      await this.#store.close();
       await this.#retired;
       await this.#clearing;
       await this.#rewriting?.catch(() => undefined);
@@ -245,11 +270,11 @@ export class DiskEngine implements Engine {
 
   beginReplacement(): EngineReplacement {
     const { database } = this.#options;
-    const generation = this.#content.layout.generation + 1;
-    const next = this.#contentOf(generation, noTotals);
+    const generation = this.#store.layout.generation + 1;
+    const next = this.#createStore(generation, noTotals);
     let cleared: Promise<void> | undefined;
     let unwritten = 0;
-    let isOver = false;
+    let isCommitted = false;
     return {
       append: async (records) => {
         cleared ??= clearAll(database, generationStart(generation), generationStart(generation + 1));
@@ -260,34 +285,34 @@ export class DiskEngine implements Engine {
           rest = rest.slice(count);
         }
         unwritten += records.length;
-        if (unwritten < REPLACEMENT_PIECE_RECORDS) return;
+        if (unwritten < REPLACEMENT_BATCH_RECORDS) return;
         unwritten = 0;
         await next.flush(false);
       },
       prepare: () => next.flush(false),
       commit: () => {
-        if (isOver) throw new Error("a replacement is committed once");
-        isOver = true;
-        this.#retired = Promise.all([this.#retired, this.#content.retire()]);
-        this.#content = next;
+        if (isCommitted) throw new Error("the replacement is already committed");
+        isCommitted = true;
+        this.#retired = Promise.all([this.#retired, this.#store.retire()]);
+        this.#store = next;
         void next.named.then(() => this.#clearBefore(generation));
       },
     };
   }
 
-  /** What came before that generation, once nobody reads it any more. */
+  /** Deletes all generations before `generation` once their last reads have finished. */
   #clearBefore(generation: number): void {
     this.#clearing = this.#retired
       .then(() => clearAll(this.#options.database, generationStart(0), generationStart(generation)))
       .catch((error: unknown) => this.#fail(error as Error));
   }
 
-  #contentOf(generation: number, totals: StoreTotals): RecordStore {
+  #createStore(generation: number, totals: StoreTotals): RecordStore {
     const { database, cacheSizeBytes, yieldControl } = this.#options;
     const { partBytesMax = CHANGE_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     const layout = new DiskLayout(generation);
-    const isInUse = (): boolean => this.#content === undefined || this.#content.layout === layout;
-    const sealOf = (operations: readonly DiskOperation[]): Seal => {
+    const isInUse = (): boolean => this.#store === undefined || this.#store.layout === layout;
+    const checkpointOf = (operations: readonly DiskOperation[]): Seal => {
       const side = Buffer.from(this.#meta).toString("base64");
       const isWritten = isInUse();
       return {
@@ -307,12 +332,12 @@ export class DiskEngine implements Engine {
       readBytesMax,
       yieldControl,
       seal: () => {
-        if (!isInUse() || this.#describe === undefined) return sealOf([]);
-        const { meta, changes } = this.#describe();
+        if (!isInUse() || this.#checkpointSource === undefined) return checkpointOf([]);
+        const { meta, changes } = this.#checkpointSource();
         this.#meta = meta;
-        return sealOf(changes.map(({ name, value }) => ({ key: layout.side(name), value })));
+        return checkpointOf(changes.map(({ name, value }) => ({ key: layout.side(name), value })));
       },
-      storedSeal: sealOf([]),
+      storedSeal: checkpointOf([]),
       onFailure: (error) => this.#fail(error),
     });
   }
@@ -325,7 +350,7 @@ export class DiskEngine implements Engine {
     });
   }
 
-  /** One at a time: who asks while one is under way gets that. */
+  /** Starts a rewrite of the database files, or joins the rewrite that is in progress. */
   #rewrite(): Promise<void> {
     this.#rewriting ??= this.#rewriteAll().finally(() => {
       this.#rewriting = undefined;
@@ -335,7 +360,7 @@ export class DiskEngine implements Engine {
 
   async #rewriteAll(): Promise<void> {
     const { database } = this.#options;
-    const { generation } = this.#content.layout;
+    const { generation } = this.#store.layout;
     const removed = this.#removedSinceRewrite;
     await database.compact(generationStart(generation), generationStart(generation + 1));
     this.#removedSinceRewrite -= removed;
@@ -363,7 +388,9 @@ async function readSpace(database: DiskDatabase, layout: DiskLayout, name: Space
   }
 }
 
-/** Looks first: most of the time there is nothing. */
+/**
+ * Deletes the keys in [start, end). Checks first whether there are any, because the range is usually empty.
+ */
 async function clearAll(database: DiskDatabase, start: Buffer, end: Buffer): Promise<void> {
   if (start.compare(end) >= 0) return;
   const iterator = database.iterate({ start, end, isKeysOnly: true });

@@ -8,27 +8,36 @@ import { isBefore } from "./scan.ts";
 
 const PAGE_BYTES = 1_048_576;
 
-/** The content that a cursor reads, which goes on meanwhile. */
+/** What a HistoryCursor needs from the record store. The store keeps changing while the cursor is open. */
 export interface History {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  /** The oldest first. */
+  /** Returns the layers that are not yet in the database, oldest first. */
   layers(): readonly DiskLayer[];
-  /** The last record in the database. */
+  /** Returns the position of the last record in the database. */
   written(): RecordPosition;
-  /** Content that was replaced ends; content that was closed was not read to its end. Undefined: it is in use. */
+  /**
+   * Returns why the store is no longer in use, or undefined if it still is. The cursor ends normally if the
+   * store was replaced, and fails if it was closed.
+   */
   end(): "replaced" | "closed" | undefined;
-  /** Nothing that `work` can see is removed before it is done. */
+  /** Runs `work` as a tracked read, which the store waits for before it is closed or deleted. */
   whileReading<T>(work: () => Promise<T>): Promise<T>;
 }
 
-/** Records in the order in which they were appended, from the database and then from the layers. */
+/**
+ * Reads the disk engine's records in revision order, first from the database and then from the in-memory
+ * layers.
+ */
 export class HistoryCursor implements RecordCursor {
   readonly #history: History;
   readonly #toRevision: number;
-  /** The place of the last record given; reading goes on behind it. */
+  /** Position of the last record returned. Reading continues after it. */
   #after: RecordPosition;
-  /** `upTo`: where the database was when the iterator was opened. */
+  /**
+   * The open database iterator. `upTo` is the position of the last record in the database when the iterator
+   * was created.
+   */
   #open: { readonly iterator: DiskIterator; readonly upTo: RecordPosition } | undefined;
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -41,7 +50,7 @@ export class HistoryCursor implements RecordCursor {
   next(countMax: number): MaybePromise<readonly VersionedRecord[]> {
     if (this.#after.modRevision > this.#toRevision) return [];
     const end = this.#history.end();
-    // Whoever reads here expects promises: what is thrown at once nobody would catch.
+    // Reject instead of throwing, because callers handle errors only on the promise.
     if (end !== undefined) return end === "closed" ? Promise.reject(new RequestError("stopped")) : [];
     if (this.#open === undefined && !isBefore(this.#after, this.#history.written()))
       return this.#fromLayers(countMax);
@@ -51,25 +60,25 @@ export class HistoryCursor implements RecordCursor {
   }
 
   close(): void {
-    // A page that is still being read has the iterator until it is there.
+    // Wait for a read in flight, which still uses the iterator.
     void this.#reading.then(() => this.#closeIterator()).catch(() => undefined);
   }
 
   #fromLayers(countMax: number): VersionedRecord[] {
     const found: VersionedRecord[] = [];
     for (const { records } of this.#history.layers()) {
-      for (let i = firstBehind(records, this.#after); i < records.length && found.length < countMax; i++) {
+      for (let i = firstAfter(records, this.#after); i < records.length && found.length < countMax; i++) {
         const record = records[i] as VersionedRecord;
         if (record.modRevision <= this.#toRevision) found.push(record);
       }
     }
-    this.#goBehind(found.at(-1));
+    this.#advanceTo(found.at(-1));
     return found;
   }
 
   async #fromDatabase(countMax: number): Promise<readonly VersionedRecord[]> {
     const { layout } = this.#history;
-    // What is in a layer when something is awaited may be in the database alone afterwards.
+    // Check again after every await, because records may have moved from a layer to the database meanwhile.
     while (this.#history.end() === undefined && (this.#isInDatabase || this.#open !== undefined)) {
       if (!this.#isInDatabase) {
         await this.#closeIterator();
@@ -78,18 +87,18 @@ export class HistoryCursor implements RecordCursor {
       this.#open ??= { iterator: this.#iterate(), upTo: this.#history.written() };
       const { iterator, upTo } = this.#open;
       const page = await iterator.next(countMax, PAGE_BYTES);
-      const found = page.map(({ key, value }) => decodeRecord(layout.placeOfRecord(key), value));
+      const found = page.map(({ key, value }) => decodeRecord(layout.positionOfRecord(key), value));
       if (found.length > 0) {
-        this.#goBehind(found.at(-1));
+        this.#advanceTo(found.at(-1));
         return found;
       }
-      // Between here and where the database was when the iterator was opened, there is nothing.
+      // The iterator is exhausted, so there are no more records up to `upTo`.
       if (isBefore(this.#after, upTo)) this.#after = upTo;
       await this.#closeIterator();
     }
     if (this.#history.end() === undefined) return this.#fromLayers(countMax);
     await this.#closeIterator();
-    return this.#noMore();
+    return this.#endOfHistory();
   }
 
   get #isInDatabase(): boolean {
@@ -104,7 +113,7 @@ export class HistoryCursor implements RecordCursor {
     return database.iterate({ start, end });
   }
 
-  #goBehind(last: VersionedRecord | undefined): void {
+  #advanceTo(last: VersionedRecord | undefined): void {
     if (last !== undefined) this.#after = { modRevision: last.modRevision, sub: last.sub };
   }
 
@@ -114,19 +123,19 @@ export class HistoryCursor implements RecordCursor {
     await closing?.close();
   }
 
-  #noMore(): readonly VersionedRecord[] {
+  #endOfHistory(): readonly VersionedRecord[] {
     if (this.#history.end() === "closed") throw new RequestError("stopped");
     return [];
   }
 }
 
-/** The index of the first record behind `place`, in ascending records. */
-function firstBehind(records: readonly VersionedRecord[], place: RecordPosition): number {
+/** Returns the index of the first record after `position`. `records` must be in ascending order. */
+function firstAfter(records: readonly VersionedRecord[], position: RecordPosition): number {
   let low = 0;
   let high = records.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (isBefore(place, records[middle] as VersionedRecord)) high = middle;
+    if (isBefore(position, records[middle] as VersionedRecord)) high = middle;
     else low = middle + 1;
   }
   return low;

@@ -1,4 +1,4 @@
-/** The engine that keeps keys in RocksDB. */
+/** The disk engine, which stores records in RocksDB (`--storage rocksdb`). */
 export type {
   DiskDatabase,
   DiskDatabaseOptions,

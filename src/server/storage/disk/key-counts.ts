@@ -1,42 +1,43 @@
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 
-/** A bucket that holds more keys than this is to be split into ones of half as many. */
+/** A bucket with more keys than this is split into buckets of half this size. */
 const BUCKET_KEYS_MAX = 512;
-/** Two buckets beside each other that hold no more together become one. */
+/** Two adjacent buckets are merged if together they hold at most this many keys. */
 const MERGED_KEYS_MAX = BUCKET_KEYS_MAX / 2;
-/** In one turn: each moves all buckets behind it. */
-const MERGES_PER_TURN_MAX = 64;
+/** Maximum number of merges per takeChanges() call. Each merge shifts all later buckets in the array. */
+const MERGES_PER_CALL_MAX = 64;
 
 interface Bucket {
   readonly start: ByteString;
   count: number;
-  /** What happened while its keys are read for a split. */
-  since: { readonly key: ByteString; readonly change: number }[] | undefined;
+  /** The changes made to the bucket since a split began. Undefined if no split is in progress. */
+  changesDuringSplit: { readonly key: ByteString; readonly change: number }[] | undefined;
 }
 
-/** A part of the key space, [start, end), end "" = open, whose keys have to be counted one by one. */
+/** A key range [start, end) whose keys must be counted by scanning. An empty `end` means no upper bound. */
 export interface Uncounted {
   readonly start: ByteString;
   readonly end: ByteString;
 }
 
 /**
- * How many keys are alive in any interval, without visiting them: the key space in buckets of some hundreds of keys
- * with a count each. Counting an interval leaves at most the two buckets at its ends to be looked into.
+ * Counts the live keys in a range without scanning all of them. The key space is divided into buckets of a
+ * few hundred keys, each with an exact count, so only the two buckets at the ends of a range have to be
+ * scanned.
  */
 export class KeyCounts {
-  /** Ascending by start; the first starts at "". */
-  #buckets: Bucket[] = [{ start: EMPTY, count: 0, since: undefined }];
-  /** Not as they were last taken by takeChanges(). */
+  /** Buckets in ascending order of `start`. The first one starts at the empty key. */
+  #buckets: Bucket[] = [{ start: EMPTY, count: 0, changesDuringSplit: undefined }];
+  /** Buckets that have changed since the last takeChanges() call. */
   readonly #changed = new Set<Bucket>();
-  /** To be split, if they are still too full then. */
+  /** Buckets that exceeded the maximum size and are candidates for a split. */
   readonly #full = new Set<Bucket>();
-  /** Keys of theirs have died: to be merged, where a neighbour has room. */
+  /** Buckets with few keys, which are candidates for a merge with a neighbour. */
   readonly #sparse = new Set<Bucket>();
   #total = 0;
 
-  /** All keys. */
+  /** Total number of live keys. */
   get total(): number {
     return this.#total;
   }
@@ -44,7 +45,7 @@ export class KeyCounts {
   load(buckets: readonly { readonly start: ByteString; readonly count: number }[]): void {
     this.#buckets = buckets.map(({ start, count }) => ({ start, count, since: undefined }));
     if (this.#buckets[0]?.start !== EMPTY) {
-      const first: Bucket = { start: EMPTY, count: 0, since: undefined };
+      const first: Bucket = { start: EMPTY, count: 0, changesDuringSplit: undefined };
       this.#buckets.unshift(first);
       this.#changed.add(first);
     }
@@ -55,17 +56,20 @@ export class KeyCounts {
     this.#total = this.#buckets.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** A key has come alive (1) or died (-1). */
+  /** Records that `key` was created (1) or deleted (-1). */
   change(key: ByteString, change: 1 | -1): void {
     const bucket = this.#buckets[this.#indexOf(key)] as Bucket;
     this.#count(bucket, change);
     if (change < 0 && bucket.count <= MERGED_KEYS_MAX) this.#sparse.add(bucket);
-    bucket.since?.push({ key, change });
+    bucket.changesDuringSplit?.push({ key, change });
     this.#total += change;
-    assert(bucket.count >= 0, "a key dies once");
+    assert(bucket.count >= 0, "the key count of a bucket became negative");
   }
 
-  /** The keys of whole buckets inside [start, end), and the parts that are left to count. */
+  /**
+   * Returns the number of keys in the buckets that lie entirely within [start, end), and the remaining ranges
+   * to scan.
+   */
   count(start: ByteString, end: ByteString): { readonly count: number; readonly rest: readonly Uncounted[] } {
     const from = start === OPEN_END ? EMPTY : start;
     const first = this.#indexOf(from);
@@ -86,8 +90,9 @@ export class KeyCounts {
   }
 
   /**
-   * Counts that have changed since the last call, undefined of buckets that are no more: to be written together, as a merged
-   * bucket would count their keys a second time.
+   * Merges sparse buckets and returns the counts that have changed since the last call. `count` is undefined
+   * for a bucket that no longer exists. The changes must be written atomically, or the keys of merged buckets
+   * would be counted twice.
    */
   takeChanges(): { readonly start: ByteString; readonly count: number | undefined }[] {
     const merged = this.#mergeSparse().map((start) => ({ start, count: undefined }));
@@ -96,80 +101,95 @@ export class KeyCounts {
     return [...merged, ...changes];
   }
 
-  /** Without it there would be a bucket for every few hundred keys that ever were. Answers the starts of those that are gone. */
+  /**
+   * Merges sparse buckets, so that deleted keys do not leave empty buckets behind. Returns the start keys of
+   * the removed buckets.
+   */
   #mergeSparse(): ByteString[] {
-    const gone: ByteString[] = [];
+    const removed: ByteString[] = [];
     for (const bucket of this.#sparse) {
-      if (gone.length === MERGES_PER_TURN_MAX) break;
+      if (removed.length === MERGES_PER_CALL_MAX) break;
       this.#sparse.delete(bucket);
       const index = this.#indexOf(bucket.start);
-      // It may have been split or merged.
+      // The bucket may have been split or merged since it was added to the set.
       if (this.#buckets[index] !== bucket) continue;
       const start = this.#mergeWithNext(index - 1) ?? this.#mergeWithNext(index);
-      if (start !== undefined) gone.push(start);
+      if (start !== undefined) removed.push(start);
     }
-    return gone;
+    return removed;
   }
 
-  /** The start of the next bucket when it has become a part of the one at `index`. */
+  /**
+   * Merges the next bucket into the bucket at `index` if possible, and returns the start key of the removed
+   * bucket.
+   */
   #mergeWithNext(index: number): ByteString | undefined {
     const [bucket, next] = [this.#buckets[index], this.#buckets[index + 1]];
     if (bucket === undefined || next === undefined || bucket.count + next.count > MERGED_KEYS_MAX)
       return undefined;
-    // Being split: who does that finds the bucket by its start.
-    if (bucket.since !== undefined || next.since !== undefined) return undefined;
+    // Do not merge a bucket that is being split, because endSplit() looks it up by its start key.
+    if (bucket.changesDuringSplit !== undefined || next.changesDuringSplit !== undefined) return undefined;
     this.#buckets.splice(index + 1, 1);
     this.#changed.delete(next);
     this.#count(bucket, next.count);
-    // There may be room for more.
+    // The merged bucket may be small enough for another merge.
     this.#sparse.add(bucket);
     return next.start;
   }
 
-  /** A bucket to split, marked so that endSplit() can follow what happens meanwhile; undefined when none is too full. */
+  /**
+   * Returns the range of a bucket that needs splitting, or undefined if there is none. Changes to the bucket
+   * are tracked until endSplit().
+   */
   beginSplit(): Uncounted | undefined {
     for (const bucket of this.#full) {
       this.#full.delete(bucket);
       if (bucket.count <= BUCKET_KEYS_MAX) continue;
-      bucket.since = [];
+      bucket.changesDuringSplit = [];
       return { start: bucket.start, end: this.#startAt(this.#indexOf(bucket.start) + 1) };
     }
     return undefined;
   }
 
-  /** `keys`: those that were alive in the bucket at beginSplit(), ascending. */
+  /**
+   * Completes a split. `keys` are the keys that were live in the bucket at beginSplit(), in ascending order.
+   */
   endSplit({ start }: Uncounted, keys: readonly ByteString[]): void {
     const index = this.#indexOf(start);
     const bucket = this.#buckets[index] as Bucket;
-    assert(bucket.start === start && bucket.since !== undefined, "a split ends where it began");
+    assert(
+      bucket.start === start && bucket.changesDuringSplit !== undefined,
+      "endSplit() has no matching beginSplit()",
+    );
     const parts: Bucket[] = [];
     const step = BUCKET_KEYS_MAX / 2;
     for (let i = 0; i < keys.length; i += step) {
       const begin = i === 0 ? start : (keys[i] as ByteString);
       const count = Math.min(step, keys.length - i);
-      parts.push({ start: begin, count, since: undefined });
+      parts.push({ start: begin, count, changesDuringSplit: undefined });
     }
-    const { since, count } = bucket;
-    if (parts.length === 0) parts.push({ start, count: 0, since: undefined });
+    const { changesDuringSplit, count } = bucket;
+    if (parts.length === 0) parts.push({ start, count: 0, changesDuringSplit: undefined });
     this.#buckets.splice(index, 1, ...parts);
     this.#changed.delete(bucket);
     for (const part of parts) this.#count(part, 0);
-    for (const { key, change } of since) this.#count(this.#buckets[this.#indexOf(key)] as Bucket, change);
+    for (const { key, change } of changesDuringSplit)
+      this.#count(this.#buckets[this.#indexOf(key)] as Bucket, change);
     const counted = parts.reduce((sum, part) => sum + part.count, 0);
-    assert(counted === count, `the bucket held ${count} keys and ${counted} were found`);
+    assert(counted === count, `the bucket's count is ${count}, but the split found ${counted} keys`);
   }
 
   #count(bucket: Bucket, change: number): void {
     bucket.count += change;
     this.#changed.add(bucket);
-    if (bucket.count > BUCKET_KEYS_MAX && bucket.since === undefined) this.#full.add(bucket);
+    if (bucket.count > BUCKET_KEYS_MAX && bucket.changesDuringSplit === undefined) this.#full.add(bucket);
   }
 
   #startAt(index: number): ByteString {
     return this.#buckets[index]?.start ?? EMPTY;
   }
 
-  /** The bucket that holds `key`. */
+  /** Returns the index of the bucket that contains `key`. */
   #indexOf(key: ByteString): number {
     let low = 0;
     let high = this.#buckets.length;

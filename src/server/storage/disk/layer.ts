@@ -7,39 +7,45 @@ import {
   type DiskLayout,
   encodeGarbage,
   encodeNewest,
-  encodePast,
+  encodeOldVersion,
   encodeRecord,
   garbageKind,
 } from "./layout.ts";
 
-/** What one key has become since its layer began. */
+/** The changes to one key within a layer. */
 interface LayerKey {
-  /** Its newest record before, when that was alive. */
+  /** The key's newest record before this layer, or undefined if the key did not exist then. */
   readonly base: VersionedRecord | undefined;
-  /** At least one, oldest first. */
+  /** The key's records in this layer, oldest first. Never empty. */
   readonly history: VersionedRecord[];
 }
 
-/** What the layers know of a key at a revision; `record` undefined: it was not alive. */
-export type LayerAnswer = { readonly record: VersionedRecord | undefined } | undefined;
+/**
+ * Result of looking up a key in a layer. Undefined if the layer has no information; `record` is undefined if
+ * the key is known not to have existed.
+ */
+export type LayerLookup = { readonly record: VersionedRecord | undefined } | undefined;
 
-/** The same with the key. */
-export interface LayerKeyAnswer {
+/** A key and its record at some revision. `record` is undefined if the key did not exist. */
+export interface LayerEntry {
   readonly key: ByteString;
   readonly record: VersionedRecord | undefined;
 }
 
-/** Records that are not in the database yet, and will get there together. */
+/**
+ * An in-memory batch of appended records that will be written to the database together. Until then, reads
+ * consult the layer before the database.
+ */
 export class DiskLayer {
-  /** The newest revision when the layer began. */
+  /** The newest revision at the time the layer was created. */
   readonly baseRevision: number;
   readonly #records: VersionedRecord[] = [];
-  /** In step with the records: the one that each made the second newest of its key, if that was alive. */
+  /** For each entry of #records, the live record of the same key that it superseded, if any. */
   readonly #superseded: (VersionedRecord | undefined)[] = [];
-  /** Removals that were overtaken within their own revision. */
-  readonly #shortRemovals = new Map<VersionedRecord, VersionedRecord>();
+  /** Maps a tombstone to the put that superseded it within the same revision. */
+  readonly #supersededTombstones = new Map<VersionedRecord, VersionedRecord>();
   readonly #keys = new SortedMap<LayerKey>();
-  /** Of all that it holds in memory. */
+  /** Approximate memory use of the layer, including the superseded records that it references. */
   sizeBytes = 0;
 
   constructor(baseRevision: number) {
@@ -50,7 +56,7 @@ export class DiskLayer {
     return this.#records;
   }
 
-  /** `previous`: the newest record of the key until now, when it is alive. */
+  /** Adds a record. `previous` is the key's newest record so far, or undefined if the key does not exist. */
   append(record: VersionedRecord, previous: VersionedRecord | undefined): void {
     const { key } = record;
     this.#records.push(record);
@@ -63,38 +69,41 @@ export class DiskLayer {
     }
     const newest = known.history.at(-1) as VersionedRecord;
     if (newest.tombstone && newest.modRevision === record.modRevision)
-      this.#shortRemovals.set(newest, record);
+      this.#supersededTombstones.set(newest, record);
     known.history.push(record);
   }
 
-  /** The newest record of `key` up to `revision`, if this layer can tell. */
-  newest(key: ByteString, revision: number): LayerAnswer {
+  /** Returns the newest record of `key` at or before `revision`, if this layer knows it. */
+  newest(key: ByteString, revision: number): LayerLookup {
     const known = this.#keys.get(key);
-    return known === undefined ? undefined : this.#answer(known, revision);
+    return known === undefined ? undefined : this.#lookup(known, revision);
   }
 
-  /** The keys of the interval that the layer can tell about, in byte order. To be read before anything is appended. */
-  *answers(interval: KeyInterval, revision: number): Generator<LayerKeyAnswer, undefined> {
+  /**
+   * Yields the keys in `interval` whose state at `revision` this layer knows, in key order. Consume the
+   * result before the next append.
+   */
+  *entries(interval: KeyInterval, revision: number): Generator<LayerEntry, undefined> {
     const cursor = this.#keys.seek(interval.start);
     for (; !cursor.isDone && isBeforeEnd(cursor.key, interval.end); cursor.advance()) {
-      const answer = this.#answer(cursor.value, revision);
-      if (answer !== undefined) yield { key: cursor.key, record: answer.record };
+      const found = this.#lookup(cursor.value, revision);
+      if (found !== undefined) yield { key: cursor.key, record: found.record };
     }
     return undefined;
   }
 
-  #answer({ base, history }: LayerKey, revision: number): LayerAnswer {
+  #lookup({ base, history }: LayerKey, revision: number): LayerLookup {
     for (let i = history.length - 1; i >= 0; i--) {
       const record = history[i] as VersionedRecord;
       if (record.modRevision <= revision) return { record };
     }
-    // The base is what was there before the layer; what was there before the base, only the database knows.
+    // The base is the key's state just before this layer. Only the database has older states.
     if (revision >= this.baseRevision || (base !== undefined && base.modRevision <= revision))
       return { record: base };
     return undefined;
   }
 
-  /** What puts the records from `from` on, `count` of them, into the database. */
+  /** Adds to `into` the database operations that store `count` records, starting at index `from`. */
   encodeRecords(layout: DiskLayout, from: number, count: number, into: DiskOperation[]): void {
     const end = Math.min(this.#records.length, from + count);
     for (let i = from; i < end; i++) this.#encodeRecord(layout, i, into);
@@ -105,19 +114,22 @@ export class DiskLayer {
     const previous = this.#superseded[index];
     into.push({ key: layout.record(record), value: encodeRecord(record) });
     if (previous !== undefined) {
-      into.push({ key: layout.past(previous.key, previous), value: encodePast(false) });
+      into.push({ key: layout.oldVersions(previous.key, previous), value: encodeOldVersion(false) });
       into.push({ key: layout.garbage(record, garbageKind.superseded), value: encodeGarbage(previous) });
     }
     if (!record.tombstone) return;
-    into.push({ key: layout.past(record.key, record), value: encodePast(true) });
-    const overtaker = this.#shortRemovals.get(record);
-    // A removal is needed for reads at its own revision, unless the same revision has put the key again.
-    const goesAt = overtaker ?? { modRevision: record.modRevision + 1, sub: record.sub };
-    const kind = overtaker === undefined ? garbageKind.removal : garbageKind.superseded;
-    into.push({ key: layout.garbage(goesAt, kind), value: encodeGarbage(record) });
+    into.push({ key: layout.oldVersions(record.key, record), value: encodeOldVersion(true) });
+    const successor = this.#supersededTombstones.get(record);
+    // A tombstone must survive a compaction at its own revision, unless the same revision put the key again.
+    const removableAt = successor ?? { modRevision: record.modRevision + 1, sub: record.sub };
+    const kind = successor === undefined ? garbageKind.removal : garbageKind.superseded;
+    into.push({ key: layout.garbage(removableAt, kind), value: encodeGarbage(record) });
   }
 
-  /** The newest state of each key; to be called once. */
+  /**
+   * Yields the database operations that store each key's newest record and lease attachment. Call this only
+   * once.
+   */
   *encodeKeys(layout: DiskLayout): Generator<DiskOperation> {
     const cursor = this.#keys.seek("" as ByteString);
     for (; !cursor.isDone; cursor.advance()) {

@@ -3,19 +3,21 @@ import { StorageFailure } from "../../../lib/errors.ts";
 import type { VersionedRecord } from "../engine.ts";
 
 /**
- * Where things stand in the database of the disk engine. A key begins with the generation of the content (4 bytes, so
- * that a snapshot can be laid beside what it will replace) and the letter of its space:
+ * The key spaces of the disk engine's database. This file defines the encoding of all keys and values.
  *
- *   N key                        the newest record of a live key, with its value
- *   R modRevision sub            every record, with its key and value
- *   P key modRevision sub        every record that is not a live key's newest: where reads of the past look
- *   G modRevision sub kind       what becomes removable when the compact revision reaches modRevision
- *   A lease key                  attachments of live keys
- *   C key                        how many live keys there are from this key up to that of the next such entry
- *   S ...                        what the state machine keeps beside the records
+ * Each key starts with a 4-byte generation number, so that an incoming snapshot can be stored alongside the
+ * data that it will replace. The letter of the key space follows:
  *
- * Numbers are big-endian; 8 bytes each but `sub`, which has 4. In P a zero byte of the key is 00 01 and its end 00 00,
- * so that no key is the beginning of another.
+ * - `N key`: the newest record of each live key, with its value
+ * - `R modRevision sub`: every record, with its key and value
+ * - `P key modRevision sub`: an index of superseded records and tombstones, for reads at past revisions
+ * - `G modRevision sub kind`: records that become removable when the compact revision reaches modRevision
+ * - `A lease key`: the lease attachments of live keys
+ * - `C key`: the number of live keys from this key up to the key of the next C entry
+ * - `S name`: the state machine's side data
+ *
+ * Numbers are big-endian and take 8 bytes, except `sub`, which takes 4. In P, a zero byte in the key is
+ * escaped as 00 01 and the key ends with 00 00, so that no encoded key is a prefix of another.
  */
 export const space = {
   newest: "N",
@@ -28,22 +30,29 @@ export const space = {
 } as const;
 export type Space = (typeof space)[keyof typeof space];
 
-/** The one key outside of all generations: the generation in use and what is true of it. */
+/**
+ * Key of the root entry (DiskRoot), which names the current generation. It is the only key outside all
+ * generations.
+ */
 export const rootKey = Buffer.from("\xff\xff\xff\xffroot", "latin1");
 
-/** Two reasons for a record to go: it was superseded, or it is a removal that nobody needs to see any more. */
+/**
+ * Why a record becomes removable: a newer record superseded it, or it is a tombstone older than the compact
+ * revision.
+ */
 export const garbageKind = { superseded: 0, removal: 1 } as const;
 
 const PREFIX_BYTES = 5;
-const PLACE_BYTES = 12;
+const POSITION_BYTES = 12;
 const TWO_32 = 0x1_0000_0000;
 
+/** The position of a record in the history: its revision and its index within that revision. */
 export interface RecordPosition {
   readonly modRevision: number;
   readonly sub: number;
 }
 
-/** All keys of one generation of content. */
+/** Builds and parses the database keys of one generation. */
 export class DiskLayout {
   readonly generation: number;
   readonly #prefix: string;
@@ -55,7 +64,7 @@ export class DiskLayout {
     this.#prefix = bytes.toString("latin1");
   }
 
-  /** The first key of a space, and the first behind it. */
+  /** Returns the inclusive lower bound of a key space. end() returns its exclusive upper bound. */
   start(name: Space): Buffer {
     return Buffer.from(this.#prefix + name, "latin1");
   }
@@ -73,42 +82,42 @@ export class DiskLayout {
   }
 
   record({ modRevision, sub }: RecordPosition): Buffer {
-    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + PLACE_BYTES);
+    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + POSITION_BYTES);
     bytes.write(this.#prefix + space.records, 0, "latin1");
-    writePlace(bytes, PREFIX_BYTES, modRevision, sub);
+    writePosition(bytes, PREFIX_BYTES, modRevision, sub);
     return bytes;
   }
 
-  placeOfRecord(bytes: Buffer): RecordPosition {
-    return readPlace(bytes, PREFIX_BYTES);
+  positionOfRecord(bytes: Buffer): RecordPosition {
+    return readPosition(bytes, PREFIX_BYTES);
   }
 
-  past(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
+  oldVersions(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
     const name = this.#prefix + space.past + escaped(key);
-    const bytes = Buffer.allocUnsafe(name.length + PLACE_BYTES);
+    const bytes = Buffer.allocUnsafe(name.length + POSITION_BYTES);
     bytes.write(name, 0, "latin1");
-    writePlace(bytes, name.length, modRevision, sub);
+    writePosition(bytes, name.length, modRevision, sub);
     return bytes;
   }
 
-  /** Where the past of `key` begins: with the key left out, that of all keys. */
-  pastStart(key: ByteString): Buffer {
+  /** Returns the lower bound of the P entries of `key`. */
+  oldVersionsStart(key: ByteString): Buffer {
     return Buffer.from(this.#prefix + space.past + escaped(key), "latin1");
   }
 
-  placeOfPast(bytes: Buffer): RecordPosition {
-    return readPlace(bytes, bytes.length - PLACE_BYTES);
+  positionOfOldVersion(bytes: Buffer): RecordPosition {
+    return readPosition(bytes, bytes.length - POSITION_BYTES);
   }
 
-  keyOfPast(bytes: Buffer): ByteString {
-    return unescaped(bytes.toString("latin1", PREFIX_BYTES, bytes.length - PLACE_BYTES));
+  keyOfOldVersion(bytes: Buffer): ByteString {
+    return unescaped(bytes.toString("latin1", PREFIX_BYTES, bytes.length - POSITION_BYTES));
   }
 
   garbage({ modRevision, sub }: RecordPosition, kind: number): Buffer {
-    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + PLACE_BYTES + 1);
+    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + POSITION_BYTES + 1);
     bytes.write(this.#prefix + space.garbage, 0, "latin1");
-    writePlace(bytes, PREFIX_BYTES, modRevision, sub);
-    bytes[PREFIX_BYTES + PLACE_BYTES] = kind;
+    writePosition(bytes, PREFIX_BYTES, modRevision, sub);
+    bytes[PREFIX_BYTES + POSITION_BYTES] = kind;
     return bytes;
   }
 
@@ -135,13 +144,13 @@ export class DiskLayout {
     return Buffer.concat([this.start(space.side), name]);
   }
 
-  /** What stands behind the letter of the space. */
+  /** Returns the part of a database key that follows the generation and the key space letter. */
   nameOf(bytes: Buffer): Buffer {
     return bytes.subarray(PREFIX_BYTES);
   }
 }
 
-/** The first key of generation `generation`, whatever its space. */
+/** Returns the lower bound of all database keys of `generation`. */
 export function generationStart(generation: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(generation);
@@ -157,12 +166,12 @@ function unescaped(name: string): ByteString {
   return (key.includes("\0") ? key.replaceAll("\0\x01", "\0") : key) as ByteString;
 }
 
-function writePlace(bytes: Buffer, at: number, modRevision: number, sub: number): void {
+function writePosition(bytes: Buffer, at: number, modRevision: number, sub: number): void {
   writeNumber(bytes, at, modRevision);
   bytes.writeUInt32BE(sub, at + 8);
 }
 
-function readPlace(bytes: Buffer, at: number): RecordPosition {
+function readPosition(bytes: Buffer, at: number): RecordPosition {
   return { modRevision: readNumber(bytes, at), sub: bytes.readUInt32BE(at + 8) };
 }
 
@@ -178,10 +187,13 @@ function readNumber(bytes: Buffer, at: number): number {
 const NEWEST_HEADER_BYTES = 36;
 const RECORD_HEADER_BYTES = 29;
 
-/** Value under N: modRevision 8, sub 4, create revision 8, version 8, lease 8, value. */
+/**
+ * Encodes the value of an N entry. Field sizes in bytes: modRevision 8, sub 4, createRevision 8, version 8,
+ * lease 8, then the value.
+ */
 export function encodeNewest(record: VersionedRecord): Buffer {
   const bytes = Buffer.allocUnsafe(NEWEST_HEADER_BYTES + record.value.length);
-  writePlace(bytes, 0, record.modRevision, record.sub);
+  writePosition(bytes, 0, record.modRevision, record.sub);
   writeNumber(bytes, 12, record.createRevision);
   writeNumber(bytes, 20, record.version);
   bytes.writeBigInt64BE(record.lease, 28);
@@ -189,12 +201,12 @@ export function encodeNewest(record: VersionedRecord): Buffer {
   return bytes;
 }
 
-/** Throws StorageFailure. */
+/** Decodes the value of an N entry. Throws StorageFailure if it is corrupt. */
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return {
     key,
-    ...readPlace(bytes, 0),
+    ...readPosition(bytes, 0),
     createRevision: readNumber(bytes, 12),
     version: readNumber(bytes, 20),
     value: bytes.toString("latin1", NEWEST_HEADER_BYTES) as ByteString,
@@ -203,13 +215,16 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   };
 }
 
-/** The place of the newest record alone. */
-export function decodeNewestPlace(bytes: Buffer): RecordPosition {
+/** Decodes only the record's position from the value of an N entry. */
+export function decodeNewestPosition(bytes: Buffer): RecordPosition {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
-  return readPlace(bytes, 0);
+  return readPosition(bytes, 0);
 }
 
-/** Value under R: flags 1 (1: tombstone), create revision 8, version 8, lease 8, key length 4, key, value. */
+/**
+ * Encodes the value of an R entry. Field sizes in bytes: tombstone flag 1, createRevision 8, version 8, lease
+ * 8, key length 4, then the key and the value.
+ */
 export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
   const bytes = Buffer.allocUnsafe(RECORD_HEADER_BYTES + key.length + value.length);
@@ -223,7 +238,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
   return bytes;
 }
 
-/** Throws StorageFailure. */
+/** Decodes the value of an R entry. Throws StorageFailure if it is corrupt. */
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
   const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
   if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
@@ -241,24 +256,26 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
   };
 }
 
-/** Value under P: whether the record is a tombstone. */
-export function encodePast(isTombstone: boolean): Buffer {
-  return isTombstone ? pastTombstone : pastPut;
+/** Encodes the value of a P entry: one byte that says whether the record is a tombstone. */
+export function encodeOldVersion(isTombstone: boolean): Buffer {
+  return isTombstone ? oldTombstone : oldPut;
 }
 
-const pastTombstone = Buffer.from([1]);
-const pastPut = Buffer.from([0]);
+const oldTombstone = Buffer.from([1]);
+const oldPut = Buffer.from([0]);
 
-export function isPastTombstone(bytes: Buffer): boolean {
+export function isOldVersionTombstone(bytes: Buffer): boolean {
   return bytes[0] === 1;
 }
 
-/** Value under G: modRevision 8, sub 4, size of the value 4, key. */
+/**
+ * Encodes the value of a G entry. Field sizes in bytes: modRevision 8, sub 4, value length 4, then the key.
+ */
 export function encodeGarbage({ key, modRevision, sub, value }: VersionedRecord): Buffer {
-  const bytes = Buffer.allocUnsafe(PLACE_BYTES + 4 + key.length);
-  writePlace(bytes, 0, modRevision, sub);
-  bytes.writeUInt32BE(value.length, PLACE_BYTES);
-  bytes.write(key, PLACE_BYTES + 4, "latin1");
+  const bytes = Buffer.allocUnsafe(POSITION_BYTES + 4 + key.length);
+  writePosition(bytes, 0, modRevision, sub);
+  bytes.writeUInt32BE(value.length, POSITION_BYTES);
+  bytes.write(key, POSITION_BYTES + 4, "latin1");
   return bytes;
 }
 
@@ -268,15 +285,15 @@ export interface Garbage extends RecordPosition {
 }
 
 export function decodeGarbage(bytes: Buffer): Garbage {
-  if (bytes.length < PLACE_BYTES + 4) throw corruptDatabase("what compaction is to remove");
+  if (bytes.length < POSITION_BYTES + 4) throw corruptDatabase("an entry of the compaction index");
   return {
-    ...readPlace(bytes, 0),
-    valueBytes: bytes.readUInt32BE(PLACE_BYTES),
-    key: bytes.toString("latin1", PLACE_BYTES + 4) as ByteString,
+    ...readPosition(bytes, 0),
+    valueBytes: bytes.readUInt32BE(POSITION_BYTES),
+    key: bytes.toString("latin1", POSITION_BYTES + 4) as ByteString,
   };
 }
 
-/** Value under C. */
+/** Encodes the value of a C entry. */
 export function encodeCount(count: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   writeNumber(bytes, 0, count);
@@ -284,30 +301,31 @@ export function encodeCount(count: number): Buffer {
 }
 
 export function decodeCount(bytes: Buffer): number {
-  if (bytes.length !== 8) throw corruptDatabase("a count of keys");
+  if (bytes.length !== 8) throw corruptDatabase("a key count");
   return readNumber(bytes, 0);
 }
 
 /**
- * Format 2 says that a change is being written in parts: what stands behind `last` is to be undone.
+ * Format numbers of the root entry. `inParts` means that an incremental write is in progress, so recovery
+ * must undo all records after `last`.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
 
-/** What is true of the content in the database as a whole; its value under rootKey is JSON, for it is small and rare. */
+/** The root entry, which describes the database as a whole. It is stored as JSON under rootKey. */
 export interface DiskRoot {
   readonly format: RootFormat;
   readonly generation: number;
   readonly records: number;
   readonly sizeBytes: number;
   readonly sizeInUseBytes: number;
-  /** Of the last record appended. */
+  /** Position of the last record of the state that this entry describes. */
   readonly last: RecordPosition;
-  /** The state machine's own, base64. */
+  /** The metadata of the state machine's checkpoint, in base64. */
   readonly side: string;
 }
 
-/** In the database, where modRevision is called main. */
+/** The root entry as it is stored, with `modRevision` named `main`. */
 interface StoredRoot extends Omit<DiskRoot, "last"> {
   readonly last: { readonly main: number; readonly sub: number };
 }
@@ -318,23 +336,23 @@ export function encodeRoot(root: DiskRoot): Buffer {
   return Buffer.from(JSON.stringify(stored), "utf8");
 }
 
-/** Throws StorageFailure. */
+/** Decodes the root entry. Throws StorageFailure if it is corrupt or has an unknown format. */
 export function decodeRoot(bytes: Buffer): DiskRoot {
   const root = parsedRoot(bytes);
   if (root.format !== undefined && !isFormat(root.format)) {
     throw new StorageFailure(
-      `the database has format ${String(root.format)}, this version reads formats 1 and 2`,
-      "Start the member with the version that wrote it, or a later one.",
+      `the database has format ${String(root.format)}, but this version of MetaStore reads only formats 1 and 2`,
+      "Start the member with the version of MetaStore that wrote the database, or a later one.",
     );
   }
-  if (!isWhole(root)) throw corruptDatabase("the root entry");
+  if (!isComplete(root)) throw corruptDatabase("the root entry");
   const { main, sub } = root.last;
   return { ...root, last: { modRevision: main, sub } };
 }
 
 function parsedRoot(bytes: Buffer): Partial<StoredRoot> {
   try {
-    // JSON is a lone word, too, or null, of which no field can be asked.
+    // Valid JSON may be null or a primitive. Object() makes it safe to read properties from the result.
     return Object(JSON.parse(bytes.toString("utf8"))) as Partial<StoredRoot>;
   } catch {
     throw corruptDatabase("the root entry");
@@ -345,16 +363,15 @@ function isFormat(format: unknown): format is RootFormat {
   return format === rootFormat.whole || format === rootFormat.inParts;
 }
 
-function isWhole(root: Partial<StoredRoot>): root is StoredRoot {
+function isComplete(root: Partial<StoredRoot>): root is StoredRoot {
   const { format, generation, records, sizeBytes, sizeInUseBytes, last, side } = root;
-  const figures = [generation, records, sizeBytes, sizeInUseBytes, last?.main, last?.sub];
-  return isFormat(format) && figures.every(Number.isSafeInteger) && typeof side === "string";
+  const numbers = [generation, records, sizeBytes, sizeInUseBytes, last?.main, last?.sub];
+  return isFormat(format) && numbers.every(Number.isSafeInteger) && typeof side === "string";
 }
 
 export function corruptDatabase(what: string): StorageFailure {
   return new StorageFailure(
-    `the database is damaged: ${what} cannot be read`,
-    "The member stops rather than serve or spread it. Remove the member and add it anew, so that it gets the state " +
-      "from the others; or restore a snapshot (metastore snapshot restore).",
+    `the database is corrupt: ${what} cannot be read`,
+    `The member stops so that it does not serve or replicate corrupt data. Check the disk for errors. ${recoveryHint}`,
   );
 }

@@ -12,56 +12,66 @@ import {
   type VersionedRecord,
 } from "../engine.ts";
 
-/** What became of a key since the reads were loaded, oldest first, and whether it was alive when they were. */
+/**
+ * The records appended for a key since the reads were loaded, oldest first, and whether the key existed at
+ * load time.
+ */
 interface Change {
   readonly wasAlive: boolean;
   readonly history: VersionedRecord[];
 }
 
 /**
- * Reads that were named and made beforehand, as the content was at one revision; when they serve commands, with what
- * has been appended since on top. Any other read is a programmer's error.
+ * The prefetched results of a read set at one revision, which the disk engine serves synchronously. When it
+ * serves commands, records appended since the load are merged into range results and counts. Reading anything
+ * that was not prefetched is a programming error (guarantee E5 of Engine).
  */
 export class LoadedReads implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
-  /** The newest revision when the reads were made. */
+  /** The newest revision at the time of the load. */
   readonly revision: number;
-  /** By key: the newest record up to `revision`, removals too where they were asked for. */
+  /**
+   * The newest record of each key at `revision`. Includes tombstones if the key was requested at an explicit
+   * revision.
+   */
   readonly #newest = new Map<ByteString, VersionedRecord | undefined>();
-  /** The same for earlier revisions, and ranges, by what was asked. */
-  readonly #past = new Map<string, VersionedRecord | undefined>();
+  /** Records at earlier revisions, indexed by keyName(). The maps below are indexed by rangeName(). */
+  readonly #historical = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
   readonly #keyRanges = new Map<string, RangeRead>();
   readonly #counts = new Map<string, number>();
   readonly #pages = new Map<string, KeyPage>();
-  /** Kept only where there are ranges, which are what it changes. */
+  /**
+   * Records appended since the load. They are tracked only if ranges or counts were loaded, because only
+   * those need them.
+   */
   #changes: SortedMap<Change> | undefined;
 
   constructor(revision: number) {
     this.revision = revision;
   }
 
-  /** `revision` undefined: the newest. */
+  /** Stores the record of `key` at `revision`, or its current record if `revision` is undefined. */
   addKey(key: ByteString, revision: number | undefined, record: VersionedRecord | undefined): void {
     if (revision === undefined || revision >= this.revision) this.#newest.set(key, record);
-    else this.#past.set(keyName(key, revision), record);
+    else this.#historical.set(keyName(key, revision), record);
   }
 
-  /** Whoever reads the range is refused. */
-  refuseRange(interval: KeyInterval, revision: number | undefined): void {
-    this.#ranges.set(rangeName(interval, this.#isNow(revision) ? undefined : revision), refused);
+  /** Marks a range as too large to load. Reading it throws a RequestError. */
+  markRangeTooLarge(interval: KeyInterval, revision: number | undefined): void {
+    this.#ranges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), tooLarge);
   }
 
-  /** A range without values, for who looks at keys alone. */
+  /** Stores a range that was loaded without values. */
   addKeysOfRange(interval: KeyInterval, revision: number | undefined, read: RangeRead): void {
-    this.#keyRanges.set(rangeName(interval, this.#isNow(revision) ? undefined : revision), read);
+    this.#keyRanges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), read);
   }
 
   addRange(interval: KeyInterval, revision: number | undefined, read: RangeRead): void {
-    const name = rangeName(interval, this.#isNow(revision) ? undefined : revision);
+    const name = rangeName(interval, this.#isCurrent(revision) ? undefined : revision);
     const known = this.#ranges.get(name);
     if (known === undefined || known.records.length < read.records.length) this.#ranges.set(name, read);
-    if (this.#isNow(revision)) for (const record of read.records) this.#newest.set(record.key, record);
+    if (this.#isCurrent(revision)) for (const record of read.records) this.#newest.set(record.key, record);
     this.#counts.set(name, read.count);
     this.#changes ??= new SortedMap();
   }
@@ -72,18 +82,20 @@ export class LoadedReads implements EngineView {
   }
 
   addCount(interval: KeyInterval, revision: number | undefined, count: number): void {
-    this.#counts.set(rangeName(interval, this.#isNow(revision) ? undefined : revision), count);
+    this.#counts.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), count);
     this.#changes ??= new SortedMap();
   }
 
-  /** `previous`: the newest record until now, if it was alive. */
+  /**
+   * Tracks a record appended after the load. `previous` is the key's newest record so far, if the key exists.
+   */
   append(record: VersionedRecord, previous: VersionedRecord | undefined): void {
     const change = this.#changes?.get(record.key);
     if (change !== undefined) change.history.push(record);
     else this.#changes?.set(record.key, { wasAlive: previous !== undefined, history: [record] });
   }
 
-  /** Whether latest() knows the key. */
+  /** Returns whether the current record of `key` was loaded. */
   has(key: ByteString): boolean {
     return this.#newest.has(key);
   }
@@ -103,9 +115,12 @@ export class LoadedReads implements EngineView {
       return record;
     }
     const name = keyName(key, revision);
-    const past = this.#past.get(name);
-    assert(past !== undefined || this.#past.has(name), "E5: the key was not loaded at that revision");
-    return past;
+    const historical = this.#historical.get(name);
+    assert(
+      historical !== undefined || this.#historical.has(name),
+      "E5: the key was not loaded at the requested revision",
+    );
+    return historical;
   }
 
   range(interval: KeyInterval, revision: number, limit: number): RangeRead {
@@ -113,20 +128,22 @@ export class LoadedReads implements EngineView {
       const record = this.at(interval.start, revision);
       return record === undefined ? { records: [], count: 0 } : { records: [record], count: 1 };
     }
-    const name = rangeName(interval, this.#isNow(revision) ? undefined : revision);
+    const name = rangeName(interval, this.#isCurrent(revision) ? undefined : revision);
     const withValues = this.#ranges.get(name);
     const read = hasUpTo(withValues, limit) ? withValues : (this.#keyRanges.get(name) ?? withValues);
-    if (read === refused) throw new RequestError("answerTooLarge");
-    assert(hasUpTo(read, limit), "E5: the range, or so much of it, was not loaded");
-    const isWhole = read.records.length === read.count;
+    if (read === tooLarge) throw new RequestError("answerTooLarge");
+    assert(hasUpTo(read, limit), "E5: the range was not loaded, or was loaded with a lower limit");
+    const isComplete = read.records.length === read.count;
     if (revision <= this.revision || this.#changes === undefined || this.#changes.size === 0) {
-      // A list of its own: who asked may sort it.
+      // Return a copy, because the caller may sort it in place.
       return { records: read.records.slice(0, limit > 0 ? limit : undefined), count: read.count };
     }
-    return this.#changed(interval, revision, read, limit, isWhole);
+    return this.#mergeChanges(interval, revision, read, limit, isComplete);
   }
 
-  /** As it was loaded: whoever takes a page changes nothing in its interval before. */
+  /**
+   * Returns the page as it was loaded. The caller must not have changed any key in `interval` since the load.
+   */
   page(interval: KeyInterval): KeyPage {
     const page = this.#pages.get(rangeName(interval, undefined));
     assert(page !== undefined, "E5: the page was not loaded");
@@ -135,12 +152,12 @@ export class LoadedReads implements EngineView {
 
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
-    const count = this.#counts.get(rangeName(interval, this.#isNow(revision) ? undefined : revision));
+    const count = this.#counts.get(rangeName(interval, this.#isCurrent(revision) ? undefined : revision));
     assert(count !== undefined, "E5: the count was not loaded");
     return revision <= this.revision ? count : count + this.#countChange(interval, revision);
   }
 
-  #isNow(revision: number | undefined): boolean {
+  #isCurrent(revision: number | undefined): boolean {
     return revision === undefined || revision >= this.revision;
   }
 
@@ -152,13 +169,13 @@ export class LoadedReads implements EngineView {
     return change;
   }
 
-  /** The range as it was loaded with what was appended since, up to `revision`: two sorted lists, merged. */
-  #changed(
+  /** Merges a loaded range with the records appended since the load, up to `revision`. */
+  #mergeChanges(
     interval: KeyInterval,
     revision: number,
     read: RangeRead,
     limit: number,
-    isWhole: boolean,
+    isComplete: boolean,
   ): RangeRead {
     const changes: { key: ByteString; newest: VersionedRecord }[] = [];
     this.#visitChanges(interval, revision, (key, newest) => changes.push({ key, newest }));
@@ -178,7 +195,7 @@ export class LoadedReads implements EngineView {
         if (!change.newest.tombstone) records.push(change.newest);
       }
     }
-    assert(isWhole || isFull(), "E5: more of the range was not loaded");
+    assert(isComplete || isFull(), "E5: too few keys of the range were loaded to replace the deleted ones");
     for (; next < changes.length && !isFull(); next++) {
       const { newest } = changes[next] as { newest: VersionedRecord };
       if (!newest.tombstone) records.push(newest);
@@ -186,7 +203,10 @@ export class LoadedReads implements EngineView {
     return { records, count: read.count + this.#countChange(interval, revision) };
   }
 
-  /** Keys that were changed up to `revision`, with their newest record then. */
+  /**
+   * Calls `visit` for each key in `interval` that changed after the load and up to `revision`, with its
+   * newest such record.
+   */
   #visitChanges(
     interval: KeyInterval,
     revision: number,
@@ -202,8 +222,8 @@ export class LoadedReads implements EngineView {
   }
 }
 
-/** In the place of a range that would not fit in memory. */
-const refused: RangeRead = { records: [], count: -1 };
+/** Placeholder for a range that does not fit in memory. */
+const tooLarge: RangeRead = { records: [], count: -1 };
 
 function hasUpTo(read: RangeRead | undefined, limit: number): read is RangeRead {
   if (read === undefined) return false;
@@ -218,7 +238,7 @@ function keyName(key: ByteString, revision: number): string {
   return `${revision} ${key}`;
 }
 
-/** The length of the start keeps start and end apart. */
+/** Returns a map key for a range at a revision. The length of `start` makes the concatenation unambiguous. */
 function rangeName({ start, end }: KeyInterval, revision: number | undefined): string {
   return `${revision ?? "now"} ${start.length} ${start}${end}`;
 }

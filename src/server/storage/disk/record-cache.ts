@@ -1,13 +1,16 @@
 import type { ByteString } from "../../../lib/bytes.ts";
 import type { VersionedRecord } from "../engine.ts";
 
-/** About what a record takes in memory beyond its key and value. */
+/** Approximate memory use of a record in addition to its key and value, in bytes. */
 const OVERHEAD_BYTES = 256;
 
 /**
- * The newest records of keys in use, up to a size. In two generations: what was used since the younger began, and what
- * was used while the older did. When the younger has half of the size the older goes, at once. (To evict one by one from
- * the front of a Map costs a walk over all that was evicted before.)
+ * A size-limited cache of the newest records of recently used keys.
+ *
+ * It approximates LRU with two generations. Used records go into the young generation. When that reaches half
+ * the size limit, the old generation is dropped and the young one becomes old. Evicting entries one by one
+ * from the front of a Map would be slow, because each eviction iterates over the slots of the entries deleted
+ * before it.
  */
 export class RecordCache {
   readonly #sizeBytesMax: number;
@@ -28,7 +31,7 @@ export class RecordCache {
   }
 
   set(record: VersionedRecord): void {
-    // One record must not push out all others.
+    // Do not cache a very large record, which would evict most of the others.
     if (costOf(record) > this.#sizeBytesMax / 16) this.delete(record.key);
     else this.#add(record);
   }

@@ -202,7 +202,7 @@ export class RecordStore {
     return new ReadBudget(Math.min(LOADED_PARTS_MAX * partBytesMax, readBytesMax / 2));
   }
 
-  beginChange(): IncrementalWrite {
+  beginIncrementalWrite(): IncrementalWrite {
     this.#changes++;
     this.#changesEnded ??= createDeferred<void>();
     return {
@@ -473,7 +473,7 @@ export class RecordStore {
         return !budget.isSpent;
       });
       if (budget.isSpent) {
-        loaded.refuseRange(interval, revision);
+        loaded.markRangeTooLarge(interval, revision);
         return 0;
       }
       if (isCut) {
@@ -697,7 +697,7 @@ export class RecordStore {
         for (const { key, value } of page) {
           const garbage = decodeGarbage(value);
           operations.push({ key: layout.record(garbage), value: undefined });
-          operations.push({ key: layout.past(garbage.key, garbage), value: undefined });
+          operations.push({ key: layout.oldVersions(garbage.key, garbage), value: undefined });
           operations.push({ key, value: undefined });
           records++;
           sizeBytes += garbage.key.length + garbage.valueBytes + RECORD_OVERHEAD_BYTES;

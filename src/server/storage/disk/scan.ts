@@ -3,14 +3,14 @@ import type { ByteString } from "../../../lib/bytes.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import type { KeyInterval, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator, DiskPair } from "./database.ts";
-import type { DiskLayer, LayerKeyAnswer } from "./layer.ts";
+import type { DiskLayer, LayerEntry } from "./layer.ts";
 import {
   corruptDatabase,
   type DiskLayout,
   decodeNewest,
-  decodeNewestPlace,
+  decodeNewestPosition,
   decodeRecord,
-  isPastTombstone,
+  isOldVersionTombstone,
   type RecordPosition,
   space,
 } from "./layout.ts";
@@ -56,8 +56,8 @@ export async function newestPast(
   revision: number,
 ): Promise<VersionedRecord | undefined> {
   const iterator = database.iterate({
-    start: layout.pastStart(key),
-    end: layout.past(key, { modRevision: revision + 1, sub: 0 }),
+    start: layout.oldVersionsStart(key),
+    end: layout.oldVersions(key, { modRevision: revision + 1, sub: 0 }),
     isReverse: true,
   });
   let found: DiskPair | undefined;
@@ -67,7 +67,7 @@ export async function newestPast(
     await iterator.close();
   }
   if (found === undefined) return undefined;
-  const place = layout.placeOfPast(found.key);
+  const place = layout.positionOfOldVersion(found.key);
   const [bytes] = await database.getMany([layout.record(place)]);
   if (bytes !== undefined) return decodeRecord(place, bytes);
   // A compaction may have removed both since the iterator was opened: only of a key that has long been deleted.
@@ -80,12 +80,12 @@ export async function newestPast(
  * What is in the layers of a range at a moment, ascending; undefined: not alive. `limit` 0: all. Else up to one that is alive
  * beyond it: whoever takes so many keys comes no further, whatever the database has between them.
  */
-function layered(moment: Moment, interval: KeyInterval, revision: number, limit: number): LayerKeyAnswer[] {
+function layered(moment: Moment, interval: KeyInterval, revision: number, limit: number): LayerEntry[] {
   const layers = moment.layers.map((layer) => {
-    const answers = layer.answers(interval, revision);
+    const answers = layer.entries(interval, revision);
     return { answers, next: answers.next().value };
   });
-  const found: LayerKeyAnswer[] = [];
+  const found: LayerEntry[] = [];
   for (let alive = 0; limit === 0 || alive <= limit; ) {
     let key: ByteString | undefined;
     for (const { next } of layers) key = least(key, next?.key);
@@ -189,7 +189,7 @@ function scanNewest(moment: Moment, options: ScanOptions, visit: VisitRecord): P
 async function merge(
   layout: DiskLayout,
   nextPage: () => Promise<DiskPair[]>,
-  fromLayers: readonly LayerKeyAnswer[],
+  fromLayers: readonly LayerEntry[],
   visit: VisitRecord,
   take: (key: ByteString, value: Buffer) => boolean,
 ): Promise<void> {
@@ -197,7 +197,7 @@ async function merge(
   /** Visits what the layers have up to a key; false: enough. */
   const visitLayers = (until: ByteString | undefined): boolean => {
     for (; at < fromLayers.length; at++) {
-      const { key, record } = fromLayers[at] as LayerKeyAnswer;
+      const { key, record } = fromLayers[at] as LayerEntry;
       if (until !== undefined && key >= until) return true;
       if (record !== undefined && !visit(key, record)) return false;
     }
@@ -232,7 +232,7 @@ interface Candidate {
 interface Sources {
   readonly newest: Pages;
   readonly past: Pages;
-  readonly fromLayers: readonly LayerKeyAnswer[];
+  readonly fromLayers: readonly LayerEntry[];
 }
 
 type VisitFound = (key: ByteString, record: VersionedRecord | undefined) => boolean;
@@ -269,7 +269,7 @@ async function mergePast(
   let pastPair = await past.peek();
   for (;;) {
     const newestKey = newestPair === undefined ? undefined : layout.keyOfNewest(newestPair.key);
-    const pastKey = pastPair === undefined ? undefined : layout.keyOfPast(pastPair.key);
+    const pastKey = pastPair === undefined ? undefined : layout.keyOfOldVersion(pastPair.key);
     const key = least(least(newestKey, pastKey), fromLayers[nextLayer]?.key);
     if (key === undefined) break;
     let best: Candidate | undefined;
@@ -278,10 +278,10 @@ async function mergePast(
       newest.take();
       newestPair = newest.peekNow() ?? (await newest.peek());
     }
-    while (pastPair !== undefined && layout.keyOfPast(pastPair.key) === key) {
-      const place = layout.placeOfPast(pastPair.key);
+    while (pastPair !== undefined && layout.keyOfOldVersion(pastPair.key) === key) {
+      const place = layout.positionOfOldVersion(pastPair.key);
       if (place.modRevision <= revision && (best === undefined || isBefore(best.place, place)))
-        best = { place, isTombstone: isPastTombstone(pastPair.value), record: undefined };
+        best = { place, isTombstone: isOldVersionTombstone(pastPair.value), record: undefined };
       past.take();
       pastPair = past.peekNow() ?? (await past.peek());
     }
@@ -308,7 +308,7 @@ function candidateOfNewest(
   revision: number,
   isCountOnly: boolean,
 ): Candidate | undefined {
-  const place = decodeNewestPlace(value);
+  const place = decodeNewestPosition(value);
   if (place.modRevision > revision) return undefined;
   return { place, isTombstone: false, record: isCountOnly ? undefined : decodeNewest(key, value) };
 }
@@ -376,8 +376,8 @@ function boundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
 
 function pastBoundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
   return {
-    start: start === EMPTY ? layout.start(space.past) : layout.pastStart(start),
-    end: end === OPEN_END ? layout.end(space.past) : layout.pastStart(end),
+    start: start === EMPTY ? layout.start(space.past) : layout.oldVersionsStart(start),
+    end: end === OPEN_END ? layout.end(space.past) : layout.oldVersionsStart(end),
   };
 }
 

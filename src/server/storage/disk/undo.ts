@@ -38,7 +38,7 @@ export async function undoBehind(
     for (;;) {
       const page = await iterator.next(PAGE_RECORDS, PAGE_BYTES);
       if (page.length === 0) return;
-      const records = page.map(({ key, value }) => decodeRecord(layout.placeOfRecord(key), value));
+      const records = page.map(({ key, value }) => decodeRecord(layout.positionOfRecord(key), value));
       const reasons = await database.getMany(
         records.map((record) => layout.garbage(record, garbageKind.superseded)),
       );
@@ -94,7 +94,7 @@ async function undo(
       if (isAt(before, last)) {
         if (bytes === undefined) throw corruptDatabase(`the record ${before.modRevision}.${before.sub}`);
         restored = decodeRecord(before, bytes);
-        remove(layout.past(key, before));
+        remove(layout.oldVersions(key, before));
         if (restored.lease !== 0n)
           operations.push({ key: layout.attachment(restored.lease, key), value: Buffer.alloc(0) });
       }
@@ -103,7 +103,7 @@ async function undo(
     }
     if (lease !== 0n && settled.get(key)?.lease !== lease) remove(layout.attachment(lease, key));
     remove(layout.record(record));
-    remove(layout.past(key, record));
+    remove(layout.oldVersions(key, record));
     remove(layout.garbage(record, garbageKind.superseded));
     remove(layout.garbage({ modRevision: modRevision + 1, sub }, garbageKind.removal));
   }

@@ -78,7 +78,7 @@ export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeade
     throw new DecodeError("a snapshot header holds one snapshot mark");
   };
   const sink = {
-    snapshotMark: (decoded: SnapshotMetadata) => {
+    snapshotRecord: (decoded: SnapshotMetadata) => {
       metadata = decoded;
     },
     hardState: refuse,

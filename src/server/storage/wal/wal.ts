@@ -116,7 +116,7 @@ export class Wal {
     const newest = this.#marks.at(-1);
     assert(newest === undefined || metadata.index >= newest.index, "snapshot marks must not go back");
     const frame = this.#frameFor(0);
-    frame.snapshotMark(metadata);
+    frame.snapshotRecord(metadata);
     this.#lastIndex = Math.max(this.#lastIndex, metadata.index);
     frame.lastIndex = this.#lastIndex;
     const written = createDeferred<void>();

@@ -46,7 +46,7 @@ export class FrameBuilder {
     this.lastIndex = entries.at(-1)?.index ?? this.lastIndex;
   }
 
-  snapshotMark(metadata: SnapshotMetadata): void {
+  snapshotRecord(metadata: SnapshotMetadata): void {
     this.#reserve(snapshotRecordBytes(metadata));
     this.#end = encodeSnapshotRecord(this.#buffer, this.#end, metadata);
     this.marks.push(metadata);

@@ -8,7 +8,7 @@ import { readUint64, writeUint64 } from "./layout.ts";
  *   run of entries kind u32 = 2, count u32, first index u64, term u64; per entry: size << 2 | type u32, data
  *   snapshot mark  kind u32 = 3, autoLeave u32, index u64, term u64; four lists of ids: count u32, ids u64
  */
-const recordKind = { hardState: 1, entries: 2, snapshotMark: 3 } as const;
+const recordKind = { hardState: 1, entries: 2, snapshotRecord: 3 } as const;
 
 const HARD_STATE_BYTES = 28;
 const RUN_HEADER_BYTES = 24;
@@ -81,7 +81,7 @@ export function encodeEntries(target: Buffer, at: number, entries: readonly Entr
 /** Writes the record at `at`; returns where the next one goes. */
 export function encodeSnapshotRecord(target: Buffer, at: number, metadata: SnapshotMetadata): number {
   const { confState } = metadata;
-  target.writeUInt32LE(recordKind.snapshotMark, at);
+  target.writeUInt32LE(recordKind.snapshotRecord, at);
   target.writeUInt32LE(confState.autoLeave ? 1 : 0, at + 4);
   writeUint64(target, at + 8, metadata.index);
   writeUint64(target, at + 16, metadata.term);
@@ -104,7 +104,7 @@ export function decodeRecords(source: Buffer, start: number, end: number, sink: 
     const kind = readUint32(source, at, end);
     if (kind === recordKind.entries) at = decodeRun(source, at, end, sink);
     else if (kind === recordKind.hardState) at = decodeHardState(source, at, end, sink);
-    else if (kind === recordKind.snapshotMark) at = decodeSnapshotMark(source, at, end, sink);
+    else if (kind === recordKind.snapshotRecord) at = decodeSnapshotMark(source, at, end, sink);
     else throw new DecodeError(`unknown record kind ${kind} at byte ${at}`);
   }
 }

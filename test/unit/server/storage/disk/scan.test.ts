@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import type { DiskOperation } from "../../../../../src/server/storage/disk/database.ts";
-import { DiskLayer, type LayerKeyAnswer } from "../../../../../src/server/storage/disk/layer.ts";
+import { DiskLayer, type LayerEntry } from "../../../../../src/server/storage/disk/layer.ts";
 import { DiskLayout } from "../../../../../src/server/storage/disk/layout.ts";
 import { type Moment, scan } from "../../../../../src/server/storage/disk/scan.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
@@ -12,8 +12,8 @@ import { PlainDiskDatabase } from "./plain-disk-database.ts";
 class WatchedLayer extends DiskLayer {
   looked = 0;
 
-  override *answers(...asked: Parameters<DiskLayer["answers"]>): Generator<LayerKeyAnswer, undefined> {
-    for (const answer of super.answers(...asked)) {
+  override *entries(...asked: Parameters<DiskLayer["entries"]>): Generator<LayerEntry, undefined> {
+    for (const answer of super.entries(...asked)) {
       this.looked++;
       yield answer;
     }

@@ -97,7 +97,7 @@ describe("Taking back a change that a crash has interrupted", () => {
       const found = await open(crashed);
       assert.deepEqual(await pairsOf(crashed), before, `seed ${seed}`);
       assert.equal(found.stats().liveKeys, KEYS - KEYS / 10);
-      await found.close();
+      await found.isConsistent();
     }
     assert.ok(inParts > 2, `${inParts} of them had something to take back`);
   });

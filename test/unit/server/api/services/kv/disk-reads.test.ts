@@ -40,7 +40,7 @@ describe("Answers from records on disk", () => {
     await engine.sync();
     most = watched(node);
   });
-  afterEach(() => engine.close());
+  afterEach(() => engine.isConsistent());
 
   /** An answer is kept until the turn after the one in which it was read: that is when it is encoded, or waits. */
   function watched({ kv }: FakeNode): typeof most {

@@ -50,7 +50,7 @@ class Collected {
   entry(found: Entry): void {
     this.entries.push(found);
   }
-  snapshotMark(mark: SnapshotMetadata): void {
+  snapshotRecord(mark: SnapshotMetadata): void {
     this.marks.push(mark);
   }
 }
@@ -130,7 +130,7 @@ describe("A frame", () => {
           const hardState = { term: state[0], vote: state[1], commit: state[2] };
           builder.hardState(hardState);
           builder.entries(written);
-          builder.snapshotMark(metadata(state[0], state[2]));
+          builder.snapshotRecord(metadata(state[0], state[2]));
           const { bytes, end } = segmentWith(builder, markers);
           const found = new Collected();
           const scan = scanSegment(bytes, header, "segment", true, found);
