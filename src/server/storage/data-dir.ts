@@ -7,6 +7,7 @@ import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Log } from "../../lib/logger.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
+import { recoveryHint } from "./recovery-hint.ts";
 import { removeSnapshotDrafts } from "./snapshot/index.ts";
 
 /**

@@ -1,6 +1,7 @@
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { VersionedRecord } from "../engine.ts";
+import { recoveryHint } from "../recovery-hint.ts";
 
 /**
  * The key spaces of the disk engine's database. This file defines the encoding of all keys and values.

@@ -4,6 +4,7 @@ import { StorageFailure } from "../../../lib/errors.ts";
 import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
 import { errorCode, type Fs } from "../../../lib/fs/fs.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
+import { recoveryHint } from "../recovery-hint.ts";
 import { checkRoom, openSnapshotFile, type SnapshotPlace, writeSnapshotFile } from "./file.ts";
 import { corruptSnapshot } from "./layout.ts";
 import type { SnapshotContent } from "./stream.ts";

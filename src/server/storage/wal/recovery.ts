@@ -3,6 +3,7 @@ import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
 import { lastNonZero, readWhole, writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { Log } from "../../../lib/logger.ts";
+import { recoveryHint } from "../recovery-hint.ts";
 import { slotBytes } from "./format/frame.ts";
 import {
   corruptSegment,

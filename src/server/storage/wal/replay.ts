@@ -1,5 +1,6 @@
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
+import { recoveryHint } from "../recovery-hint.ts";
 import type { RecordSink } from "./format/record.ts";
 import { corruptSegment } from "./format/segment.ts";
 

@@ -3,6 +3,7 @@ import { assert } from "../../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
+import { recoveryHint } from "../../recovery-hint.ts";
 import type {
   DiskDatabase,
   DiskDatabaseOptions,

@@ -1,6 +1,7 @@
 import { StorageFailure } from "../../../../lib/errors.ts";
 import { crc32 } from "../../../../lib/hash/crc32.ts";
 import type { HardState } from "../../../raft/index.ts";
+import { recoveryHint } from "../../recovery-hint.ts";
 import { readUint64, sectorBytes, writeUint64 } from "./layout.ts";
 
 /** Version of the segment layout. A newer one is refused; magic, version and checksum keep their places for ever. */
