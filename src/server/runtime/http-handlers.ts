@@ -4,7 +4,7 @@ import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Log } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import { HttpEndpoint, jsonBytesMax, keyOperationsOf, lateListener, loadHttpApp } from "../api/http/index.ts";
+import { HttpServer, jsonBytesMax, keyOperationsOf, lazyListener, loadHttpApp } from "../api/http/index.ts";
 import {
   AuditEntry,
   type AuditSink,
@@ -53,12 +53,12 @@ export class HttpDoors {
   }
 
   /** `at`: undefined for the port of gRPC, which hands its HTTP/1.1 connections over. */
-  open(surface: HttpSurface, at: ListenAddress | undefined): HttpEndpoint {
+  open(surface: HttpSurface, at: ListenAddress | undefined): HttpServer {
     const { config, tls, room, clock, log } = this.#options;
-    const late = lateListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface)));
+    const late = lazyListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface)));
     this.#loads.push(late.load);
-    return new HttpEndpoint({
-      room: surface === "metrics" ? this.#metricsRoom : room,
+    return new HttpServer({
+      connectionLimiter: surface === "metrics" ? this.#metricsRoom : room,
       streamLimit: surface === "metrics" ? undefined : this.#options.streamLimit,
       listener: late.listener,
       address:

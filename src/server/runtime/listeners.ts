@@ -5,7 +5,7 @@ import { type Fs, freeBytesAt } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Log } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import type { HttpEndpoint } from "../api/http/index.ts";
+import type { HttpServer } from "../api/http/index.ts";
 import {
   BackupSpace,
   ConnectionRoom,
@@ -151,7 +151,7 @@ function openAuditLog({ config, metrics, clock, log }: ListenersOptions): AuditL
 /** gRPC. `beside`: serves the connections on its port that speak HTTP/1.1; undefined: they are closed. */
 function createTransport(
   { methods, config, metrics, tls, room, streamLimit, clock, log }: HttpDoorsOptions,
-  beside: HttpEndpoint | undefined,
+  beside: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
   return createWireTransport(methods, {

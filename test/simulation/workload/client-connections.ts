@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import type { Clock } from "../../../src/lib/clock.ts";
 import type { Log } from "../../../src/lib/logger.ts";
-import { lateListener } from "../../../src/server/api/http/lazy-listener.ts";
+import { lazyListener } from "../../../src/server/api/http/lazy-listener.ts";
 import {
   ConnectionRoom,
   clientConnectionsMax,
@@ -29,7 +29,7 @@ export class SilentSocket extends EventEmitter {
 /** The connections of clients to one process, which share its descriptors with its files, and the HTTP that is asked by them. */
 export class ClientConnections {
   readonly #server = new EventEmitter();
-  readonly #http: ReturnType<typeof lateListener>;
+  readonly #http: ReturnType<typeof lazyListener>;
   #open = 0;
 
   constructor(fs: SimFs, clock: Clock, log: Log) {
@@ -38,7 +38,7 @@ export class ClientConnections {
     room.guard(this.#server as Server);
     fs.areDescriptorsTaken = () => this.#open > DESCRIPTORS_MAX - OWN_DESCRIPTORS;
     // What serves HTTP is read from disk when it is first needed.
-    this.#http = lateListener(async () => {
+    this.#http = lazyListener(async () => {
       await fs.readDirectory("/");
       return (_request, response) => response.end();
     });

@@ -1,3 +1,9 @@
+/**
+ * Assembles the Express application that serves a member's HTTP/1.1 endpoints: health checks, version,
+ * metrics, etcd's JSON gateway and the HTTP key API. Which of them a listener serves depends on its
+ * `surface`.
+ */
+
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type ErrorRequestHandler, type Request, type Response } from "express";
 import { AssertionError } from "../../../lib/assert.ts";
@@ -14,7 +20,7 @@ import { parseRequestTarget } from "./io/request-target.ts";
 import { createPlainKeyRouter, keysPath, type PlainKeyOptions } from "./keys/key-routes.ts";
 import { startPage } from "./start-page.ts";
 
-/** The exposition of the metrics; rejects when a value cannot be had. */
+/** Source of the `/metrics` response. `render` rejects if a metric cannot be collected. */
 export interface MetricsPage {
   readonly contentType: string;
   render(): Promise<string>;
@@ -23,32 +29,41 @@ export interface MetricsPage {
 export interface HttpAppOptions {
   readonly node: ServerNode;
   /**
-   * "client": beside gRPC on the client port. "keys": on --port, the plain key API too. "metrics": on
-   * --listen-metrics-urls, health and metrics only (etcd http.md section 1).
+   * Selects the set of endpoints to serve.
+   * - "client": the client port, which is shared with gRPC and includes the JSON gateway.
+   * - "keys": the `--port` listener, which includes the HTTP key API.
+   * - "metrics": `--listen-metrics-urls`, which serves only health checks and metrics, as in etcd.
    */
   readonly surface: "client" | "keys" | "metrics";
   readonly metrics: MetricsPage;
   readonly health: HealthObserver;
-  /** "X.Y.Z", as GET /version tells it. */
+  /** Version that GET /version reports, in the form "X.Y.Z". */
   readonly serverVersion: string;
-  /** Flag --cors: "*" or origins; empty sends no CORS headers. */
+  /** Allowed origins (`--cors`), or "*" for any. If the list is empty, no CORS headers are sent. */
   readonly corsOrigins: readonly string[];
-  /** Flag --host-whitelist: "*" or host names. Requests over TLS are exempt. The surface "keys" serves addresses too. */
+  /**
+   * Allowed host names (`--host-whitelist`), or "*" for any. Requests over TLS are exempt. The "keys" surface
+   * also accepts IP addresses.
+   */
   readonly hostWhitelist: readonly string[];
-  /** Of the surface "client", unless it is switched off. */
+  /** Options of the JSON gateway on the "client" surface. Undefined if the gateway is disabled. */
   readonly gateway?: GatewayOptions;
-  /** Needed by the surface "keys". */
+  /** Options of the HTTP key API. Required for the "keys" surface. */
   readonly keys?: PlainKeyOptions;
   readonly log: Log;
 }
 
 function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
   res.statusCode = 501;
-  const message = "the JSON gateway is on the port that gRPC has; here is the plain key API: PUT /KEY";
+  const message =
+    "this port serves the HTTP key API (PUT /KEY, GET /KEY); send JSON gateway requests (/v3/...) to the gRPC client port";
   sendBody(res, "application/json", JSON.stringify({ code: grpcCode.unimplemented, message }));
 }
 
-/** The HTTP face of a member as a request listener for node:http. Never throws; a malformed target answers 400. */
+/**
+ * Creates the `node:http` request listener for one surface. The listener never throws; a malformed request
+ * target gets status 400.
+ */
 export function createHttpApp(options: HttpAppOptions): RequestListener {
   const { node, surface, metrics, serverVersion, log } = options;
   const app = express();
@@ -75,7 +90,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       if (!(await checks.serveSingle(kind, name, queryOf(req), res))) notFound(res);
     });
   }
-  // Go's metrics handler answers any method; so do we.
+  // Go's Prometheus handler accepts any HTTP method, so this route does too.
   app.all("/metrics", async (_req, res) => {
     const text = await metrics.render();
     sendBody(res, metrics.contentType, text);
@@ -99,18 +114,25 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
     app.use(createPlainKeyRouter({ ...options.keys, corsOrigins: options.corsOrigins }));
   }
   app.use((_req, res) => notFound(res));
-  app.use(errorAnswer(log));
+  app.use(errorHandler(log));
 
   return withCheckedTarget(app);
 }
 
-/** Express finds its routes with a URL parser of its own; it gets nothing that could surprise it. */
+/**
+ * Validates and normalizes the request target before Express sees it, because Express routes with its own URL
+ * parser.
+ */
 function withCheckedTarget(app: RequestListener): RequestListener {
   return (req, res) => {
     const url = req.method === "OPTIONS" && req.url === "*" ? "/" : (req.url ?? "");
     const target = parseRequestTarget(url);
     if (target === undefined) {
-      sendPlainError(res, 400, `400 Bad Request: ${JSON.stringify(url.slice(0, 200))} is no path`);
+      sendPlainError(
+        res,
+        400,
+        `400 Bad Request: ${JSON.stringify(url.slice(0, 200))} is not a valid request path`,
+      );
       return;
     }
     req.url = target.query === "" ? target.path : `${target.path}?${target.query}`;
@@ -118,7 +140,10 @@ function withCheckedTarget(app: RequestListener): RequestListener {
   };
 }
 
-/** Says which paths the key surface keeps for itself; other keys are reached directly. */
+/**
+ * Paths that the "keys" surface reserves for its own endpoints. Keys with these names are only reachable
+ * under `/v1/keys/`.
+ */
 export const reservedPaths: readonly string[] = [
   "/health",
   "/livez",
@@ -140,10 +165,10 @@ function notFound(res: Response): void {
   sendPlainError(res, 404, "404 page not found");
 }
 
-function errorAnswer(log: Log): ErrorRequestHandler {
+function errorHandler(log: Log): ErrorRequestHandler {
   return (error: unknown, req, res, _next) => {
     if (error instanceof AssertionError) {
-      // Express would turn it into an answer; a broken invariant has to end the process.
+      // Express would turn a thrown error into a response, but a broken invariant must terminate the process.
       queueMicrotask(() => {
         throw error;
       });

@@ -1,11 +1,16 @@
+/**
+ * Express middleware that controls which web pages may call a member: CORS headers, and a Host header check
+ * against DNS rebinding.
+ */
+
 import type { TLSSocket } from "node:tls";
 import type { RequestHandler } from "express";
 import { validateHostHeader } from "../../../lib/host-whitelist.ts";
 import { sendPlainError } from "./errors.ts";
 
 /**
- * Cross-origin headers as etcd sends them (etcd http.md section 4). `origins`: "*" allows all, an empty list sends
- * no headers at all. Preflights are answered here.
+ * Returns middleware that sends the same CORS headers as etcd and responds to preflight requests. In
+ * `origins`, "*" allows every origin; an empty list disables the headers.
  */
 export function corsHeaders(origins: readonly string[]): RequestHandler {
   const allowed = new Set(origins);

@@ -3,8 +3,8 @@ import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
 import type { ServerNode } from "../../node/index.ts";
 
 /**
- * What GET /debug/vars tells: the names of Go's expvar page and of etcd's part of it, as far as there is something of the kind here.
- * Sizes in bytes.
+ * Returns the body of GET /debug/vars. The names are those of etcd's expvar page, limited to the values that
+ * have an equivalent here. Sizes are in bytes.
  */
 export function debugVars(node: ServerNode): Readonly<Record<string, unknown>> {
   const { rss, heapTotal, heapUsed, external } = memoryUsage();

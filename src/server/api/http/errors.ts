@@ -1,12 +1,17 @@
+/**
+ * Maps errors to HTTP responses and provides the helpers that send response bodies. Every error of the HTTP
+ * key API has a message and a hint, and is sent as plain text or JSON.
+ */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
 import type { Log } from "../../../lib/logger.ts";
 
-/** An answer of the plain key API that is not a success. `message` says what happened, `hint` what to do. */
+/** An error response of the HTTP key API. `message` says what failed, and `hint` says what to do about it. */
 export class HttpError extends Error {
   override readonly name = "HttpError";
   readonly status: number;
-  /** A gRPC status name ("NOT_FOUND"), as the CLI's JSON errors have it. */
+  /** The gRPC status name, such as "NOT_FOUND". The CLI's JSON errors use the same names. */
   readonly code: string;
   readonly hint: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -31,7 +36,7 @@ export function badRequest(message: string, hint: string): HttpError {
   return new HttpError({ status: 400, code: "INVALID_ARGUMENT", message, hint });
 }
 
-/** HTTP status by gRPC code (grpc-gateway's table; etcd http.md section 3.4). */
+/** HTTP status for each gRPC status code, as in grpc-gateway. */
 export const statusByCode: Record<GrpcCode, number> = {
   [grpcCode.ok]: 200,
   [grpcCode.canceled]: 499,
@@ -52,7 +57,7 @@ export const statusByCode: Record<GrpcCode, number> = {
   [grpcCode.unauthenticated]: 401,
 };
 
-/** Where HTTP has a better word than the code's. */
+/** Errors for which HTTP has a more precise status than the one derived from the gRPC code. */
 const statusByError: Partial<Record<RequestError["code"], number>> = {
   requestTooLarge: 413,
   memberExists: 409,
@@ -63,7 +68,7 @@ const statusByError: Partial<Record<RequestError["code"], number>> = {
   authFailed: 401,
 };
 
-/** Browsers ask for a name and a password, and curl is told of --user. */
+/** Headers of a 401 response. The Basic challenge makes a browser prompt for a user name and password. */
 const unauthorizedHeaders = { "WWW-Authenticate": 'Basic realm="MetaStore"' };
 
 const codeNames = new Map<GrpcCode, string>(
@@ -71,39 +76,40 @@ const codeNames = new Map<GrpcCode, string>(
 );
 
 const hints: Partial<Record<RequestError["code"], string>> = {
-  compacted: "that revision is gone; leave ?revision= out to read the present",
-  futureRevision: "that revision does not exist yet; leave ?revision= out to read the present",
+  compacted: "the requested revision is no longer available; omit ?revision= to read the latest revision",
+  futureRevision: "the requested revision does not exist yet; omit ?revision= to read the latest revision",
   noSpace:
-    "delete what is not needed, then metastore compact now; or start the servers with a larger --quota-backend-bytes",
-  requestTooLarge: "store a smaller value, or start the server with a larger --max-request-bytes",
-  timeout: "a write may or may not have been applied: read the key before you try again",
-  tooManyRequests: "the server is overloaded; try again in a moment",
-  noLeader: "the cluster has no leader now; try again in a moment, or read with ?serializable=true",
-  leaderChanged: "a write may or may not have been applied: read the key before you try again",
-  stopped: "the server is shutting down; use another member or try again after its restart",
-  memberNotFound: "GET /members on a peer URL, or metastore member list, shows the members",
-  peerUrlExists: "another member has that peer URL: metastore member list",
-  memberUrlsInvalid: "write http://HOST:PORT, without a path",
-  learnerTooMany: "promote or remove a learner first",
-  memberNotEnoughStarted:
-    "start the members that metastore member list shows as unstarted, or remove those first",
-  unhealthy: "start or remove the member that is down; one that was started just now counts after 5 seconds",
-  learner: "a learner serves no such request: ask another member",
-  userEmpty: "name a user: curl --user NAME:PASSWORD",
-  authFailed: "name a user and the right password: curl --user NAME:PASSWORD",
+    'delete unneeded keys and run "metastore compact now", or restart the members with a larger --quota-backend-bytes',
+  requestTooLarge: "store a smaller value, or restart the server with a larger --max-request-bytes",
+  timeout: "a write may or may not have been applied; read the key before retrying",
+  tooManyRequests: "the server is overloaded; retry in a moment",
+  noLeader:
+    "the cluster currently has no leader; retry in a moment, or add ?serializable=true to read possibly stale data",
+  leaderChanged: "a write may or may not have been applied; read the key before retrying",
+  stopped: "the server is shutting down; use another member, or retry after it has restarted",
+  memberNotFound: 'list the members with "metastore member list", or with GET /members on a peer URL',
+  peerUrlExists: 'another member already uses this peer URL; check with "metastore member list"',
+  memberUrlsInvalid: "a peer URL must have the form http://HOST:PORT or https://HOST:PORT, without a path",
+  learnerTooMany: "promote or remove an existing learner first",
+  memberNotEnoughStarted: 'first start or remove the members that "metastore member list" shows as unstarted',
+  unhealthy:
+    "start or remove the member that is down; a member counts as healthy once it has been connected for 5 seconds",
+  learner: "this member is a learner and cannot serve the request; send it to a voting member",
+  userEmpty: "authentication is enabled; send credentials, for example with curl --user NAME:PASSWORD",
+  authFailed: "check the user name and password; with curl, pass them as --user NAME:PASSWORD",
   permissionDenied:
-    "metastore role grant lets a role do it, and metastore user grant gives the role to a user",
-  corrupt: "the data of a member is damaged: see GET /readyz?verbose and the server's log",
+    'grant the permission to a role with "metastore role grant", then give the user that role with "metastore user grant"',
+  corrupt: "a member's data is corrupt; see GET /readyz?verbose and the server log",
 };
 
 /**
- * The HTTP answer for any error. What has no text for clients is logged and answered without details. A failing
- * disk answers "server stopped": the member is about to be.
+ * Converts any error to an {@link HttpError}. Unexpected errors are logged and become a 500 without details.
+ * A storage failure becomes "server stopped", because the member is about to shut down.
  */
 export function toHttpError(error: unknown, log: Log): HttpError {
   if (error instanceof HttpError) return error;
   if (error instanceof RequestError) {
-    const hint = hints[error.code] ?? "see GET /readyz?verbose for the state of this member";
+    const hint = hints[error.code] ?? "check the state of this member with GET /readyz?verbose";
     if (error.kind === "unavailable") {
       return new HttpError({
         status: 503,
@@ -127,7 +133,7 @@ export function toHttpError(error: unknown, log: Log): HttpError {
       status: statusByCode[error.grpc],
       code: codeNames.get(error.grpc) ?? "UNKNOWN",
       message: error.message,
-      hint: "see GET /readyz?verbose for the state of this member",
+      hint: "check the state of this member with GET /readyz?verbose",
     });
   }
   if (error instanceof StorageFailure) return toHttpError(new RequestError("stopped"), log);
@@ -135,16 +141,19 @@ export function toHttpError(error: unknown, log: Log): HttpError {
   return new HttpError({
     status: 500,
     code: "INTERNAL",
-    message: "the server failed to answer this request",
-    hint: "the cause is in the server's log",
+    message: "internal server error",
+    hint: "see the server log for the cause",
     cause: error,
   });
 }
 
-/** Writes `error` as text, or as {"error":{code,message,hint}} when the request accepts JSON by name. */
+/**
+ * Sends `error` as plain text, or as `{"error":{code,message,hint}}` if the Accept header lists
+ * application/json.
+ */
 export function sendError(req: IncomingMessage, res: ServerResponse, error: HttpError): void {
   if (res.headersSent) {
-    // The status is out already: a cut connection is the only sign of failure that is left.
+    // The status line has already been sent, so closing the connection is the only way to signal the failure.
     res.destroy();
     return;
   }
@@ -163,10 +172,13 @@ export function acceptsJson(req: IncomingMessage): boolean {
   return /\bapplication\/json\b/i.test(req.headers.accept ?? "");
 }
 
-/** Of a text that a connection does not take at once Node keeps three times its length, of bytes no more than they are. */
+/**
+ * Longest body that is sent as a string. Node reserves three times the length of a string while it waits to
+ * be written, so longer bodies are converted to a Buffer first.
+ */
 const TEXT_BYTES_MAX = 65_536;
 
-/** Sends a whole body with its length. */
+/** Sends a complete body with its Content-Length. */
 export function sendBody(res: ServerResponse, contentType: string, body: string | Buffer): void {
   const sent = typeof body === "string" && body.length > TEXT_BYTES_MAX ? Buffer.from(body) : body;
   res.setHeader("Content-Type", contentType);
@@ -174,7 +186,9 @@ export function sendBody(res: ServerResponse, contentType: string, body: string 
   res.end(sent);
 }
 
-/** Answers as Go's http.Error does: the text, a newline, and no sniffing (etcd http.md section 2.2). */
+/**
+ * Sends an error in the format of Go's `http.Error`: the text and a newline, with content sniffing disabled.
+ */
 export function sendPlainError(res: ServerResponse, status: number, text: string): void {
   res.statusCode = status;
   res.setHeader("X-Content-Type-Options", "nosniff");

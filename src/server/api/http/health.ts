@@ -1,3 +1,8 @@
+/**
+ * Implements etcd's health endpoints `/health`, `/livez` and `/readyz`, with the same checks and response
+ * formats (etcd's server/etcdserver/api/etcdhttp/health.go).
+ */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { alarmType, sortOrder, sortTarget } from "../../../codec/index.ts";
 import { AssertionError } from "../../../lib/assert.ts";
@@ -8,26 +13,28 @@ import { sendBody, sendPlainError } from "./errors.ts";
 
 export type CheckKind = "livez" | "readyz";
 
-/** Told of every health answer; the metrics implement it. */
+/** Receives the outcome of every health check, for the metrics. */
 export interface HealthObserver {
-  /** One answer of /health. */
+  /** Called for each response of /health. */
   healthServed(isHealthy: boolean): void;
-  /** One check of /livez or /readyz. */
+  /** Called for each individual check that /livez or /readyz runs. */
   checkRan(kind: CheckKind, name: string, passed: boolean): void;
 }
 
 interface Check {
   readonly name: string;
-  /** Rejects with the reason when the member fails the check. */
+  /** Runs the check. Rejects with the reason if the member fails it. */
   readonly run: () => Promise<void>;
 }
 
 export interface HealthChecks {
-  /** GET /health (etcd http.md section 2.2). */
+  /** Serves GET /health. */
   serveHealth(query: URLSearchParams, res: ServerResponse): Promise<void>;
-  /** GET /livez or /readyz: all checks of the kind (section 2.3). */
+  /** Serves GET /livez or GET /readyz, which run all checks of that kind. */
   serveRoot(kind: CheckKind, query: URLSearchParams, res: ServerResponse): Promise<void>;
-  /** GET /livez/NAME or /readyz/NAME; false when there is no such check. */
+  /**
+   * Serves GET /livez/NAME or GET /readyz/NAME. Returns false, without responding, if there is no such check.
+   */
   serveSingle(kind: CheckKind, name: string, query: URLSearchParams, res: ServerResponse): Promise<boolean>;
 }
 
@@ -68,7 +75,8 @@ export function createHealthChecks(node: ServerNode, observer: HealthObserver, l
     async serveRoot(kind, query, res) {
       const excluded = new Set(query.getAll("exclude").filter((name) => name !== ""));
       const unknown = [...excluded].filter((name) => !checks[kind].some((check) => check.name === name));
-      if (unknown.length > 0) log.warn("unknown health checks are excluded", { path: `/${kind}`, unknown });
+      if (unknown.length > 0)
+        log.warn("the request excludes unknown health checks", { path: `/${kind}`, unknown });
       await runChecks(kind, checks[kind], excluded, query.has("verbose"), res);
     },
 
@@ -111,7 +119,7 @@ function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
   };
 }
 
-/** Runs the checks one after the other; `lines` says of each how it went, as etcd does. */
+/** Runs the checks in sequence. `lines` reports the result of each check in etcd's format. */
 async function outcomeOf(
   checks: readonly Check[],
   excluded: ReadonlySet<string>,
@@ -136,7 +144,7 @@ async function outcomeOf(
   return { failed, lines };
 }
 
-/** 405 for everything but GET, in Go's words; false when that answer was sent. */
+/** Returns true for a GET request. For any other method, responds with 405 as etcd does and returns false. */
 export function isGet(req: IncomingMessage, res: ServerResponse): boolean {
   if (req.method === "GET") return true;
   res.setHeader("Allow", "GET");
@@ -153,7 +161,8 @@ async function unhealthyReason(node: ServerNode, query: URLSearchParams): Promis
   }
   const isSerializable = query.get("serializable") === "true";
   if (!isSerializable && node.leaderId === 0n) return "RAFT NO LEADER";
-  // No time-out of our own: the read answers or fails by the member's, and a probe has its own patience.
+  // No extra timeout is needed: the member's request timeout applies to the read, and the probe has its own
+  // deadline.
   const failure = await failureOf(async () => {
     if (!isSerializable) await node.readBarrier();
     await readLocal(node);

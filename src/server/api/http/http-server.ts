@@ -1,3 +1,8 @@
+/**
+ * Wraps Node's HTTP/1.1 server with the limits, timeouts and graceful shutdown that a member's client-facing
+ * ports need.
+ */
+
 import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, Server as NetServer } from "node:net";
@@ -11,28 +16,31 @@ import type { StreamLimit } from "../stream-limit.ts";
 import type { ConnectionRoom } from "../transport/connection-limiter.ts";
 import type { WritesAnswered } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
-import { hasAnswered, OpenAnswers } from "./io/in-flight-responses.ts";
+import { hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { inRequestOrder } from "./io/pipelining.ts";
-import { showWriteProgress } from "./io/write-progress.ts";
+import { exposeWriteProgress } from "./io/write-progress.ts";
 import { withinStreamLimit } from "./request-limit.ts";
 
-/** Where an endpoint listens: a host and port, or the path of a unix socket. */
+/** A listen address: a host and port, or the path of a Unix socket. */
 export type HttpAddress = { readonly host: string; readonly port: number } | { readonly path: string };
 
-export interface HttpEndpointOptions {
+export interface HttpServerOptions {
   readonly listener: RequestListener;
-  /** Undefined: the endpoint only serves the sockets that `serve` hands it. */
+  /** If undefined, the server does not listen and only serves sockets passed to `serve`. */
   readonly address: HttpAddress | undefined;
   readonly tls: TlsSource | undefined;
-  /** Bodies declared larger than this are answered before the client is told to go on (Expect: 100-continue). */
+  /**
+   * A request with `Expect: 100-continue` that declares a body larger than this gets no "100 Continue", so it
+   * is rejected before the upload.
+   */
   readonly bodyBytesMax: number;
-  /** Undefined: there may be any number of connections. */
-  readonly room?: ConnectionRoom | undefined;
+  /** If undefined, the number of connections is unlimited. */
+  readonly connectionLimiter?: ConnectionRoom | undefined;
   /** If undefined, any number of requests may be open. */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
   readonly log: Log;
-  /** For tests; the limits of the product otherwise. In milliseconds. */
+  /** Overrides the default timeouts in tests. Values are in milliseconds. */
   readonly timeouts?: {
     readonly headersMs: number;
     readonly requestMs: number;
@@ -41,25 +49,26 @@ export interface HttpEndpointOptions {
   };
 }
 
-/** What is answered to requests that Node's parser refuses, by the code of its error. */
-const refusals = new Map([
+/** Status line for a request that Node rejects, by error code. Other codes get 400. */
+const statusByClientError = new Map([
   ["HPE_HEADER_OVERFLOW", "431 Request Header Fields Too Large"],
   ["HPE_CHUNK_EXTENSIONS_OVERFLOW", "413 Payload Too Large"],
   ["ERR_HTTP_REQUEST_TIMEOUT", "408 Request Timeout"],
 ]);
 
 /**
- * One HTTP/1.1 server with the limits of a public socket: size of the headers, time for headers and for the whole
- * request, idle connections closed, answers to malformed requests, no exception that ends the process.
+ * An HTTP/1.1 server that is safe to expose to untrusted clients. It limits the header size and the time to
+ * receive a request, closes idle connections, and rejects malformed requests without throwing.
  */
-export class HttpEndpoint {
+export class HttpServer {
   readonly #server: Server;
   readonly #address: HttpAddress | undefined;
-  readonly #answers: OpenAnswers;
+  readonly #responses: InFlightResponses;
   readonly #log: Log;
 
-  constructor(given: HttpEndpointOptions) {
-    const { listener, address, tls, bodyBytesMax, room, streamLimit, clock, log, timeouts } = given;
+  constructor(serverOptions: HttpServerOptions) {
+    const { listener, address, tls, bodyBytesMax, connectionLimiter, streamLimit, clock, log, timeouts } =
+      serverOptions;
     const options = {
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: timeouts?.headersMs ?? limits.httpHeadersTimeoutMs,
@@ -68,11 +77,11 @@ export class HttpEndpoint {
       keepAliveTimeout: limits.httpKeepAliveTimeoutMs,
       requireHostHeader: true,
     };
-    this.#answers = new OpenAnswers(clock);
+    this.#responses = new InFlightResponses(clock);
     const unlimited = inRequestOrder(listener);
     const inOrder = streamLimit === undefined ? unlimited : withinStreamLimit(unlimited, streamLimit);
     const ordered: RequestListener = (req, res) => {
-      this.#answers.add(req, res);
+      this.#responses.add(req, res);
       inOrder(req, res);
     };
     this.#address = address;
@@ -81,26 +90,33 @@ export class HttpEndpoint {
       tls === undefined
         ? createServer(options, ordered)
         : createSecureServer(options, tls, ordered, clock, log);
-    // A client that has sent all shuts down its side (nc -N, some proxies), and waits for its answer.
+    // Some clients (`nc -N`, some proxies) half-close the connection after the request and still expect the
+    // response.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
     this.#server.on(tls === undefined ? "connection" : "secureConnection", (socket: Duplex) => {
-      showWriteProgress(socket);
-      this.#answers.addConnection(socket);
+      exposeWriteProgress(socket);
+      this.#responses.addConnection(socket);
     });
     this.#server.timeout = timeouts?.idleMs ?? limits.httpSocketIdleTimeoutMs;
     this.#server.on("checkContinue", (req, res) => {
       if (declaredLength(req) <= bodyBytesMax) res.writeContinue();
       ordered(req, res);
     });
-    this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) => this.#refuse(error, socket));
-    // Node starts to enforce the two request time-outs when a server listens. One that is only handed sockets never
-    // does, so it is told. endpoint.test.ts holds this to what Node really does.
+    this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) =>
+      this.#onClientError(error, socket),
+    );
+    // Node only enforces the headers and request timeouts once a server emits "listening". A server without
+    // an address never listens, so the event is emitted by hand. http-server.test.ts verifies that this
+    // works.
     if (address === undefined) this.#server.emit("listening");
-    else room?.guard(this.#server);
-    room?.onFull(() => this.#answers.closeIdle());
+    else connectionLimiter?.guard(this.#server);
+    connectionLimiter?.onFull(() => this.#responses.closeIdle());
   }
 
-  /** Binds; resolves with the port in use (0 for a unix socket). Rejects with Node's error, EADDRINUSE and so on. */
+  /**
+   * Starts listening and resolves with the port, or 0 for a Unix socket. Rejects with Node's error, such as
+   * EADDRINUSE.
+   */
   async listen(): Promise<number> {
     const address = this.#address;
     if (address === undefined) return 0;
@@ -116,32 +132,37 @@ export class HttpEndpoint {
     });
   }
 
-  /** Serves a connection that somebody else accepted: HTTP/1.1 on the gRPC port. */
+  /** Serves a connection that another listener accepted. This is how HTTP/1.1 is served on the gRPC port. */
   serve(socket: Duplex): void {
     this.#server.emit("connection", socket);
   }
 
-  /** Lets running requests end within `graceMs`, and their answers reach their clients, then closes the connections. */
-  async close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void> {
-    // Takes no more of them; the close() of http.Server would cut off answers that are on their way.
+  /**
+   * Shuts down gracefully. Running requests get `graceMs` to finish and their responses are flushed; then all
+   * connections are closed.
+   */
+  async close(graceMs: number, writesSettled?: WritesAnswered): Promise<void> {
+    // Only stop accepting connections. `http.Server.close()` would cut off responses that are still being
+    // sent.
     NetServer.prototype.close.call(this.#server);
     abortHandshakes(this.#server);
-    await this.#answers.close(graceMs, writesAnswered);
+    await this.#responses.close(graceMs, writesSettled);
     this.#server.close();
   }
 
-  #refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
-    // Who is answered while the request goes on, as in a watch over the JSON gateway, may take any time for the rest of it.
-    if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && this.#answers.hasBegunAt(socket)) return;
-    // A second status line in the middle of an answer would be taken for its body.
-    if (error.code === "ECONNRESET" || !socket.writable || hasAnswered(socket)) {
+  #onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
+    // A streaming call, such as a watch over the JSON gateway, keeps its request open while it receives
+    // responses. The request timeout does not apply to it.
+    if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && this.#responses.isResponding(socket)) return;
+    // A second status line in the middle of a response would be read as part of the body.
+    if (error.code === "ECONNRESET" || !socket.writable || hasSentBytes(socket)) {
       socket.destroy();
       return;
     }
-    const status = refusals.get(error.code ?? "") ?? "400 Bad Request";
-    this.#log.debug("refused a malformed HTTP request", { error });
+    const status = statusByClientError.get(error.code ?? "") ?? "400 Bad Request";
+    this.#log.debug("rejected a malformed HTTP request", { error });
     socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
-    // Do not wait for a peer that keeps its side open.
+    // Do not wait for a client that keeps its side of the connection open.
     socket.once("finish", () => socket.destroy());
   }
 }

@@ -1,11 +1,17 @@
-/** HTTP/1.1 of a member, over Express: health, version, metrics, and the plain key API. */
+/**
+ * Public entry point of a member's HTTP/1.1 API: health checks, version, metrics, the JSON gateway and the
+ * HTTP key API.
+ */
 export type { HttpAppOptions, MetricsPage } from "./app.ts";
 export type { CheckKind, HealthObserver } from "./health.ts";
-export { type HttpAddress, HttpEndpoint, type HttpEndpointOptions } from "./http-server.ts";
+export { type HttpAddress, HttpServer, type HttpServerOptions } from "./http-server.ts";
 export { type KeyOperationsOf, keyOperationsOf } from "./keys/authenticate.ts";
 export type { PlainKeyOptions } from "./keys/key-routes.ts";
 export { jsonBytesMax } from "./keys/value-limit.ts";
-export { type LateListener, lateListener } from "./lazy-listener.ts";
+export { type LazyListener, lazyListener } from "./lazy-listener.ts";
 
-/** The part of this folder that needs Express, which takes a sixth of a member's start: loaded beside its first work. */
+/**
+ * Imports the modules that depend on Express. Loading Express takes about a sixth of a member's startup time,
+ * so it is deferred until the member is running.
+ */
 export const loadHttpApp = () => import("./app.ts");

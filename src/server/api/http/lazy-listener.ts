@@ -1,35 +1,39 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
-/** A request listener that is made when it is first needed. */
-export interface LateListener {
+/** An HTTP request listener that is created on first use, so that loading Express does not delay startup. */
+export interface LazyListener {
   readonly listener: RequestListener;
-  /** Makes it now, if it is not there yet. Rejects when it cannot be made. */
+  /** Creates the listener now unless it already exists. Rejects if creating it fails. */
   load(): Promise<void>;
 }
 
-/** Requests that come before `make` has resolved wait for it, in their order; if it rejects, they are cut off. */
-export function lateListener(make: () => Promise<RequestListener>): LateListener {
-  let made: RequestListener | undefined;
-  let making: Promise<RequestListener> | undefined;
+/**
+ * Returns a listener that calls `create` on first use. Earlier requests wait, in order, until `create`
+ * resolves. If it rejects, their connections are closed.
+ */
+export function lazyListener(create: () => Promise<RequestListener>): LazyListener {
+  let created: RequestListener | undefined;
+  let creating: Promise<RequestListener> | undefined;
   const load = async (): Promise<RequestListener> => {
-    making ??= make();
-    const own = making;
+    creating ??= create();
+    const attempt = creating;
     try {
-      made = await own;
+      created = await attempt;
     } catch (error) {
-      // What it lacked, a descriptor or memory, may be there for the next request.
-      if (making === own) making = undefined;
+      // The failure may be temporary (no file descriptor, no memory), so the next request tries again.
+      if (creating === attempt) creating = undefined;
       throw error;
     }
-    return made;
+    return created;
   };
   return {
     listener: (req: IncomingMessage, res: ServerResponse) => {
-      if (made !== undefined) made(req, res);
+      if (created !== undefined) created(req, res);
       else
         load().then(
           (listener) => {
-            // Nobody would tell a watch, or who waits for a lock, that its client has gone.
+            // Skip the request if the client has already disconnected. A watch or lock call would never be
+            // notified of that.
             if (!res.destroyed) listener(req, res);
           },
           () => res.destroy(),

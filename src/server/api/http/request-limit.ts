@@ -1,3 +1,8 @@
+/**
+ * Counts HTTP/1.1 requests toward the same process-wide limit as gRPC streams, which bounds the memory that
+ * open requests use.
+ */
+
 import type { RequestListener } from "node:http";
 import type { Socket } from "node:net";
 import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-limit.ts";
@@ -5,7 +10,10 @@ import { sendPlainError } from "./errors.ts";
 
 /** An HTTP/1.1 request, with its socket and parser, takes about as much heap as this many gRPC streams. */
 const REQUEST_WEIGHT = 4;
-/** What RFC 9113 adds to the size of a header for its name and for its value. */
+/**
+ * Overhead counted for each header name and each header value, in bytes. RFC 9113 counts 32 bytes per header
+ * field.
+ */
 const STRING_OVERHEAD_BYTES = 16;
 
 /** Reports valid credentials to the socket's stream account, and to the HTTP/2 connection that carries the socket, if any. */
@@ -13,13 +21,16 @@ export function markAuthenticated(socket: Socket): void {
   socket.emit("authenticated");
 }
 
-/** Counts each request toward the process-wide limit on streams until its response is closed. Responds 503 if there is no room. */
+/**
+ * Counts each request toward the process-wide limit on streams until its response is closed. Responds with
+ * 503 if the limit is reached.
+ */
 export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {
   const accounts = new WeakMap<Socket, StreamAccount>();
   const openAccount = (socket: Socket): StreamAccount => {
     const account = limit.open(socket.remoteAddress ?? "unknown", () => socket.destroy());
     accounts.set(socket, account);
-    // Pipelined responses that never had their turn do not emit "close".
+    // Pipelined responses that never started do not emit "close".
     socket.once("close", account.close);
     socket.once("authenticated", account.markAuthenticated);
     return account;

@@ -1,3 +1,8 @@
+/**
+ * The HTML page that a person sees when opening a member's address in a browser. It explains what the port is
+ * for.
+ */
+
 import type { RequestHandler } from "express";
 import { sendBody } from "./errors.ts";
 
@@ -6,11 +11,11 @@ const paths =
 
 const texts = {
   client:
-    "<p>This port speaks the etcd API to programs: <code>metastore get KEY</code>, <code>etcdctl get KEY</code>, or any " +
-    "client of etcd. Keys over plain HTTP are served where the server has <code>--port</code>.</p>",
+    "<p>This port serves the etcd v3 API. Connect with <code>metastore get KEY</code>, <code>etcdctl get KEY</code> or any etcd " +
+    "client library. To read and write keys over plain HTTP, use the port given by <code>--port</code>.</p>",
   keys:
-    "<p>This port serves keys over plain HTTP: <code>GET /KEY</code>, <code>PUT /KEY</code> with the value as body, " +
-    '<code>DELETE /KEY</code>. <a href="/?prefix&amp;keysOnly">The keys there are</a>.</p>',
+    "<p>This port serves the HTTP key API. Read a key with <code>GET /KEY</code>, write it with <code>PUT /KEY</code> (the request " +
+    'body is the value) and delete it with <code>DELETE /KEY</code>. <a href="/?prefix&amp;keysOnly">List the keys</a>.</p>',
 };
 
 function pageOf(text: string): string {
@@ -21,17 +26,20 @@ function pageOf(text: string): string {
 <style>body { font: 1rem/1.5 system-ui, sans-serif; max-width: 40rem; margin: 3rem auto; padding: 0 1rem }</style>
 <h1>MetaStore</h1>
 ${text}
-<p>How it is: ${paths}.</p>
+<p>Status of this member: ${paths}.</p>
 </html>
 `;
 }
 
-/** Answers a person who opens the server's address in a browser; programs go on and get what they always got. */
+/**
+ * Returns middleware that serves the start page for `GET /` if the client accepts HTML. All other requests
+ * pass through.
+ */
 export function startPage(surface: keyof typeof texts): RequestHandler {
   const page = pageOf(texts[surface]);
   return (req, res, next) => {
-    const isPerson = /\btext\/html\b/i.test(req.headers.accept ?? "");
-    if (req.url !== "/" || (req.method !== "GET" && req.method !== "HEAD") || !isPerson) {
+    const acceptsHtml = /\btext\/html\b/i.test(req.headers.accept ?? "");
+    if (req.url !== "/" || (req.method !== "GET" && req.method !== "HEAD") || !acceptsHtml) {
       next();
       return;
     }

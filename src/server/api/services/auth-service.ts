@@ -1,3 +1,8 @@
+/**
+ * Implements the `etcdserverpb.Auth` gRPC service: authentication and the management of users, roles and
+ * permissions.
+ */
+
 import {
   decodeAuthenticateRequest,
   decodeAuthRoleAddRequest,
@@ -31,29 +36,30 @@ import { completeHeader, headerAt } from "../response-header.ts";
 import type { CallContext, MethodHandler, UnaryHandler } from "../transport/transport.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
 
-/** What the role `root` is said to have. */
+/** The permission that RoleGet reports for the role `root`: read and write access to all keys. */
 const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
 /**
- * etcdserverpb.Auth (semantics-cluster-maintenance-auth, part C). Questions are answered after a read barrier; changes go through
- * the log, where whoever asks must be root once authentication is on. Passwords go no further than this.
+ * Creates the handlers of the Auth service. Queries run after a read barrier. Changes go through the Raft log
+ * and require the root role once authentication is enabled. Passwords are hashed first, so plain text never
+ * reaches the log.
  */
 export function createAuthService(context: ServiceContext): Record<string, MethodHandler> {
-  const handlers = { ...questions(context), ...changes(context) };
+  const handlers = { ...queryHandlers(context), ...changeHandlers(context) };
   return Object.fromEntries(
     Object.entries(handlers).map(([method, handle]) => [method, { kind: "unary", handle }]),
   );
 }
 
-function questions({ node, guard, credentials }: ServiceContext): Record<string, UnaryHandler> {
+function queryHandlers({ node, guard, credentials }: ServiceContext): Record<string, UnaryHandler> {
   const { authorizer } = node;
   const { users } = authorizer;
   const header = () => headerAt(node.kv.currentRevision, node);
-  const answered =
-    (answer: (request: Buffer, caller: Caller | undefined, call: CallContext) => Buffer): UnaryHandler =>
+  const query =
+    (respond: (request: Buffer, caller: Caller | undefined, call: CallContext) => Buffer): UnaryHandler =>
     async (bytes, call) => {
       guard.admit(call, false);
       await node.readBarrier();
-      return answer(bytes, await credentials.callerOf(call), call);
+      return respond(bytes, await credentials.callerOf(call), call);
     };
   return {
     AuthStatus: async (_bytes, call) => {
@@ -62,7 +68,8 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
       const { isEnabled: enabled, revision: authRevision } = users;
       return encodeAuthStatusResponse({ header: header(), enabled, authRevision });
     },
-    // Not an async function, which would keep the request's bytes in memory while the login waits for its turn.
+    // This is not an async function, because that would keep the request's bytes in memory while the login is
+    // queued.
     Authenticate: (bytes, call) => {
       const { name, password } = decodeAuthenticateRequest(bytes);
       call.audit?.setRequest({ name });
@@ -71,15 +78,15 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
         .authenticate(name, password, call)
         .then((token) => encodeAuthenticateResponse({ header: header(), token }));
     },
-    UserGet: answered((bytes, caller, call) => {
+    UserGet: query((bytes, caller, call) => {
       const { name } = recorded(decodeAuthUserGetRequest(bytes), call);
       if (name !== caller?.user) authorizer.assertRoot(caller);
       const user = users.user(name);
       if (user === undefined) throw new RequestError("userNotFound");
       return encodeAuthUserGetResponse({ header: header(), roles: [...user.roles] });
     }),
-    UserList: answered(() => encodeAuthUserListResponse({ header: header(), users: users.userNames() })),
-    RoleGet: answered((bytes, caller, call) => {
+    UserList: query(() => encodeAuthUserListResponse({ header: header(), users: users.userNames() })),
+    RoleGet: query((bytes, caller, call) => {
       const { role: name } = recorded(decodeAuthRoleGetRequest(bytes), call);
       const isOwn = users.user(caller?.user ?? "")?.roles.includes(name) === true;
       if (!isOwn) authorizer.assertRoot(caller);
@@ -88,13 +95,13 @@ function questions({ node, guard, credentials }: ServiceContext): Record<string,
       const perm = name === ROOT ? [rootPermission] : [...role.permissions];
       return encodeAuthRoleGetResponse({ header: header(), perm });
     }),
-    RoleList: answered(() => encodeAuthRoleListResponse({ header: header(), roles: users.roleNames() })),
+    RoleList: query(() => encodeAuthRoleListResponse({ header: header(), roles: users.roleNames() })),
   };
 }
 
-function changes(context: ServiceContext): Record<string, UnaryHandler> {
+function changeHandlers(context: ServiceContext): Record<string, UnaryHandler> {
   const { node, guard, credentials, operations } = context;
-  const changed =
+  const mutation =
     (change: (bytes: Buffer, call: CallContext) => MaybePromise<AuthChange>): UnaryHandler =>
     async (bytes, call) => {
       guard.admit(call, false);
@@ -105,32 +112,32 @@ function changes(context: ServiceContext): Record<string, UnaryHandler> {
       return encodeHeaderOnlyResponse(completeHeader(response, node));
     };
   return {
-    AuthEnable: changed(enabling),
-    AuthDisable: changed(() => authChange("disable")),
-    UserAdd: changed(async (bytes, call) => {
+    AuthEnable: mutation(enabling),
+    AuthDisable: mutation(() => authChange("disable")),
+    UserAdd: mutation(async (bytes, call) => {
       const { name, password, options } = decodeAuthUserAddRequest(bytes);
       if (options?.noPassword === true) return authChange("userAdd", { name, hasNoPassword: true });
       return authChange("userAdd", { name, passwordHash: await credentials.hash(password, call) });
     }),
-    UserDelete: changed((bytes) => authChange("userDelete", decodeAuthUserDeleteRequest(bytes))),
-    UserChangePassword: changed(async (bytes, call) => {
+    UserDelete: mutation((bytes) => authChange("userDelete", decodeAuthUserDeleteRequest(bytes))),
+    UserChangePassword: mutation(async (bytes, call) => {
       const { name, password, hashedPassword } = decodeAuthUserChangePasswordRequest(bytes);
       const given = Buffer.from(hashedPassword, "base64").toString("latin1");
       const passwordHash = password === "" ? given : await credentials.hash(password, call);
       return authChange("userChangePassword", { name, passwordHash });
     }),
-    UserGrantRole: changed((bytes) => {
+    UserGrantRole: mutation((bytes) => {
       const { user: name, role } = decodeAuthUserGrantRoleRequest(bytes);
       return authChange("userGrantRole", { name, role });
     }),
-    UserRevokeRole: changed((bytes) => authChange("userRevokeRole", decodeAuthUserRevokeRoleRequest(bytes))),
-    RoleAdd: changed((bytes) => authChange("roleAdd", { role: decodeAuthRoleAddRequest(bytes).name })),
-    RoleDelete: changed((bytes) => authChange("roleDelete", decodeAuthRoleDeleteRequest(bytes))),
-    RoleGrantPermission: changed((bytes) => {
+    UserRevokeRole: mutation((bytes) => authChange("userRevokeRole", decodeAuthUserRevokeRoleRequest(bytes))),
+    RoleAdd: mutation((bytes) => authChange("roleAdd", { role: decodeAuthRoleAddRequest(bytes).name })),
+    RoleDelete: mutation((bytes) => authChange("roleDelete", decodeAuthRoleDeleteRequest(bytes))),
+    RoleGrantPermission: mutation((bytes) => {
       const { name: role, perm: permission } = decodeAuthRoleGrantPermissionRequest(bytes);
       return authChange("roleGrantPermission", { role, permission });
     }),
-    RoleRevokePermission: changed((bytes) => {
+    RoleRevokePermission: mutation((bytes) => {
       const { role, ...range } = decodeAuthRoleRevokePermissionRequest(bytes);
       return authChange("roleRevokePermission", { role, permission: { permType: 0, ...range } });
     }),

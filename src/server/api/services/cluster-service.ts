@@ -13,22 +13,24 @@ import type { MethodHandler, UnaryHandler } from "../transport/transport.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
 
 /**
- * etcdserverpb.Cluster (semantics-cluster, part A). The headers of this service carry no revision. What the cluster
- * itself must allow is checked by the member (node.memberAdd and the rest).
+ * Creates the handlers of the `etcdserverpb.Cluster` gRPC service, which lists and changes the membership. As
+ * in etcd, its response headers carry no revision. The node, not this service, checks whether a change is
+ * safe.
  */
 export function createClusterService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, operations } = context;
 
   const header = () => headerAt(0, node);
-  const answer = (members: readonly Member[]): Buffer =>
+  const encodeMembers = (members: readonly Member[]): Buffer =>
     encodeMemberListResponse({ header: header(), members: byId(members) });
 
   const memberList: UnaryHandler = (bytes, call) =>
-    operations.members(decodeMemberListRequest(bytes).linearizable, call).then(answer);
+    operations.members(decodeMemberListRequest(bytes).linearizable, call).then(encodeMembers);
 
   /**
-   * `member` is what was asked for and will be, `members` what is now: a voter may learn first (node/membership/learner-auto-promotion.ts), and who
-   * is told of a learner takes it that it must be promoted.
+   * Handles MemberAdd. In the response, `member` has the requested role and `members` has the current roles.
+   * They differ if a voter first joins as a learner (see node/membership/learner-auto-promotion.ts);
+   * reporting that member as a learner would suggest that the client must promote it.
    */
   const memberAdd: UnaryHandler = (bytes, call) => {
     const request = decodeMemberAddRequest(bytes);
@@ -39,13 +41,13 @@ export function createClusterService(context: ServiceContext): Record<string, Me
   };
 
   const memberRemove: UnaryHandler = (bytes, call) =>
-    operations.memberRemove(decodeMemberRemoveRequest(bytes).id, call).then(answer);
+    operations.memberRemove(decodeMemberRemoveRequest(bytes).id, call).then(encodeMembers);
 
   const memberUpdate: UnaryHandler = (bytes, call) =>
-    operations.memberUpdate(decodeMemberUpdateRequest(bytes), call).then(answer);
+    operations.memberUpdate(decodeMemberUpdateRequest(bytes), call).then(encodeMembers);
 
   const memberPromote: UnaryHandler = (bytes, call) =>
-    operations.memberPromote(decodeMemberPromoteRequest(bytes).id, call).then(answer);
+    operations.memberPromote(decodeMemberPromoteRequest(bytes).id, call).then(encodeMembers);
 
   return {
     MemberAdd: { kind: "unary", handle: memberAdd },

@@ -1,3 +1,5 @@
+/** Implements the standard gRPC health checking protocol (`grpc.health.v1.Health`). */
+
 import {
   decodeHealthCheckRequest,
   encodeHealthCheckResponse,
@@ -7,7 +9,7 @@ import {
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import type { MethodHandler } from "../transport/transport.ts";
 
-/** The whole server; the only name that etcd registers. */
+/** The empty service name stands for the whole server. It is the only name that etcd registers. */
 const WHOLE_SERVER = "";
 
 const serving = encodeHealthCheckResponse({ status: servingStatus.serving });
@@ -17,8 +19,9 @@ const list = encodeHealthListResponse({
 });
 
 /**
- * grpc.health.v1.Health (rpc.md 0.1). The transport listens only while the member serves, so whoever reaches this
- * is told SERVING; a Watch says so once and stays open until the caller or the server leaves.
+ * Creates the handlers of the Health service. They are only reachable while the member is serving, so the
+ * status is always SERVING. Watch sends the status once and stays open until the client or the server ends
+ * the call.
  */
 export function createHealthService(): Record<string, MethodHandler> {
   return {

@@ -1,3 +1,8 @@
+/**
+ * Presents a JSON gateway request to the gRPC handlers as a call, and converts their results and errors to
+ * JSON.
+ */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { toJson } from "../../../../codec/index.ts";
@@ -21,7 +26,7 @@ export function hasClientLeft(socket: Socket, elapsedMs: number): boolean {
   return socket.destroyed || (socket.readableEnded && elapsedMs >= HALF_CLOSE_GRACE_MS);
 }
 
-/** A gRPC call that came as an HTTP request. */
+/** The context of a gRPC call that arrived as an HTTP request. */
 export class GatewayCall implements CallContext {
   readonly metadata: ReadonlyMap<string, string>;
   readonly timeoutMs: number | undefined;
@@ -32,7 +37,7 @@ export class GatewayCall implements CallContext {
   readonly #startMs: number;
   readonly #listeners: (() => void)[] = [];
 
-  /** `onTimeout`: the caller's own deadline has passed. */
+  /** @param onTimeout - Called when the client's deadline (`grpc-timeout`) passes. */
   constructor(
     req: IncomingMessage,
     res: ServerResponse,
@@ -51,7 +56,8 @@ export class GatewayCall implements CallContext {
       if (this.#listeners.length > 0) this.#cancel();
     };
     socket.once("end", onHalfClose);
-    // That nothing moves for long is no fault while the client waits, perhaps for a lock: one that has gone is found by TCP.
+    // An idle socket is normal while the client waits for a response, for example for a lock. TCP keepalive
+    // detects a client that has disappeared.
     res.on("timeout", () => {
       if (res.headersSent) socket.destroy();
       else socket.setKeepAlive(true, limits.httpSocketIdleTimeoutMs);
@@ -60,14 +66,14 @@ export class GatewayCall implements CallContext {
       this.timeoutMs === undefined
         ? undefined
         : clock.after(this.timeoutMs, () => {
-            // Before the handler hears of it, and says that it was cancelled.
+            // Report the timeout first, or the handler would respond with "cancelled".
             onTimeout();
             this.#cancel();
           });
     res.once("close", () => {
       timer?.cancel();
       socket.off("end", onHalfClose);
-      // A stream may have been ended from this side, and its handler does not know.
+      // The handler must also be notified if the gateway itself ended the stream.
       this.#cancel();
     });
   }
@@ -79,8 +85,10 @@ export class GatewayCall implements CallContext {
   }
 
   /**
-   * Who shuts its side down may still read, and gets what can be answered now. Most who do so have gone: what waits for something
-   * to happen, and so listens here, has to end.
+   * Registers a listener for cancellation. A half-closed connection cancels only calls that have a listener.
+   *
+   * A client that half-closes may still be reading, so ordinary requests still get their response. Most such
+   * clients are gone, however, so calls that wait indefinitely (and therefore listen here) must end.
    */
   onCancel(fn: () => void): void {
     if (this.#socket.readableEnded) this.#cancel();
@@ -98,7 +106,7 @@ export class GatewayCall implements CallContext {
   }
 }
 
-/** The token, and what the caller wants to have as metadata. */
+/** Builds the call's metadata from the `Authorization` header and the `Grpc-Metadata-*` headers. */
 function metadataOf({ headers }: IncomingMessage): Map<string, string> {
   const metadata = new Map<string, string>();
   for (const [name, value] of Object.entries(headers)) {
@@ -110,22 +118,25 @@ function metadataOf({ headers }: IncomingMessage): Map<string, string> {
   return metadata;
 }
 
-/** The JSON of a message. Throws StatusError for one that would hold the event loop for too long. */
+/**
+ * Converts a protobuf message to JSON. Throws StatusError if the message is so large that this would block
+ * the event loop.
+ */
 export function jsonText(type: string, message: Buffer): string {
   const { httpGatewayAnswerBytesMax: bytesMax, httpGatewayAnswerMessagesMax: messagesMax } = limits;
   const json = message.length > bytesMax ? undefined : toJson(type, message, messagesMax);
   if (json !== undefined) return JSON.stringify(json);
-  const text = `the answer has more than ${messagesMax} keys, or ${bytesMax} bytes: ask for less at a time, or over gRPC`;
+  const text = `the response exceeds the JSON gateway's limit of ${messagesMax} keys or ${bytesMax} bytes; request fewer keys at a time, or use gRPC`;
   throw new StatusError(grpcCode.resourceExhausted, text);
 }
 
-/** What came of the call, as etcd's gateway says it. AssertionError passes through. */
+/** Maps an error to the status that etcd's gateway would report. Rethrows AssertionError. */
 export function statusOf(error: unknown, log: Log): CallStatus {
-  // What the caller wrote is at fault, not what a client has encoded.
+  // Here a decoding error means that the client sent invalid JSON, so it is reported as an invalid argument.
   if (error instanceof DecodeError) return { code: grpcCode.invalidArgument, text: error.message };
   if (error instanceof HttpError) {
-    const isFull = error.status === 413;
-    return { code: isFull ? grpcCode.resourceExhausted : grpcCode.unavailable, text: error.message };
+    const isTooLarge = error.status === 413;
+    return { code: isTooLarge ? grpcCode.resourceExhausted : grpcCode.unavailable, text: error.message };
   }
   return toStatus(error, log);
 }

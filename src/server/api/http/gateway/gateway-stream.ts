@@ -1,3 +1,5 @@
+/** Runs a streaming RPC, such as Watch or LeaseKeepAlive, over one HTTP request to the JSON gateway. */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { fromJson } from "../../../../codec/index.ts";
@@ -7,19 +9,19 @@ import type { Log } from "../../../../lib/logger.ts";
 import type { CallContext, DuplexStream } from "../../transport/transport.ts";
 import { statusByCode } from "../errors.ts";
 import { tooSlow } from "../io/body.ts";
-import { requestTurns } from "../io/yield-queue.ts";
+import { requestYieldQueue } from "../io/yield-queue.ts";
 import { errorBody, statusOf } from "./gateway-call.ts";
-import { JsonObjects } from "./json-splitter.ts";
-import { GatewayLines } from "./ndjson-writer.ts";
+import { JsonSplitter } from "./json-splitter.ts";
+import { NdjsonWriter } from "./ndjson-writer.ts";
 
-/** Each takes some tens of microseconds. */
-const MESSAGES_PER_TURN = 32;
+/** Maximum number of request messages delivered per event-loop iteration. Each takes tens of microseconds. */
+const MESSAGES_PER_BATCH = 32;
 
 export interface GatewayStreamOptions {
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
   readonly context: CallContext;
-  /** Of the messages that come, and that go. */
+  /** Protobuf type names of the request and response messages. */
   readonly requestType: string;
   readonly responseType: string;
   readonly messageBytesMax: number;
@@ -27,38 +29,41 @@ export interface GatewayStreamOptions {
   readonly log: Log;
 }
 
-/** A streaming call over HTTP: requests are the JSON objects of the body, responses lines of the answer. */
+/**
+ * A streaming call over HTTP. Each JSON object in the request body is a request message, and each line of the
+ * response body is a response message.
+ */
 export class GatewayStream implements DuplexStream {
   readonly context: CallContext;
   readonly #options: GatewayStreamOptions;
-  readonly #objects: JsonObjects;
-  readonly #lines: GatewayLines;
+  readonly #splitter: JsonSplitter;
+  readonly #writer: NdjsonWriter;
   #onDrain: (() => void) | undefined;
   #onMessage: (message: Buffer) => void = () => {};
   #onAllRead: (() => void) | undefined;
-  /** Of the last piece of the body there is more to deliver. */
+  /** True while the latest chunk of the request body may still contain undelivered messages. */
   #isReading = false;
-  #isDue = false;
+  #isDeliveryScheduled = false;
   #isPaused = false;
-  #isOver = false;
+  #isEnded = false;
 
   constructor(options: GatewayStreamOptions) {
     this.#options = options;
     this.context = options.context;
-    this.#objects = new JsonObjects(options.messageBytesMax, () => this.end(tooSlow()));
+    this.#splitter = new JsonSplitter(options.messageBytesMax, () => this.end(tooSlow()));
     const { req, res, responseType: type, clock } = options;
-    this.#lines = new GatewayLines({
-      ...{ answer: res, type, clock },
-      onRoom: () => this.#onDrain?.(),
+    this.#writer = new NdjsonWriter({
+      ...{ res: res, type, clock },
+      onDrain: () => this.#onDrain?.(),
       onError: (error) => this.#fail(error),
-      onHoard: () =>
-        options.log.warn("a connection was closed: its peer asks for more than it reads", {
+      onStalled: () =>
+        options.log.warn("closed a connection because the client is not reading its responses", {
           peer: options.context.peer,
           unreadBytes: this.queuedBytes,
         }),
     });
-    // A watch may have nothing to say for hours: a client that has gone without a word is found by TCP. A request of HTTP/2 comes on
-    // a stream in memory, which has no time-out.
+    // A watch can be silent for hours, so TCP keepalive replaces the idle timeout. A request over HTTP/2
+    // arrives on an in-memory stream, which has no timeout.
     if (req.socket instanceof Socket)
       req.socket.setTimeout(0).setKeepAlive(true, limits.httpSocketIdleTimeoutMs);
     res.setHeader("Content-Type", "application/json");
@@ -66,9 +71,9 @@ export class GatewayStream implements DuplexStream {
   }
 
   send(message: Buffer): boolean {
-    if (this.#isOver || this.context.isCancelled) return false;
+    if (this.#isEnded || this.context.isCancelled) return false;
     try {
-      return this.#lines.send(message);
+      return this.#writer.send(message);
     } catch (error) {
       this.end(error as Error);
       return false;
@@ -76,11 +81,11 @@ export class GatewayStream implements DuplexStream {
   }
 
   get queuedBytes(): number {
-    return this.#lines.bytes;
+    return this.#writer.bytes;
   }
 
   get queuedMessages(): number {
-    return this.#lines.messages;
+    return this.#writer.messages;
   }
 
   onDrain(fn: () => void): void {
@@ -88,9 +93,9 @@ export class GatewayStream implements DuplexStream {
   }
 
   end(error?: Error): void {
-    if (this.#isOver) return;
+    if (this.#isEnded) return;
     this.#stopReading();
-    this.#lines.whenSent(() => {
+    this.#writer.whenSent(() => {
       if (error === undefined) this.#options.res.end();
       else this.#fail(error);
     });
@@ -98,7 +103,7 @@ export class GatewayStream implements DuplexStream {
 
   #fail(error: Error): void {
     this.#stopReading();
-    this.#lines.forget();
+    this.#writer.discard();
     const { res, log } = this.#options;
     const status = statusOf(error, log);
     if (!res.headersSent) res.statusCode = statusByCode[status.code];
@@ -106,9 +111,9 @@ export class GatewayStream implements DuplexStream {
   }
 
   #stopReading(): void {
-    this.#isOver = true;
-    this.#objects.forget();
-    // What still comes is passed over.
+    this.#isEnded = true;
+    this.#splitter.takePartial();
+    // Discard the rest of the request body.
     this.#options.req.resume();
   }
 
@@ -116,11 +121,11 @@ export class GatewayStream implements DuplexStream {
     this.#onMessage = fn;
     const { req } = this.#options;
     req.on("data", (chunk: Buffer) => {
-      if (this.#isOver) return;
-      // The next one comes when this one is read.
+      if (this.#isEnded) return;
+      // Do not accept another chunk until this one has been processed.
       req.pause();
       this.#isReading = true;
-      this.#objects.add(chunk);
+      this.#splitter.add(chunk);
       this.#deliver();
     });
   }
@@ -144,12 +149,12 @@ export class GatewayStream implements DuplexStream {
     else this.#options.req.resume();
   }
 
-  /** Some messages at a time: a piece of a body has room for thousands. */
+  /** Delivers the next batch of request messages. One chunk of the body can contain thousands. */
   #deliver(): void {
     try {
-      for (let count = 0; count < MESSAGES_PER_TURN; count++) {
-        if (this.#isPaused || this.#isOver) return;
-        const json = this.#objects.next();
+      for (let count = 0; count < MESSAGES_PER_BATCH; count++) {
+        if (this.#isPaused || this.#isEnded) return;
+        const json = this.#splitter.next();
         if (json === undefined) {
           this.#isReading = false;
           this.#options.req.resume();
@@ -165,10 +170,10 @@ export class GatewayStream implements DuplexStream {
   }
 
   #deliverLater(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
-    void requestTurns.next(this.#options.clock).then(() => {
-      this.#isDue = false;
+    if (this.#isDeliveryScheduled) return;
+    this.#isDeliveryScheduled = true;
+    void requestYieldQueue.next(this.#options.clock).then(() => {
+      this.#isDeliveryScheduled = false;
       this.#deliver();
     });
   }

@@ -1,3 +1,8 @@
+/**
+ * etcd's JSON gateway (grpc-gateway). It translates `POST /v3/...` requests to protobuf, calls the same
+ * handlers as the gRPC server, and translates the responses back to JSON.
+ */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { fromJson, hasWritten, httpRoutes } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
@@ -10,28 +15,34 @@ import { deadlineExceeded } from "../../transport/status.ts";
 import type { MethodTable, UnaryHandler } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
 import { readBody } from "../io/body.ts";
-import { longJson } from "../io/chunked-json.ts";
+import { chunkedJson } from "../io/chunked-json.ts";
 import { jsonBytesMax } from "../keys/value-limit.ts";
 import { GatewayCall, jsonText, sendStatus, statusOf } from "./gateway-call.ts";
 import { GatewayStream } from "./gateway-stream.ts";
-import { parsed } from "./json-splitter.ts";
+import { parseBody } from "./json-splitter.ts";
 
 export interface GatewayOptions {
   readonly methods: MethodTable;
-  /** Of the largest message; its JSON may be half as large again. */
+  /** Maximum size of a protobuf request message, in bytes. The JSON body may be 1.5 times as large. */
   readonly messageBytesMax: number;
-  /** Whether a certificate tells gRPC who calls: not here, where it may be that of a proxy for many. */
+  /**
+   * Returns whether gRPC calls are authenticated by the client certificate. The gateway never does this,
+   * because the certificate may belong to a proxy that serves many users.
+   */
   isCertificateUser(): boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** etcd's words. */
+/** etcd's error text for a gateway request whose client certificate has a common name. */
 const COMMON_NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
-/** Answers to writes, by their type. */
-const writeAnswers: Readonly<Record<string, (message: Buffer) => boolean>> = {
+/**
+ * For each response type that a write can have, a function that returns whether a given response is from a
+ * write.
+ */
+const isWriteResponse: Readonly<Record<string, (message: Buffer) => boolean>> = {
   "etcdserverpb.PutResponse": () => true,
   "etcdserverpb.DeleteRangeResponse": () => true,
   "etcdserverpb.TxnResponse": hasWritten,
@@ -73,7 +84,7 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
       return;
     }
     readBody(req, res, bodyBytesMax)
-      .then((body) => method.handle(fromJson(requestType, parsed(body) ?? {}), stream))
+      .then((body) => method.handle(fromJson(requestType, parseBody(body) ?? {}), stream))
       .catch((error: Error) => stream.end(error));
   };
 }
@@ -99,7 +110,7 @@ async function serveUnary(
   }
 }
 
-/** Calls a unary handler. No variable holds the body, so that it can be collected while the call waits. */
+/** Calls a unary handler. No variable holds the body, so it can be garbage-collected while the call waits. */
 function invoke(
   handle: UnaryHandler,
   type: string,
@@ -107,13 +118,16 @@ function invoke(
   call: GatewayCall,
 ): Promise<Buffer> {
   return body.then(
-    (bytes) => handle(fromJson(type, parsed(bytes) ?? {}), call) as PromiseLike<Buffer> | Buffer,
+    (bytes) => handle(fromJson(type, parseBody(bytes) ?? {}), call) as PromiseLike<Buffer> | Buffer,
   );
 }
 
 /**
- * What was written cannot be asked for in smaller parts: it is answered however long that is. Until then the message counts as what
- * waits over gRPC does: others that are long are not made meanwhile, where that is much. Rejects with StatusError.
+ * Converts a unary response to JSON. Rejects with StatusError if the response of a read is too large.
+ *
+ * A write cannot be repeated in smaller parts, so its response is converted whatever its size. During the
+ * conversion the message counts toward the budget for unread responses, which delays other large responses
+ * when it is exhausted.
  */
 async function jsonOf(
   type: string,
@@ -121,10 +135,10 @@ async function jsonOf(
   res: ServerResponse,
   clock: Clock,
 ): Promise<string | Buffer> {
-  if (writeAnswers[type]?.(message) !== true) return jsonText(type, message);
+  if (isWriteResponse[type]?.(message) !== true) return jsonText(type, message);
   unreadAnswers.add(message.length);
   try {
-    return await longJson(type, message, clock, () => !res.destroyed && !res.headersSent);
+    return await chunkedJson(type, message, clock, () => !res.destroyed && !res.headersSent);
   } finally {
     unreadAnswers.add(-message.length);
   }
@@ -134,7 +148,10 @@ function pathOf({ url = "" }: IncomingMessage): string {
   return url.replace(/\?.*$/s, "").replace(/^\/v3beta\//, "/v3/");
 }
 
-/** That of the client's certificate. A request over HTTP/2 comes on a stream in memory, which has it from its connection. */
+/**
+ * Returns the common name of the client certificate. A request over HTTP/2 arrives on an in-memory stream
+ * that carries the name from its connection.
+ */
 function commonNameOf({ socket }: IncomingMessage): string | undefined {
   return verifiedCommonName(socket) ?? (socket as { commonName?: string }).commonName;
 }

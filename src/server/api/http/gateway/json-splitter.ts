@@ -1,7 +1,12 @@
+/**
+ * Parses the request bodies of the JSON gateway. The body of a streaming call is a sequence of JSON objects
+ * that arrives in arbitrary chunks.
+ */
+
 import { isUtf8 } from "node:buffer";
 import { parseJson } from "../../../../codec/index.ts";
 import { DecodeError } from "../../../../lib/errors.ts";
-import { type UnfinishedBody, unfinishedBodies } from "../io/body-budget.ts";
+import { type PartialBody, requestBodyBudget } from "../io/body-budget.ts";
 
 const NOTHING = Buffer.alloc(0);
 const QUOTE = 0x22;
@@ -9,74 +14,90 @@ const BACKSLASH = 0x5c;
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
-/** Takes JSON objects out of a stream, one behind the other, with anything but braces in between. */
-export class JsonObjects {
+/**
+ * Splits a byte stream into consecutive JSON objects. Text between the objects is ignored unless it opens a
+ * string or an object.
+ */
+export class JsonSplitter {
   readonly #bytesMax: number;
-  readonly #onRefused: () => void;
-  /** Of an object that has not arrived whole. */
-  #begun: UnfinishedBody | undefined;
-  /** Where the next byte to be read is in what has come, and where the object begins there. */
+  readonly #onEvicted: () => void;
+  /** The bytes of an object that began in an earlier chunk and is still incomplete. */
+  #partial: PartialBody | undefined;
+  /**
+   * The current chunk. `#at` is the offset of the next byte to scan, and `#from` is the offset at which the
+   * current object starts.
+   */
   #chunk: Buffer = NOTHING;
   #at = 0;
   #from = 0;
   #depth = 0;
-  #isText = false;
+  #isInString = false;
   #isEscaped = false;
 
-  /** `bytesMax`: of one object. `onRefused` is called when one that goes on has to give way to others (UnfinishedBodies). */
-  constructor(bytesMax: number, onRefused: () => void) {
+  /**
+   * @param bytesMax - Maximum size of one object, in bytes.
+   * @param onEvicted - Called if an incomplete object is evicted from the process-wide budget for request
+   *   bodies.
+   */
+  constructor(bytesMax: number, onEvicted: () => void) {
     this.#bytesMax = bytesMax;
-    this.#onRefused = onRefused;
+    this.#onEvicted = onEvicted;
   }
 
-  /** What comes next: `next` gives the objects that end in it. */
+  /** Supplies the next chunk. Call `next` repeatedly to get the objects that end in it. */
   add(chunk: Buffer): void {
     this.#chunk = chunk;
     this.#at = 0;
     this.#from = 0;
   }
 
-  /** Undefined: all that has come is read. Throws DecodeError for an object that is malformed or too large. */
+  /**
+   * Returns the next complete object, or undefined if the chunk is exhausted. Throws DecodeError if an object
+   * is malformed or too large.
+   */
   next(): unknown {
     const chunk = this.#chunk;
     while (this.#at < chunk.length) {
       const byte = chunk[this.#at++] as number;
-      if (this.#isText) this.#readText(byte);
-      else if (byte === QUOTE) this.#isText = true;
+      if (this.#isInString) this.#scanString(byte);
+      else if (byte === QUOTE) this.#isInString = true;
       else if (byte === OPEN && this.#depth++ === 0) this.#from = this.#at - 1;
       else if (byte === CLOSE && this.#depth > 0 && --this.#depth === 0)
-        return parsed(Buffer.concat([this.forget(), chunk.subarray(this.#from, this.#at)]));
+        return parseBody(Buffer.concat([this.takePartial(), chunk.subarray(this.#from, this.#at)]));
     }
     this.#chunk = NOTHING;
-    if (this.#depth > 0 && chunk.length > 0) this.#keep(chunk.subarray(this.#from));
+    if (this.#depth > 0 && chunk.length > 0) this.#buffer(chunk.subarray(this.#from));
     return undefined;
   }
 
-  /** Keeps nothing more of what has begun, and returns it. */
-  forget(): Buffer {
-    const begun = this.#begun?.end() ?? NOTHING;
-    this.#begun = undefined;
-    return begun;
+  /** Releases the buffered part of an incomplete object and returns it. */
+  takePartial(): Buffer {
+    const partial = this.#partial?.end() ?? NOTHING;
+    this.#partial = undefined;
+    return partial;
   }
 
-  #readText(byte: number): void {
+  #scanString(byte: number): void {
     if (this.#isEscaped) this.#isEscaped = false;
     else if (byte === BACKSLASH) this.#isEscaped = true;
-    else if (byte === QUOTE) this.#isText = false;
+    else if (byte === QUOTE) this.#isInString = false;
   }
 
-  #keep(rest: Buffer): void {
-    this.#begun ??= unfinishedBodies.begin(this.#bytesMax, this.#onRefused);
-    if (this.#begun.length + rest.length > this.#bytesMax)
-      throw new DecodeError(`a request is larger than ${this.#bytesMax} bytes`);
-    this.#begun.add(rest);
+  #buffer(rest: Buffer): void {
+    this.#partial ??= requestBodyBudget.begin(this.#bytesMax, this.#onEvicted);
+    if (this.#partial.length + rest.length > this.#bytesMax)
+      throw new DecodeError(`a request message is larger than the limit of ${this.#bytesMax} bytes`);
+    this.#partial.add(rest);
   }
 }
 
-/** Undefined for no text at all, which stands for a request without fields. Throws DecodeError. */
-export function parsed(text: Buffer): unknown {
-  // Decoded, names in another encoding would all be the same few.
-  if (!isUtf8(text)) throw new DecodeError("a request is not valid UTF-8");
+/**
+ * Parses a JSON body. Returns undefined for a blank body, which stands for a request without fields. Throws
+ * DecodeError.
+ */
+export function parseBody(text: Buffer): unknown {
+  // Decoding would replace invalid bytes with U+FFFD, so that different names could become equal.
+  if (!isUtf8(text)) throw new DecodeError("the request body is not valid UTF-8");
   const json = text.toString("utf8").trim();
   return json === "" ? undefined : parseJson(json);
 }

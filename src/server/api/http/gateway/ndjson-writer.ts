@@ -1,18 +1,29 @@
+/**
+ * Writes the response messages of a streaming gateway call as newline-delimited JSON, one `{"result":...}`
+ * object per line.
+ */
+
 import type { ServerResponse } from "node:http";
 import { toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { unreadAnswers } from "../../transport/response-budget.ts";
-import { longJson } from "../io/chunked-json.ts";
-import { UnreadStream } from "../io/stream-backpressure.ts";
-import { answerTurns } from "../io/yield-queue.ts";
+import { chunkedJson } from "../io/chunked-json.ts";
+import { StreamBackpressure } from "../io/stream-backpressure.ts";
+import { responseYieldQueue } from "../io/yield-queue.ts";
 
-/** The JSON of more than this takes a millisecond or several. */
+/**
+ * Messages of at least this size are converted incrementally, because the conversion takes a millisecond or
+ * more.
+ */
 const LARGE_BYTES = 1 << 16;
 
 const lines = new WeakMap<Buffer, Buffer>();
-const longLines = new WeakMap<Buffer, Promise<Buffer>>();
+const largeLines = new WeakMap<Buffer, Promise<Buffer>>();
 
-/** A message as a line of the answer. All who watch a key are sent the same message: its line is made once, and takes memory once. */
+/**
+ * Returns the response line for a message. All watchers of a key receive the same Buffer, so the line is
+ * cached per message.
+ */
 export function lineOf(type: string, message: Buffer): Buffer {
   let line = lines.get(message);
   if (line === undefined) {
@@ -22,73 +33,76 @@ export function lineOf(type: string, message: Buffer): Buffer {
   return line;
 }
 
-/** The same of a large one. */
-function longLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
-  let line = longLines.get(message);
+/** Like {@link lineOf}, but converts a large message incrementally. */
+function largeLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
+  let line = largeLines.get(message);
   if (line === undefined) {
     const whole = (json: Buffer): Buffer =>
       Buffer.concat([Buffer.from('{"result":'), json, Buffer.from("}\n")]);
-    line = longJson(type, message, clock).then(whole);
-    longLines.set(message, line);
+    line = chunkedJson(type, message, clock).then(whole);
+    largeLines.set(message, line);
   }
   return line;
 }
 
-export interface GatewayLinesOptions {
-  readonly answer: ServerResponse;
-  /** Of the messages. */
+export interface NdjsonWriterOptions {
+  readonly res: ServerResponse;
+  /** Protobuf type name of the messages. */
   readonly type: string;
-  /** The client has taken all that there was. */
-  readonly onRoom: () => void;
-  /** A message cannot be sent. */
+  /** Called when all queued messages have been written to the connection. */
+  readonly onDrain: () => void;
+  /** Called if a queued message cannot be converted or written. */
   readonly onError: (error: Error) => void;
-  /** The client reads nothing, and is about to lose the connection. */
-  readonly onHoard: () => void;
+  /** Called just before the connection is closed because the client is not reading. */
+  readonly onStalled: () => void;
   readonly clock: Clock;
 }
 
-/** What a streaming call answers: messages as lines, in their order. Large ones wait for a turn, each for one. */
-export class GatewayLines {
-  readonly #options: GatewayLinesOptions;
-  readonly #unread: UnreadStream;
+/**
+ * Sends messages as JSON lines, in order. A large message and the messages behind it are queued, and each is
+ * sent in its own event-loop iteration.
+ */
+export class NdjsonWriter {
+  readonly #options: NdjsonWriterOptions;
+  readonly #output: StreamBackpressure;
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
-  /** What to do behind those that wait. */
-  #end: (() => void) | undefined;
+  /** Callback to run once the queue is empty. */
+  #onSent: (() => void) | undefined;
 
-  constructor(options: GatewayLinesOptions) {
-    const { answer, clock, onHoard } = options;
+  constructor(options: NdjsonWriterOptions) {
+    const { res, clock, onStalled } = options;
     this.#options = options;
-    this.#unread = new UnreadStream(answer, clock, onHoard);
-    answer.on("drain", () => this.#tellRoom());
-    answer.once("close", () => this.forget());
+    this.#output = new StreamBackpressure(res, clock, onStalled);
+    res.on("drain", () => this.#notifyIfDrained());
+    res.once("close", () => this.discard());
   }
 
   get bytes(): number {
-    return this.#unread.bytes + this.#waitingBytes;
+    return this.#output.bytes + this.#waitingBytes;
   }
 
   get messages(): number {
-    return this.#unread.messages + this.#waiting.length;
+    return this.#output.messages + this.#waiting.length;
   }
 
-  /** False: onRoom follows. Throws DecodeError. */
+  /** Sends or queues a message. Returns false if the caller should wait for `onDrain`. Throws DecodeError. */
   send(message: Buffer): boolean {
     if (this.#waiting.length === 0 && message.length < LARGE_BYTES)
-      return this.#unread.write(lineOf(this.#options.type, message));
+      return this.#output.write(lineOf(this.#options.type, message));
     this.#count(message.length);
     if (this.#waiting.push(message) === 1) void this.#sendWaiting();
     return false;
   }
 
-  /** Runs `fn` when all is sent. */
+  /** Runs `fn` once all queued messages have been sent. */
   whenSent(fn: () => void): void {
     if (this.#waiting.length === 0) fn();
-    else this.#end = fn;
+    else this.#onSent = fn;
   }
 
-  /** What waits is not sent. */
-  forget(): void {
+  /** Drops the queued messages without sending them. */
+  discard(): void {
     this.#waiting = [];
     this.#count(-this.#waitingBytes);
   }
@@ -102,14 +116,14 @@ export class GatewayLines {
     const { type, clock, onError } = this.#options;
     const waiting = this.#waiting;
     while (waiting.length > 0) {
-      await answerTurns.next(clock);
+      await responseYieldQueue.next(clock);
       const message = waiting[0];
       if (this.#waiting !== waiting || message === undefined) return;
       try {
         const isLarge = message.length >= LARGE_BYTES;
-        const line = isLarge ? await longLineOf(type, message, clock) : lineOf(type, message);
+        const line = isLarge ? await largeLineOf(type, message, clock) : lineOf(type, message);
         if (this.#waiting !== waiting) return;
-        this.#unread.write(line);
+        this.#output.write(line);
       } catch (error) {
         onError(error as Error);
         return;
@@ -117,11 +131,11 @@ export class GatewayLines {
       waiting.shift();
       this.#count(-message.length);
     }
-    this.#end?.();
-    this.#tellRoom();
+    this.#onSent?.();
+    this.#notifyIfDrained();
   }
 
-  #tellRoom(): void {
-    if (this.messages === 0) this.#options.onRoom();
+  #notifyIfDrained(): void {
+    if (this.messages === 0) this.#options.onDrain();
   }
 }

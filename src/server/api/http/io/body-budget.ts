@@ -1,118 +1,129 @@
+/**
+ * Bounds the memory that slow HTTP clients can occupy with partly sent request bodies and unread responses.
+ * When a budget is exceeded, the oldest large body is evicted.
+ */
+
 import { limits } from "../../../../lib/limits.ts";
 
-/** What takes part of the memory that bodies may take. */
+/** A body that is charged to a budget. */
 interface Holder {
-  readonly keptBytes: number;
-  refuse(): void;
+  readonly heldBytes: number;
+  onEvicted(): void;
 }
 
-/**
- * Bodies that have not arrived whole, of all connections together: here, or, of answers, at their clients. Who sends or reads slowly
- * keeps memory for long.
- */
-export class UnfinishedBodies {
+/** A memory budget shared by the bodies in transit on all connections. */
+export class BodyBudget {
   readonly #bytesMax: number;
-  /** The oldest first. */
+  /** The bodies charged to this budget, oldest first. */
   readonly #bodies = new Set<Holder>();
-  #keptBytes = 0;
+  #heldBytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** `bytesMax`: of this one. `refuse` is called, perhaps while another one grows, when it has to give way, and has ended. */
-  begin(bytesMax: number, refuse: () => void): UnfinishedBody {
-    const body = new UnfinishedBody(this, bytesMax, refuse);
+  /**
+   * Starts receiving a body of at most `bytesMax` bytes. `onEvicted` is called after the body has been
+   * evicted and ended, which can happen while another body grows.
+   */
+  begin(bytesMax: number, onEvicted: () => void): PartialBody {
+    const body = new PartialBody(this, bytesMax, onEvicted);
     this.#bodies.add(body);
     return body;
   }
 
-  /** One of so many bytes is there until the returned function is called, or `refuse`, because it has to give way. */
-  hold(keptBytes: number, refuse: () => void): () => void {
-    const letGo = (): void => this.ended(holder);
+  /**
+   * Charges a body of fixed size to the budget until the returned function is called. If the body is evicted
+   * first, calls `onEvicted`.
+   */
+  hold(heldBytes: number, onEvicted: () => void): () => void {
+    const releaseHolder = (): void => this.release(holder);
     const holder: Holder = {
-      keptBytes,
-      refuse: () => {
-        letGo();
-        refuse();
+      heldBytes,
+      onEvicted: () => {
+        releaseHolder();
+        onEvicted();
       },
     };
     this.#bodies.add(holder);
-    this.grows(keptBytes);
-    return letGo;
+    this.charge(heldBytes);
+    return releaseHolder;
   }
 
   /**
-   * A body is about to keep so much more. Where that is too much the oldest goes, of those that keep as much as the mean or
-   * more: neither a quick one nor a small one is among them while there are slow ones. One that is alone may be of any size.
+   * Charges `bytes` more to the budget. While the budget is exceeded, evicts the oldest body of at least
+   * average size, which spares small and recent bodies. The last remaining body is never evicted.
    */
-  grows(bytes: number): void {
-    this.#keptBytes += bytes;
-    while (this.#keptBytes > this.#bytesMax && this.#bodies.size > 1) {
-      const mean = this.#keptBytes / this.#bodies.size;
+  charge(bytes: number): void {
+    this.#heldBytes += bytes;
+    while (this.#heldBytes > this.#bytesMax && this.#bodies.size > 1) {
+      const mean = this.#heldBytes / this.#bodies.size;
       for (const body of this.#bodies) {
-        if (body.keptBytes < mean) continue;
-        body.refuse();
+        if (body.heldBytes < mean) continue;
+        body.onEvicted();
         break;
       }
     }
   }
 
-  ended(body: Holder): void {
-    if (this.#bodies.delete(body)) this.#keptBytes -= body.keptBytes;
+  release(body: Holder): void {
+    if (this.#bodies.delete(body)) this.#heldBytes -= body.heldBytes;
   }
 }
 
-/** Gathers in one buffer that grows: thousands of chunks of a few bytes would take many times their size. */
-export class UnfinishedBody {
-  readonly #all: UnfinishedBodies;
+/**
+ * A request body that is being received. Chunks are copied into one growing buffer, because thousands of tiny
+ * chunks would take many times their size in memory.
+ */
+export class PartialBody {
+  readonly #budget: BodyBudget;
   readonly #bytesMax: number;
-  readonly #onRefused: () => void;
+  readonly #onEvicted: () => void;
   #buffer = Buffer.alloc(0);
   #length = 0;
   #isEnded = false;
-  keptBytes = 0;
+  heldBytes = 0;
 
-  constructor(all: UnfinishedBodies, bytesMax: number, onRefused: () => void) {
-    this.#all = all;
+  constructor(budget: BodyBudget, bytesMax: number, onEvicted: () => void) {
+    this.#budget = budget;
     this.#bytesMax = bytesMax;
-    this.#onRefused = onRefused;
+    this.#onEvicted = onEvicted;
   }
 
   get length(): number {
     return this.#length;
   }
 
-  /** With it the body is no longer than it may be. */
+  /** Appends a chunk. The caller must ensure that the body stays within its maximum size. */
   add(chunk: Buffer): void {
     if (this.#isEnded) return;
     const length = this.#length + chunk.length;
-    if (length > this.keptBytes) this.#grow(Math.min(Math.max(length, 2 * this.#length), this.#bytesMax));
-    // It may have been the one to give way.
+    if (length > this.heldBytes) this.#grow(Math.min(Math.max(length, 2 * this.#length), this.#bytesMax));
+    // Growing may have evicted this very body.
     if (this.#isEnded) return;
     chunk.copy(this.#buffer, this.#length);
     this.#length = length;
   }
 
-  /** What has arrived; it is the caller's now. */
+  /** Releases the body from the budget and returns the bytes received, which the caller now owns. */
   end(): Buffer {
     const arrived = this.#buffer.subarray(0, this.#length);
     this.#isEnded = true;
-    this.#all.ended(this);
+    this.#budget.release(this);
     this.#buffer = Buffer.alloc(0);
     this.#length = 0;
     return arrived;
   }
 
-  refuse(): void {
+  onEvicted(): void {
     this.end();
-    this.#onRefused();
+    this.#onEvicted();
   }
 
   #grow(bytes: number): void {
-    const more = bytes - this.keptBytes;
-    this.keptBytes = bytes;
-    this.#all.grows(more);
+    const more = bytes - this.heldBytes;
+    this.heldBytes = bytes;
+    this.#budget.charge(more);
     if (this.#isEnded) return;
     const larger = Buffer.allocUnsafeSlow(bytes);
     this.#buffer.copy(larger, 0, 0, this.#length);
@@ -120,6 +131,7 @@ export class UnfinishedBody {
   }
 }
 
-/** Of the process: of requests, and of answers. */
-export const unfinishedBodies = new UnfinishedBodies(limits.httpUnfinishedBytesMax);
-export const unreadBodies = new UnfinishedBodies(limits.httpUnreadBytesMax);
+/** Process-wide memory budget for HTTP request bodies that are still being received. */
+export const requestBodyBudget = new BodyBudget(limits.httpUnfinishedBytesMax);
+/** Process-wide memory budget for HTTP responses that clients have not read yet. */
+export const responseBodyBudget = new BodyBudget(limits.httpUnreadBytesMax);

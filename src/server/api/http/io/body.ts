@@ -1,42 +1,45 @@
+/** Reads HTTP request bodies within the per-request size limit and the process-wide memory budget. */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { HttpError } from "../errors.ts";
-import { unfinishedBodies } from "./body-budget.ts";
+import { requestBodyBudget } from "./body-budget.ts";
 
 /**
- * Reads a request's body as it is, whatever its content type says. Rejects with status 413 as soon as the declared
- * or the received length passes `bytesMax`, holding no more than that; with 503 when unfinished bodies take all the memory
- * that they may, and this one has been coming for longest. Rejects when the client goes away.
+ * Reads the raw bytes of a request body, ignoring its content type. Never buffers more than `bytesMax` bytes.
+ *
+ * @throws HttpError with status 413 as soon as the declared or received length exceeds `bytesMax`, 503 if the
+ *   body is evicted from the memory budget, or 499 if the client disconnects.
  */
 export function readBody(req: IncomingMessage, res: ServerResponse, bytesMax: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    const refuse = (reason: HttpError): void => {
-      // The rest of the body is still on its way; the connection cannot carry another request. Who has been answered already, for
-      // the time was up, may send on all the same.
+    const rejectBody = (reason: HttpError): void => {
+      // The rest of the body is still arriving, so the connection cannot be reused. The headers may already
+      // have been sent if the call timed out while the client kept sending.
       if (!res.headersSent) res.setHeader("Connection", "close");
       req.removeAllListeners("data");
       req.resume();
       reject(reason);
     };
     if (declaredLength(req) > bytesMax) {
-      refuse(tooLarge(bytesMax));
+      rejectBody(tooLarge(bytesMax));
       return;
     }
-    const body = unfinishedBodies.begin(bytesMax, () => refuse(tooSlow()));
+    const body = requestBodyBudget.begin(bytesMax, () => rejectBody(tooSlow()));
     req.on("data", (chunk: Buffer) => {
       if (body.length + chunk.length <= bytesMax) {
         body.add(chunk);
         return;
       }
       body.end();
-      refuse(tooLarge(bytesMax));
+      rejectBody(tooLarge(bytesMax));
     });
     req.once("end", () => resolve(body.end()));
-    const gone = (): void => {
+    const onDisconnect = (): void => {
       body.end();
       reject(clientGone());
     };
-    req.once("error", gone);
-    req.once("close", gone);
+    req.once("error", onDisconnect);
+    req.once("close", onDisconnect);
   });
 }
 
@@ -44,8 +47,8 @@ function tooLarge(bytesMax: number): HttpError {
   return new HttpError({
     status: 413,
     code: "INVALID_ARGUMENT",
-    message: `the value is larger than ${bytesMax} bytes`,
-    hint: "store a smaller value, or start the server with a larger --max-request-bytes",
+    message: `the request body is larger than the limit of ${bytesMax} bytes`,
+    hint: "store a smaller value, or restart the server with a larger --max-request-bytes",
   });
 }
 
@@ -53,8 +56,9 @@ export function tooSlow(): HttpError {
   return new HttpError({
     status: 503,
     code: "UNAVAILABLE",
-    message: "the server has too many unfinished requests, and this one has been coming for longest",
-    hint: "nothing was stored; try again in a moment, with fewer uploads at a time",
+    message:
+      "the server has too many uploads in progress and dropped this one, the oldest of the large uploads",
+    hint: "nothing was stored; retry in a moment, with fewer concurrent uploads",
     headers: { "Retry-After": "1" },
   });
 }
@@ -63,12 +67,12 @@ function clientGone(): HttpError {
   return new HttpError({
     status: 499,
     code: "CANCELED",
-    message: "the client closed the connection within its request",
+    message: "the client closed the connection before the request was complete",
     hint: "nothing was stored",
   });
 }
 
-/** Content-Length, or 0 when the body is chunked or absent. */
+/** Returns the Content-Length of a request, or 0 if the body is chunked or absent. */
 export function declaredLength(req: IncomingMessage): number {
   return Number(req.headers["content-length"] ?? 0);
 }

@@ -1,15 +1,18 @@
 import { jsonPieces } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { answerTurns } from "./yield-queue.ts";
-
-/** So much is made in one turn: a few milliseconds where it is keys of a few bytes. */
-const TURN_LENGTH = 1 << 15;
+import { responseYieldQueue } from "./yield-queue.ts";
 
 /**
- * The JSON of a message of any length, made over many turns where it is long; some of it when `isWanted` has said no. Rejects with
- * DecodeError.
+ * Number of JSON characters generated per event-loop iteration. With keys of a few bytes, this takes a few
+ * milliseconds.
  */
-export async function longJson(
+const BATCH_LENGTH = 1 << 15;
+
+/**
+ * Converts a protobuf message of any size to JSON, yielding to the event loop between batches. If `isWanted`
+ * returns false, stops early and returns incomplete JSON. Rejects with DecodeError.
+ */
+export async function chunkedJson(
   type: string,
   message: Buffer,
   clock: Clock,
@@ -19,10 +22,10 @@ export async function longJson(
   let text = "";
   for (const piece of jsonPieces(type, message)) {
     text += piece;
-    if (text.length < TURN_LENGTH) continue;
+    if (text.length < BATCH_LENGTH) continue;
     parts.push(Buffer.from(text));
     text = "";
-    await answerTurns.next(clock);
+    await responseYieldQueue.next(clock);
     if (!isWanted()) break;
   }
   parts.push(Buffer.from(text));

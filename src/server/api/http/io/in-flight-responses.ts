@@ -5,15 +5,21 @@ import { createDeferred } from "../../../../lib/async/deferred.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WritesAnswered } from "../../transport/transport.ts";
-import { unreadBodies } from "./body-budget.ts";
+import { responseBodyBudget } from "./body-budget.ts";
 
 /**
- * The connections of an HTTP server, and the answers that are not with their clients yet. Node counts a connection as idle as
- * soon as its answer is complete, and cuts it off when the server closes, however much of it is still on its way.
+ * Tracks an HTTP server's connections and the responses that have not been fully sent, so that shutdown can
+ * wait for them.
+ *
+ * Node's own tracking is not enough. It considers a connection idle as soon as the response has been ended,
+ * and closes it on shutdown even if much of the response is still buffered.
  */
-export class OpenAnswers {
+export class InFlightResponses {
   readonly #clock: Clock;
-  /** Answers go with their connection: one that is pipelined and never had its turn does not close by itself. */
+  /**
+   * The open responses of each connection. They are dropped with the connection, because a pipelined response
+   * that never started does not emit "close".
+   */
   readonly #connections = new Map<Duplex, Set<ServerResponse>>();
   #isClosing = false;
   #onAllClosed: () => void = () => {};
@@ -30,57 +36,61 @@ export class OpenAnswers {
     });
   }
 
-  add({ socket }: IncomingMessage, answer: ServerResponse): void {
-    const answers = this.#connections.get(socket);
-    if (answers === undefined) return;
-    answers.add(answer);
-    if (this.#isClosing) answer.shouldKeepAlive = false;
-    // It is whole, and what the connection does not take at once stays in memory.
-    answer.once("prefinish", () => {
-      if (answer.writableLength === 0) return;
-      answer.once(
+  add({ socket }: IncomingMessage, res: ServerResponse): void {
+    const responses = this.#connections.get(socket);
+    if (responses === undefined) return;
+    responses.add(res);
+    if (this.#isClosing) res.shouldKeepAlive = false;
+    // The response is complete. Whatever the socket has not accepted yet stays in memory and is charged to
+    // the budget.
+    res.once("prefinish", () => {
+      if (res.writableLength === 0) return;
+      res.once(
         "close",
-        unreadBodies.hold(answer.writableLength, () => socket.destroy()),
+        responseBodyBudget.hold(res.writableLength, () => socket.destroy()),
       );
     });
-    answer.once("close", () => {
-      answers.delete(answer);
-      if (this.#isClosing && answers.size === 0) socket.end(() => socket.destroy());
+    res.once("close", () => {
+      responses.delete(res);
+      if (this.#isClosing && responses.size === 0) socket.end(() => socket.destroy());
     });
   }
 
-  /** Whether the client of that connection is being answered. */
-  hasBegunAt(socket: Duplex): boolean {
-    for (const answer of this.#connections.get(socket) ?? [])
-      if (answer.headersSent && !answer.writableEnded) return true;
+  /** Returns whether a response on this connection has started and not yet ended. */
+  isResponding(socket: Duplex): boolean {
+    for (const res of this.#connections.get(socket) ?? [])
+      if (res.headersSent && !res.writableEnded) return true;
     return false;
   }
 
-  /** Closes the connections that wait for another request, if they have taken all answers so far. */
+  /** Closes keep-alive connections that have served a request and have no response in flight. */
   closeIdle(): void {
-    for (const [socket, answers] of this.#connections)
-      if (hasAnswered(socket) && answers.size === 0) socket.destroy();
+    for (const [socket, responses] of this.#connections)
+      if (hasSentBytes(socket) && responses.size === 0) socket.destroy();
   }
 
-  /** Resolves when all are answered; after `graceMs` and `writesAnswered` only answers that are whole are waited for, stopAnswersMsMax long. */
-  async close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void> {
+  /**
+   * Closes all connections once their responses have been sent. After `graceMs` and `writesSettled`, only
+   * responses that have already ended are waited for, up to a fixed time limit.
+   */
+  async close(graceMs: number, writesSettled?: WritesAnswered): Promise<void> {
     this.#isClosing = true;
-    for (const answers of this.#connections.values())
-      for (const answer of answers) answer.shouldKeepAlive = false;
-    this.#closeUnawaited();
+    for (const responses of this.#connections.values())
+      for (const res of responses) res.shouldKeepAlive = false;
+    this.#closeUnused();
     if (graceMs > 0) {
       await this.#allClosed(graceMs);
-      if (this.#connections.size > 0) await writesAnswered?.();
-      for (const answers of this.#connections.values())
-        for (const answer of answers) if (!answer.writableEnded) answers.delete(answer);
-      this.#closeUnawaited();
+      if (this.#connections.size > 0) await writesSettled?.();
+      for (const responses of this.#connections.values())
+        for (const res of responses) if (!res.writableEnded) responses.delete(res);
+      this.#closeUnused();
       await this.#allClosed(limits.stopAnswersMsMax);
     }
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 
-  #closeUnawaited(): void {
-    for (const [socket, answers] of this.#connections) if (answers.size === 0) socket.destroy();
+  #closeUnused(): void {
+    for (const [socket, responses] of this.#connections) if (responses.size === 0) socket.destroy();
   }
 
   async #allClosed(msMax: number): Promise<void> {
@@ -93,8 +103,8 @@ export class OpenAnswers {
   }
 }
 
-/** Whether an answer has begun. */
-export function hasAnswered(socket: Duplex): boolean {
+/** Returns whether any bytes have been written to the connection. */
+export function hasSentBytes(socket: Duplex): boolean {
   const { bytesWritten } = socket as Partial<Socket>;
   return bytesWritten !== undefined && bytesWritten > 0;
 }

@@ -4,14 +4,16 @@ import { limits } from "../../../../lib/limits.ts";
 
 interface Connection {
   last: ServerResponse;
-  /** Requests that were read and are not answered. */
+  /** Number of requests that have been received and whose responses have not closed. */
   open: number;
 }
 
 /**
- * Runs the requests of one connection one after another. Node hands over pipelined requests at once and only orders
- * the answers; a read behind a write would then miss it (RFC 9112, section 9.3.2). A connection that pipelines more
- * than limits.httpPipelinedRequestsMax is closed.
+ * Wraps a listener so that the requests of one connection run one at a time.
+ *
+ * Node dispatches pipelined requests concurrently and only orders the responses, so a read could miss the
+ * write sent before it (RFC 9112, section 9.3.2). A connection that pipelines more than
+ * `limits.httpPipelinedRequestsMax` requests is closed.
  */
 export function inRequestOrder(listener: RequestListener): RequestListener {
   const connections = new WeakMap<Socket, Connection>();
@@ -29,13 +31,14 @@ export function inRequestOrder(listener: RequestListener): RequestListener {
     res.once("close", () => {
       connection.open -= 1;
     });
-    // Only the answer that has the connection hears when that closes.
+    // The first request starts immediately. Later ones wait for the previous response to close, which only
+    // the response that currently owns the socket does.
     if (connection.open === 1) {
       listener(req, res);
       return;
     }
     before.once("close", () => {
-      // Nobody waits any more for what was only queued.
+      // Skip a queued request if the client has disconnected.
       if (!socket.destroyed) listener(req, res);
     });
   };

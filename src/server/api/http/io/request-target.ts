@@ -1,16 +1,24 @@
+/**
+ * Parses the target of an HTTP request into a path and query options. Keys are arbitrary bytes, so this
+ * avoids the normalization that URL parsers apply.
+ */
+
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 
-/** The target of an HTTP/1.1 request (RFC 9112, section 3.2), not decoded. */
+/** The target of an HTTP/1.1 request (RFC 9112, section 3.2), still percent-encoded. */
 export interface RequestTarget {
-  /** Starts with "/". */
+  /** The path, which starts with "/". */
   readonly path: string;
-  /** Without the question mark; "" when there is none. */
+  /** The query string without the question mark, or "" if there is none. */
   readonly query: string;
 }
 
 /**
- * Splits `req.url`. A proxy's absolute form loses its scheme and host; undefined for anything that is no path, a
- * fragment included: a "#" that a client forgot to escape would silently cut a key short.
+ * Splits `req.url` into path and query. The scheme and host of an absolute-form target, as sent to proxies,
+ * are dropped.
+ *
+ * Returns undefined if the target is not a path or contains a fragment. An unescaped "#" would otherwise
+ * silently truncate a key.
  */
 export function parseRequestTarget(url: string): RequestTarget | undefined {
   const target = url.startsWith("/") ? url : originForm(url);
@@ -30,8 +38,10 @@ function originForm(url: string): string | undefined {
 const escapePattern = /%([0-9A-Fa-f]{2})?/g;
 
 /**
- * Undoes percent encoding byte by byte, so that any key can be named: no Unicode check, no dot segments, no "+"
- * for space. Undefined when a "%" is not followed by two hexadecimal digits. Node's parser lets only ASCII through.
+ * Decodes percent-encoding byte by byte, so that any key can be expressed. Does not validate UTF-8, resolve
+ * dot segments or treat "+" as a space. Node's parser guarantees that the input is ASCII.
+ *
+ * Returns undefined if a "%" is not followed by two hexadecimal digits.
  */
 export function decodePercent(text: string): ByteString | undefined {
   if (!text.includes("%")) return text as ByteString;
@@ -46,7 +56,10 @@ export function decodePercent(text: string): ByteString | undefined {
   return isValid ? (decoded as ByteString) : undefined;
 }
 
-/** The options after "?" by name, values still percent-encoded; the last of a repeated option wins. */
+/**
+ * Parses a query string into options by name. Values stay percent-encoded. If an option is repeated, the last
+ * value wins.
+ */
 export function parseOptions(query: string): ReadonlyMap<string, string> {
   const options = new Map<string, string>();
   if (query === "") return options;
@@ -59,7 +72,10 @@ export function parseOptions(query: string): ReadonlyMap<string, string> {
   return options;
 }
 
-/** The key that a path names: everything after `prefix`, decoded; undefined when an escape is invalid. */
+/**
+ * Returns the decoded part of `path` after `prefix`, which is the key, or undefined if it has an invalid
+ * escape.
+ */
 export function keyOfPath(path: string, prefix: string): ByteString | undefined {
   const rest = path.slice(prefix.length);
   return rest === "" ? EMPTY : decodePercent(rest);

@@ -1,34 +1,43 @@
+/**
+ * Applies backpressure to streaming HTTP responses and disconnects clients that stop reading while memory is
+ * short.
+ */
+
 import type { ServerResponse } from "node:http";
 import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { unreadAnswers } from "../../transport/response-budget.ts";
 
-/** Where memory is short, a client has so long to take a tenth of what waits for it. */
-const TENTH_MS_MAX = 10_000;
+/**
+ * Interval between progress checks. While the response budget is exhausted, a client must read a tenth of its
+ * backlog per interval.
+ */
+const CHECK_INTERVAL_MS = 10_000;
 
 /**
- * What an answer without an end has for its client, and the client has not taken. It counts among unreadAnswers, with what waits over
- * gRPC: while these take all that they may, large messages are not made, and the connection is closed of whoever takes nothing, or
- * next to nothing.
+ * Tracks the data that has been written to a streaming response but not yet read by the client.
+ *
+ * The backlog counts toward the budget for unread responses that is shared with gRPC. While that budget is
+ * exhausted, no large messages are built, and clients that read little or nothing are disconnected.
  */
-export class UnreadStream {
-  readonly #answer: ServerResponse;
+export class StreamBackpressure {
+  readonly #res: ServerResponse;
   readonly #clock: Clock;
-  readonly #onHoard: () => void;
+  readonly #onStalled: () => void;
   #bytes = 0;
   #messages = 0;
-  /** Of which the client has to take a tenth until the next look. */
-  #lookedAtBytes = 0;
-  /** What it has taken since, of whole writes. */
-  #takenBytes = 0;
-  #look: Timer | undefined;
+  /** Size of the backlog of which the client must read a tenth before the next check. */
+  #baselineBytes = 0;
+  /** Bytes of the writes that have completed since the last check. */
+  #flushedBytes = 0;
+  #checkTimer: Timer | undefined;
 
-  /** `onHoard`: the connection is about to be closed for that. */
-  constructor(answer: ServerResponse, clock: Clock, onHoard: () => void) {
-    this.#answer = answer;
+  /** @param onStalled - Called just before the connection is closed because the client is not reading. */
+  constructor(res: ServerResponse, clock: Clock, onStalled: () => void) {
+    this.#res = res;
     this.#clock = clock;
-    this.#onHoard = onHoard;
-    answer.on("drain", () => this.#taken());
-    answer.once("close", () => this.#taken());
+    this.#onStalled = onStalled;
+    res.on("drain", () => this.#reset());
+    res.once("close", () => this.#reset());
   }
 
   get bytes(): number {
@@ -39,28 +48,28 @@ export class UnreadStream {
     return this.#messages;
   }
 
-  /** False: the client has to take something first; the answer's "drain" follows. */
+  /** Writes a message. Returns false if the caller should wait for the response's "drain" event. */
   write(message: Buffer): boolean {
-    const onTaken = (): void => {
-      this.#takenBytes += message.length;
+    const onFlushed = (): void => {
+      this.#flushedBytes += message.length;
     };
-    if (this.#answer.write(message, onTaken)) return true;
-    this.#count(this.#answer.destroyed ? 0 : this.#answer.writableLength);
+    if (this.#res.write(message, onFlushed)) return true;
+    this.#count(this.#res.destroyed ? 0 : this.#res.writableLength);
     this.#messages++;
-    if (this.#look === undefined) {
-      this.#lookedAtBytes = 0;
-      this.#takenBytes = 0;
+    if (this.#checkTimer === undefined) {
+      this.#baselineBytes = 0;
+      this.#flushedBytes = 0;
     }
-    this.#lookedAtBytes = Math.max(this.#lookedAtBytes, untakenBytes(this.#answer));
-    this.#look ??= this.#lookLater();
+    this.#baselineBytes = Math.max(this.#baselineBytes, unsentBytes(this.#res));
+    this.#checkTimer ??= this.#scheduleCheck();
     return false;
   }
 
-  #taken(): void {
+  #reset(): void {
     this.#count(0);
     this.#messages = 0;
-    this.#look?.cancel();
-    this.#look = undefined;
+    this.#checkTimer?.cancel();
+    this.#checkTimer = undefined;
   }
 
   #count(bytes: number): void {
@@ -68,27 +77,31 @@ export class UnreadStream {
     this.#bytes = bytes;
   }
 
-  #lookLater(): Timer {
-    return this.#clock.after(TENTH_MS_MAX, () => {
-      const bytes = untakenBytes(this.#answer);
-      const isReader = Math.max(this.#takenBytes, this.#lookedAtBytes - bytes) >= 0.1 * this.#lookedAtBytes;
-      this.#lookedAtBytes = bytes;
-      this.#takenBytes = 0;
-      if (isReader || !unreadAnswers.isFull) {
-        this.#look = this.#lookLater();
+  #scheduleCheck(): Timer {
+    return this.#clock.after(CHECK_INTERVAL_MS, () => {
+      const bytes = unsentBytes(this.#res);
+      const isReading =
+        Math.max(this.#flushedBytes, this.#baselineBytes - bytes) >= 0.1 * this.#baselineBytes;
+      this.#baselineBytes = bytes;
+      this.#flushedBytes = 0;
+      if (isReading || !unreadAnswers.isFull) {
+        this.#checkTimer = this.#scheduleCheck();
         return;
       }
-      this.#onHoard();
-      this.#answer.destroy();
+      this.#onStalled();
+      this.#res.destroy();
     });
   }
 }
 
 /**
- * What the system still has to send of the write under way. The stream counts that as a whole until the last byte has gone, and Node
- * itself looks here to see whether a connection is idle. A request of HTTP/2 has a stream in memory, which does not tell.
+ * Returns the number of bytes that the kernel has not yet accepted.
+ *
+ * `writableLength` counts a write in full until its last byte is sent, so this prefers the handle's
+ * `writeQueueSize`, as Node's own idle check does. A request over HTTP/2 uses an in-memory stream, which has
+ * no handle.
  */
-function untakenBytes(answer: ServerResponse): number {
-  const socket = answer.socket as { readonly _handle?: { readonly writeQueueSize?: number } } | null;
-  return socket?._handle?.writeQueueSize || answer.writableLength;
+function unsentBytes(res: ServerResponse): number {
+  const socket = res.socket as { readonly _handle?: { readonly writeQueueSize?: number } } | null;
+  return socket?._handle?.writeQueueSize || res.writableLength;
 }

@@ -1,19 +1,22 @@
 import type { Duplex } from "node:stream";
 
-/** The part of a connection that Node does not describe; one of TLS has that of the connection below. */
+/** Node's undocumented socket handle. A TLS handle refers to the underlying TCP handle as `_parent`. */
 interface Handle {
   readonly _parent?: Handle;
-  /** What the system still has to send of the write under way. */
+  /** Bytes of the current write that the kernel has not yet accepted. */
   readonly writeQueueSize?: number;
 }
 
 /**
- * Whether a client goes on reading is seen by what is left of a write; Node itself looks there before it calls a connection idle.
- * Over TLS a write is left as a whole until its last byte has gone: the connection below tells.
+ * Makes the progress of a large write visible on a TLS socket, so that a slow reader is not mistaken for an
+ * idle client.
+ *
+ * Node checks `writeQueueSize` before it times out a connection. On a TLS handle that value stays constant
+ * until the whole write is sent, so this replaces it with the value of the underlying TCP handle.
  */
-export function showWriteProgress(socket: Duplex): void {
+export function exposeWriteProgress(socket: Duplex): void {
   const handle = (socket as { readonly _handle?: Handle | null })._handle;
-  const below = handle?._parent;
-  if (below !== undefined)
-    Object.defineProperty(handle, "writeQueueSize", { get: () => below.writeQueueSize });
+  const parent = handle?._parent;
+  if (parent !== undefined)
+    Object.defineProperty(handle, "writeQueueSize", { get: () => parent.writeQueueSize });
 }

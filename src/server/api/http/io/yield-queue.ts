@@ -1,16 +1,23 @@
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 
-/** For what takes a millisecond or several: each piece has a turn of the event loop in which there is no other of its kind. */
-export class OwnTurns {
+/**
+ * Schedules work that takes a millisecond or more, so that at most one task from this queue runs per
+ * event-loop iteration.
+ */
+export class YieldQueue {
   #last: Promise<void> = Promise.resolve();
 
-  /** Resolves in the turn. */
+  /** Resolves in the event-loop iteration reserved for the caller. */
   next(clock: Clock): Promise<void> {
     this.#last = this.#last.then(() => yieldToEventLoop(clock));
     return this.#last;
   }
 }
 
-/** Of the process. Two kinds: whoever sends requests without end would else keep all others waiting for their answers. */
-export const requestTurns = new OwnTurns();
-export const answerTurns = new OwnTurns();
+/**
+ * Process-wide queue for parsing requests. It is separate from the response queue so that a flood of requests
+ * cannot delay other clients' responses.
+ */
+export const requestYieldQueue = new YieldQueue();
+/** Process-wide queue for converting large responses to JSON. */
+export const responseYieldQueue = new YieldQueue();

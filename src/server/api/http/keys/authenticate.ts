@@ -1,3 +1,5 @@
+/** Identifies the user of an HTTP key API request from its Authorization header. */
+
 import type { IncomingMessage } from "node:http";
 import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../../lib/clock.ts";
@@ -8,10 +10,16 @@ import { hasClientLeft } from "../gateway/gateway-call.ts";
 import { markAuthenticated } from "../request-limit.ts";
 import { createKeyOperations, type KeyOperations } from "./key-operations.ts";
 
-/** The operations for who sends the request. Rejects as Credentials.authenticate for a wrong password. */
+/**
+ * Returns the key operations bound to the user that sent the request. Rejects like `Credentials.authenticate`
+ * if the password is wrong.
+ */
 export type KeyOperationsOf = (request: IncomingMessage, audit?: AuditEntry) => MaybePromise<KeyOperations>;
 
-/** Tells callers by their Authorization: a token of the etcd API, or the name and password of a user (Basic). */
+/**
+ * Creates a {@link KeyOperationsOf} that accepts either an etcd auth token or Basic credentials in the
+ * Authorization header.
+ */
 export function keyOperationsOf(operations: Operations, clock: Clock): KeyOperationsOf {
   const { node, credentials } = operations;
   return (request, audit) => {

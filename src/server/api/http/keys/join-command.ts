@@ -2,8 +2,11 @@ import type { Member } from "../../../../codec/index.ts";
 import { clientFlags } from "../../../../lib/client-flags.ts";
 
 /**
- * The command that starts an added member, by the short flags. --id is the position in --cluster; where members
- * between are gone or have names of another kind, the member's own URL says which position it has.
+ * Returns the `metastore serve` command that starts a newly added member, using the short flags `--id` and
+ * `--cluster`.
+ *
+ * `--id` normally is the member's position in `--cluster`. If the numbering has gaps, or other members have
+ * non-numeric names, the command also passes the member's own peer URL to identify its entry.
  */
 export function joinCommand(number: string, id: bigint, members: readonly Member[]): string {
   const ordered = members
@@ -12,14 +15,14 @@ export function joinCommand(number: string, id: bigint, members: readonly Member
   const own = members.find((member) => member.id === id)?.peerUrls[0] ?? "";
   const urls = ordered.map(({ url }) => url);
   const position = urls.indexOf(own) + 1;
-  const words = ["metastore serve", `--id ${number}`, `--cluster ${urls.join(",")}`, "--join"];
-  if (String(position) !== number) words.push(`--initial-advertise-peer-urls ${own}`);
+  const args = ["metastore serve", `--id ${number}`, `--cluster ${urls.join(",")}`, "--join"];
+  if (String(position) !== number) args.push(`--initial-advertise-peer-urls ${own}`);
   const others = members.filter((member) => member.id !== id);
-  words.push(...clientFlags([own], others));
-  return words.join(" ");
+  args.push(...clientFlags([own], others));
+  return args.join(" ");
 }
 
-/** Members without a number come last. */
+/** Returns the sort key of a member name. Members without a numeric name sort last. */
 function rankOf(name: string): number {
   return /^[1-9]\d{0,4}$/.test(name) ? Number(name) : Number.MAX_SAFE_INTEGER;
 }

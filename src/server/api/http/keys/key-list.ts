@@ -1,20 +1,24 @@
+/** Formats and streams the response to `GET /PREFIX?prefix` in the HTTP key API. */
+
 import { isUtf8 } from "node:buffer";
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import type { KeyValue } from "../../../../codec/index.ts";
 import { type ByteString, toBytes } from "../../../../lib/bytes.ts";
-import { unreadBodies } from "../io/body-budget.ts";
+import { responseBodyBudget } from "../io/body-budget.ts";
 import type { PagedList } from "./pagination.ts";
 
 export interface ListShape {
-  /** One JSON object with a "kvs" list; otherwise one record per line. */
+  /**
+   * If true, the response is one JSON object with a "kvs" array. Otherwise it has one JSON record per line.
+   */
   readonly isObject: boolean;
   readonly keysOnly: boolean;
 }
 
 /**
- * One key as JSON, in the shape that the CLI's jsonl output has: text as text, bytes that are not UTF-8 as
- * keyB64 and valueB64 (standard base64), the lease as a hexadecimal string.
+ * Formats a key-value pair like the CLI's `jsonl` output. A key or value that is not valid UTF-8 appears in
+ * base64 as `keyB64` or `valueB64`. The lease id is a hexadecimal string.
  */
 export function jsonRecord(kv: KeyValue, keysOnly: boolean): string {
   const record: Record<string, string | number> = { type: "put" };
@@ -34,8 +38,8 @@ function addBytes(record: Record<string, string | number>, name: string, bytes: 
 }
 
 /**
- * Writes a listing record by record, waiting for the client, so that a large answer is never a second time in
- * memory. Gives up quietly when the client has gone.
+ * Streams a listing record by record with backpressure, so that a large response is never buffered in full.
+ * Returns early, without an error, if the client disconnects.
  */
 export async function sendList(
   res: ServerResponse,
@@ -50,7 +54,8 @@ export async function sendList(
   for await (const kvs of pages) {
     for (const kv of kvs) {
       const record = jsonRecord(kv, shape.keysOnly);
-      // As bytes: of a text that waits Node keeps three times its length.
+      // Write a Buffer, because Node reserves three times the length of a string while it waits to be
+      // written.
       const isFlowing = res.write(Buffer.from(shape.isObject ? `${separator}${record}` : `${record}\n`));
       separator = ",";
       if (!isFlowing && !(await drained(res))) return;
@@ -59,18 +64,21 @@ export async function sendList(
   res.end(shape.isObject ? "]}\n" : "");
 }
 
-/** Resolves true when the client takes more, false when it is gone. What waits for it counts as an answer that is not read. */
+/**
+ * Resolves with true when the response drains, or false if the client disconnects. Meanwhile the buffered
+ * bytes are charged to the budget for unread responses.
+ */
 async function drained(res: ServerResponse): Promise<boolean> {
   if (res.destroyed) return false;
-  const letGo = unreadBodies.hold(res.writableLength, () => res.destroy());
+  const release = responseBodyBudget.hold(res.writableLength, () => res.destroy());
   const abort = new AbortController();
-  const gone = once(res, "close", { signal: abort.signal }).then(() => false);
+  const closed = once(res, "close", { signal: abort.signal }).then(() => false);
   const ready = once(res, "drain", { signal: abort.signal }).then(() => true);
   try {
-    return await Promise.race([gone, ready]);
+    return await Promise.race([closed, ready]);
   } finally {
-    letGo();
+    release();
     abort.abort();
-    await Promise.allSettled([gone, ready]);
+    await Promise.allSettled([closed, ready]);
   }
 }

@@ -1,3 +1,8 @@
+/**
+ * Binds the member's operations to one HTTP request, so that the key API gets the same validation and
+ * permission checks as gRPC.
+ */
+
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -16,27 +21,29 @@ import type { MemberAdded } from "../../../node/index.ts";
 import type { Operations } from "../../operations.ts";
 import type { CallContext } from "../../transport/transport.ts";
 
-/** What the plain key API asks of the member. Rejections are RequestError or StatusError. */
+/**
+ * The operations that the HTTP key API needs from the member. They reject with RequestError or StatusError.
+ */
 export interface KeyOperations {
-  /** KvReader.isAtHand. */
-  readonly isAtHand: boolean;
+  /** True if the storage engine holds all data in memory, so that reads need no disk I/O. */
+  readonly isInMemory: boolean;
   range(request: RangeRequest): Promise<RangeResponse>;
   put(request: PutRequest): Promise<PutResponse>;
   deleteRange(request: DeleteRangeRequest): Promise<DeleteRangeResponse>;
   txn(request: TxnRequest): Promise<TxnResponse>;
-  /** KvReader.lastChange, linearizable. */
+  /** Returns the most recent change to a key that is still in the history. The read is linearizable. */
   lastChange(key: ByteString): Promise<LastChange | undefined>;
-  /** As this member knows them now. */
+  /** Returns this member's current view of the membership. */
   members(): Promise<readonly Member[]>;
   memberAdd(request: MemberAddRequest): Promise<MemberAdded>;
   memberRemove(id: bigint): Promise<void>;
 }
 
-/** The member's operations, as those of `call`: of one who has no more to say than the request. */
+/** Returns the member's operations bound to `call`, which carries the credentials of the request. */
 export function createKeyOperations(operations: Operations, call: CallContext): KeyOperations {
   const { node } = operations;
   return {
-    isAtHand: node.kv.isInMemory,
+    isInMemory: node.kv.isInMemory,
     range: async (request) => operations.range(request, call, () => node.kv.range(request)),
     put: async (request) => await operations.put(request, call),
     deleteRange: async (request) => await operations.deleteRange(request, call),

@@ -1,49 +1,59 @@
+/** Parses and validates the query options of the HTTP key API, such as `?prefix` and `?limit=N`. */
+
 import type { ByteString } from "../../../../lib/bytes.ts";
 import { badRequest } from "../errors.ts";
 import { decodePercent } from "../io/request-target.ts";
 
 const optionsHelp =
-  "GET takes prefix, keysOnly, limit, after, revision and serializable; PUT and DELETE take none, POST takes learner. " +
-  'A "?" or "&" that belongs to a key is written %3F or %26';
+  'GET accepts prefix, keysOnly, limit, after, revision and serializable; POST accepts learner; PUT and DELETE accept no options. If "?" or "&" is part of the key, encode it as %3F or %26';
 
-/** Refuses options that are not in `known`: a misspelt one must not be ignored. */
-export function refuseUnknownOptions(
+/** Throws a 400 error if an option is not in `known`, so that a misspelled option is not silently ignored. */
+export function assertKnownOptions(
   options: ReadonlyMap<string, string>,
   known: readonly string[],
   method: string,
 ): void {
   for (const name of options.keys()) {
     if (!known.includes(name)) {
-      throw badRequest(`the option ${JSON.stringify(name)} is not known to ${method}`, optionsHelp);
+      throw badRequest(`unknown query option ${JSON.stringify(name)} for ${method}`, optionsHelp);
     }
   }
 }
 
-/** "?name", "?name=true" and "?name=1" are true. */
+/** Returns the value of a boolean option. "?name", "?name=true" and "?name=1" all mean true. */
 export function booleanOption(options: ReadonlyMap<string, string>, name: string): boolean {
   const value = options.get(name);
   if (value === undefined || value === "false" || value === "0") return false;
   if (value === "" || value === "true" || value === "1") return true;
-  throw badRequest(`${name}=${value} is neither true nor false`, `write ?${name} or ?${name}=true`);
+  throw badRequest(
+    `invalid value "${value}" for ${name}: expected true or false`,
+    `use ?${name}=true or ?${name}=false`,
+  );
 }
 
-/** A whole number from `min` up; `absent` when the option is not given. */
+/**
+ * Returns the value of an integer option that must be at least `min`, or `defaultValue` if the option is
+ * absent.
+ */
 export function integerOption(
   options: ReadonlyMap<string, string>,
   name: string,
   min: number,
-  absent: number,
+  defaultValue: number,
 ): number {
   const value = options.get(name);
-  if (value === undefined) return absent;
+  if (value === undefined) return defaultValue;
   const number = /^\d{1,16}$/.test(value) ? Number(value) : Number.NaN;
   if (!Number.isSafeInteger(number) || number < min) {
-    throw badRequest(`${name}=${value} is not a whole number of at least ${min}`, `write ?${name}=${min}`);
+    throw badRequest(
+      `invalid value "${value}" for ${name}: expected an integer of at least ${min}`,
+      `for example, use ?${name}=${min}`,
+    );
   }
   return number;
 }
 
-/** A key given as an option, percent-decoded byte by byte. */
+/** Returns the percent-decoded value of an option that holds a key, or undefined if the option is absent. */
 export function keyOption(options: ReadonlyMap<string, string>, name: string): ByteString | undefined {
   const value = options.get(name);
   if (value === undefined) return undefined;
@@ -54,7 +64,7 @@ export function keyOption(options: ReadonlyMap<string, string>, name: string): B
 
 export function invalidEscape(text: string): Error {
   return badRequest(
-    `${JSON.stringify(text)} has a "%" without two hexadecimal digits after it`,
-    'a "%" that belongs to a key is written %25',
+    `invalid percent-encoding in ${JSON.stringify(text)}: "%" must be followed by two hexadecimal digits`,
+    'if "%" is part of the key, encode it as %25',
   );
 }

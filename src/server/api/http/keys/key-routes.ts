@@ -1,3 +1,8 @@
+/**
+ * The HTTP key API, which lets curl and other plain HTTP clients read and write keys without an etcd client.
+ * It is served on `--port`.
+ */
+
 import express, { type Request, type Response, type Router } from "express";
 import { type RangeRequest, sortOrder, sortTarget } from "../../../../codec/index.ts";
 import {
@@ -20,54 +25,53 @@ import { keyOfPath, parseOptions, parseRequestTarget } from "../io/request-targe
 import type { KeyOperationsOf } from "./authenticate.ts";
 import { sendList } from "./key-list.ts";
 import type { KeyOperations } from "./key-operations.ts";
-import {
-  booleanOption,
-  integerOption,
-  invalidEscape,
-  keyOption,
-  refuseUnknownOptions,
-} from "./key-options.ts";
-import { addsMember, removesMember } from "./member-routes.ts";
+import { assertKnownOptions, booleanOption, integerOption, invalidEscape, keyOption } from "./key-options.ts";
+import { tryAddMember, tryRemoveMember } from "./member-routes.ts";
 import { listInPages } from "./pagination.ts";
 import { conditionsOf, entityTag, isUnchanged, preconditionFailed } from "./preconditions.ts";
 import { valueBytesMax } from "./value-limit.ts";
 
-/** Under this path every key can be reached, those that are named like an endpoint of the server too. */
+/**
+ * Path prefix under which every key is reachable, including keys whose names collide with an endpoint such as
+ * /health.
+ */
 export const keysPath = "/v1/keys/";
 
-/** Where a listing of everything starts: an empty start would mean "no key" (etcd RangeRequest.key). */
+/** Start key for listing all keys. The etcd API rejects an empty key in a range request. */
 const smallestKey = "\0" as ByteString;
 
 const allowedMethods = "GET, HEAD, PUT, DELETE";
 
 const usage =
-  "POST /N with a peer URL adds member N. PUT /KEY stores the request's body, GET /KEY answers it, DELETE /KEY removes it, GET /PREFIX?prefix lists keys. " +
-  "The first slash is not part of the key; any byte can be written %XX";
+  "PUT /KEY stores the request body, GET /KEY returns it, DELETE /KEY deletes it, and GET /PREFIX?prefix lists keys. POST /N with a peer URL as the body adds member N. The leading slash is not part of the key; any byte can be percent-encoded as %XX";
 
 export interface PlainKeyOptions {
   readonly operations: KeyOperationsOf;
-  /** Largest command (--max-request-bytes); values fit in it together with their key (keys/value-limit.ts). */
+  /**
+   * Maximum size of a request, in bytes (`--max-request-bytes`). A key and its value must fit in it together;
+   * see value-limit.ts.
+   */
   readonly requestBytesMax: number;
   /** Creates the audit record of a request, if `--audit-log` is set. */
   readonly audit?: ((method: string, peer: string) => AuditEntry) | undefined;
 }
 
-/** Web pages that may change members: those that --cors names. */
+/** Origins of the web pages that may add members (`--cors`). */
 export interface PageOrigins {
   readonly corsOrigins: readonly string[];
 }
 
 /**
- * The plain key API: bytes in, bytes out, over HTTP (issue 2, point 6).
+ * Creates the router of the HTTP key API. Keys and values are raw bytes.
  *
- *   PUT /my-key     body = value          204, X-Metastore-Revision, ETag
- *   GET /my-key                           200 with the bytes, or 404
- *   GET /dir/?prefix                      one JSON record per line, or {"kvs":[...]} with Accept: application/json
- *   DELETE /my-key                        204, or 404 when there was none
+ *     PUT /my-key          204 with X-Metastore-Revision and ETag; the body is the value
+ *     GET /my-key          200 with the value, or 404
+ *     GET /dir/?prefix     one JSON record per line, or {"kvs":[...]} with Accept: application/json
+ *     DELETE /my-key       204, or 404 if the key does not exist
  *
- * If-Match and If-None-Match make PUT and DELETE conditional (412). Reads are linearizable unless
- * ?serializable=true. The same under /v1/keys/, where no key is hidden by an endpoint such as /health, nor by a member
- * (keys/member-routes.ts).
+ * If-Match and If-None-Match make PUT and DELETE conditional (412 on failure). Reads are linearizable unless
+ * the request has `?serializable=true`. The same routes exist under /v1/keys/, where a key cannot collide
+ * with an endpoint or with a member (see member-routes.ts).
  */
 export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Router {
   const { requestBytesMax, corsOrigins } = options;
@@ -80,10 +84,10 @@ export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Ro
       case "PUT":
         return write(operations, requestBytesMax, req, res);
       case "DELETE":
-        if (await removesMember(operations, req, res)) return;
+        if (await tryRemoveMember(operations, req, res)) return;
         return remove(operations, req, res);
       case "POST":
-        if (await addsMember(operations, corsOrigins, req, res)) return;
+        if (await tryAddMember(operations, corsOrigins, req, res)) return;
         return methodNotAllowed(res);
       default:
         return methodNotAllowed(res);
@@ -112,10 +116,11 @@ function methodNotAllowed(res: Response): void {
 async function read(operations: KeyOperations, req: Request, res: Response): Promise<void> {
   const { key, options } = keyRequest(req);
   const known = ["prefix", "keysOnly", "limit", "after", "revision", "serializable"];
-  refuseUnknownOptions(options, known, "GET");
+  assertKnownOptions(options, known, "GET");
   if (booleanOption(options, "prefix")) return list(operations, key, options, req, res);
   for (const name of ["keysOnly", "limit", "after"]) {
-    if (options.has(name)) throw badRequest(`${name} needs prefix`, `write ?prefix&${name}=...`);
+    if (options.has(name))
+      throw badRequest(`the option ${name} can only be used together with prefix`, `use ?prefix&${name}=...`);
   }
   requireKey(key);
   const request = { ...readRequest(options), key };
@@ -146,7 +151,7 @@ async function list(
   req: Request,
   res: Response,
 ): Promise<void> {
-  const asked = integerOption(options, "limit", 1, limits.httpListKeysMax);
+  const requestedLimit = integerOption(options, "limit", 1, limits.httpListKeysMax);
   const keysOnly = booleanOption(options, "keysOnly");
   const after = keyOption(options, "after");
   const first = prefix === EMPTY ? smallestKey : prefix;
@@ -158,7 +163,7 @@ async function list(
     ...request,
     key: start,
     rangeEnd: end,
-    limit: Math.min(asked, limits.httpListKeysMax),
+    limit: Math.min(requestedLimit, limits.httpListKeysMax),
     keysOnly,
   });
   res.setHeader("X-Metastore-Revision", found.header?.revision ?? 0);
@@ -176,7 +181,7 @@ async function write(
   res: Response,
 ): Promise<void> {
   const { key, options } = keyRequest(req);
-  refuseUnknownOptions(options, [], "PUT");
+  assertKnownOptions(options, [], "PUT");
   requireKey(key);
   const conditions = conditionsOf(key, req.headers);
   const bytesMax = valueBytesMax(requestBytesMax, key, conditions.length);
@@ -198,7 +203,7 @@ async function write(
 
 async function remove(operations: KeyOperations, req: Request, res: Response): Promise<void> {
   const { key, options } = keyRequest(req);
-  refuseUnknownOptions(options, [], "DELETE");
+  assertKnownOptions(options, [], "DELETE");
   requireKey(key);
   const conditions = conditionsOf(key, req.headers);
   const request = { key, rangeEnd: EMPTY, prevKv: false };
@@ -219,21 +224,24 @@ async function remove(operations: KeyOperations, req: Request, res: Response): P
   noContent(res);
 }
 
-/** Runs a transaction of one write; its revision, or 412 when the comparisons did not hold. */
+/**
+ * Runs a transaction that contains one write and returns its revision. Throws a 412 error if the comparisons
+ * fail or there is nothing to delete.
+ */
 async function conditional(
   operations: KeyOperations,
   request: Parameters<KeyOperations["txn"]>[0],
 ): Promise<number | undefined> {
   const response = await operations.txn(request);
   if (!response.succeeded) throw preconditionFailed();
-  const answer = response.responses[0];
-  if (answer?.case === "deleteRange" && answer.response.deleted === 0) throw preconditionFailed();
+  const result = response.responses[0];
+  if (result?.case === "deleteRange" && result.response.deleted === 0) throw preconditionFailed();
   return response.header?.revision;
 }
 
 function keyRequest(req: Request): { key: ByteString; options: ReadonlyMap<string, string> } {
   const target = parseRequestTarget(req.originalUrl);
-  if (target === undefined) throw badRequest("the request names no path", usage);
+  if (target === undefined) throw badRequest("the request target is not a valid path", usage);
   const prefix = target.path.startsWith(keysPath) ? keysPath : "/";
   const key = keyOfPath(target.path, prefix);
   if (key === undefined) throw invalidEscape(target.path);
@@ -241,7 +249,7 @@ function keyRequest(req: Request): { key: ByteString; options: ReadonlyMap<strin
 }
 
 function requireKey(key: ByteString): void {
-  if (key === EMPTY) throw badRequest("the request names no key", usage);
+  if (key === EMPTY) throw badRequest("the request path contains no key", usage);
 }
 
 function readRequest(options: ReadonlyMap<string, string>): Omit<RangeRequest, "key"> {
@@ -266,8 +274,8 @@ function noSuchKey(key: ByteString, revision: number): HttpError {
   return new HttpError({
     status: 404,
     code: "NOT_FOUND",
-    message: `there is no key ${JSON.stringify(shown)} at revision ${revision}`,
-    hint: "GET /?prefix&keysOnly lists the keys that there are",
+    message: `key ${JSON.stringify(shown)} does not exist at revision ${revision}`,
+    hint: "list the existing keys with GET /?prefix&keysOnly",
   });
 }
 

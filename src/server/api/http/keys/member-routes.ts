@@ -1,3 +1,16 @@
+/**
+ * Membership changes over plain HTTP, modelled on etcd's contrib/raftexample.
+ *
+ *     POST /4            adds member 4; the body is its peer URLs, separated by commas
+ *     POST /4?learner    adds member 4 as a learner
+ *     DELETE /4          removes the member with that name or id
+ *
+ * These paths are also valid keys. A DELETE removes a member only if it cannot refer to a key: the request
+ * has no query option or conditional header, exactly one member has that name or id, and no key of that name
+ * exists in the retained history. A retried DELETE of a key therefore never removes a member. /v1/keys/4
+ * always refers to the key.
+ */
+
 import type { Request, Response } from "express";
 import type { Member } from "../../../../codec/index.ts";
 import { fromUtf8 } from "../../../../lib/bytes.ts";
@@ -6,26 +19,17 @@ import { readBody } from "../io/body.ts";
 import { parseOptions, parseRequestTarget } from "../io/request-target.ts";
 import { joinCommand } from "./join-command.ts";
 import type { KeyOperations } from "./key-operations.ts";
-import { booleanOption, refuseUnknownOptions } from "./key-options.ts";
+import { assertKnownOptions, booleanOption } from "./key-options.ts";
 
 const peerUrlsBytesMax = 4_096;
-/** What --id may be, but for its upper bound. */
+/** Syntax of a member number (`--id`). The upper bound of 65,535 is checked separately. */
 const shortNumber = /^[1-9]\d{0,4}$/;
 
 /**
- * Members over plain HTTP, as etcd's raft example has them (issue 3, point 10):
- *
- *   POST /4      body = peer URL, or several with commas     204: in; start it with --id 4 and --join
- *   POST /4?learner                                          the same, without a vote
- *   DELETE /4                                                204: the member of that name or id is out
- *
- * Keys have the same paths. A DELETE means the member only where nothing else can be meant: no request header or
- * option that belongs to keys, a member of exactly that name or id, and no key of that name as far back as history
- * goes, so that a DELETE of a key that is sent twice cannot cost a member. /v1/keys/4 is always the key.
- *
- * Both answer whether the request was for a member; it is answered then.
+ * Handles `POST /N`, which adds member N. Returns false, without responding, if the path is not a member
+ * number.
  */
-export async function addsMember(
+export async function tryAddMember(
   operations: KeyOperations,
   corsOrigins: readonly string[],
   req: Request,
@@ -34,19 +38,22 @@ export async function addsMember(
   const target = parseRequestTarget(req.originalUrl);
   const name = /^\/([1-9]\d{0,4})$/.exec(target?.path ?? "")?.[1];
   if (name === undefined || Number(name) > 65_535) return false;
-  refuseForeignPage(req, corsOrigins);
+  assertAllowedOrigin(req, corsOrigins);
   const options = parseOptions(target?.query ?? "");
-  refuseUnknownOptions(options, ["learner"], "POST");
+  assertKnownOptions(options, ["learner"], "POST");
   const isLearner = booleanOption(options, "learner");
   const body = (await readBody(req, res, peerUrlsBytesMax)).toString("utf8").trim();
   if (body === "") {
-    throw badRequest("the request's body names no peer URL", `curl ... -X POST -d http://10.0.0.4:2380`);
+    throw badRequest(
+      "the request body must contain the peer URL of the new member",
+      "for example: curl ... -X POST -d http://10.0.0.4:2380",
+    );
   }
-  const taken = (await operations.members()).find((member) => member.name === name);
-  if (taken !== undefined) {
+  const existing = (await operations.members()).find((member) => member.name === name);
+  if (existing !== undefined) {
     throw conflict(
-      `there is a member ${name} already (${hex(taken.id)})`,
-      `DELETE /${name} removes it; a new member needs a number of its own`,
+      `member ${name} already exists (id ${hex(existing.id)})`,
+      `choose an unused number, or remove the existing member with DELETE /${name}`,
     );
   }
   const peerUrls = body.split(",").map((url) => url.trim());
@@ -68,8 +75,11 @@ export async function addsMember(
   return true;
 }
 
-/** Whether the request was for a member; it is answered then. */
-export async function removesMember(
+/**
+ * Handles a DELETE that refers to a member. Returns false, without responding, if the request refers to a
+ * key.
+ */
+export async function tryRemoveMember(
   operations: KeyOperations,
   req: Request,
   res: Response,
@@ -78,7 +88,7 @@ export async function removesMember(
   const text = /^\/([0-9A-Fa-f]{1,20})$/.exec(target?.path ?? "")?.[1];
   if (text === undefined || target?.query !== "" || hasConditions(req)) return false;
   const members = await operations.members();
-  const found = members.filter((member) => isMeant(member, text));
+  const found = members.filter((member) => matchesMember(member, text));
   const unstarted = shortNumber.test(text) ? members.filter(({ name }) => name === "") : [];
   const [member] = found;
   if (member === undefined && unstarted.length === 0) return false;
@@ -87,14 +97,14 @@ export async function removesMember(
   if (member === undefined) throw notStarted(text, unstarted);
   if (change !== undefined) {
     throw conflict(
-      `${text} was a key until revision ${change.revision}, and is a member: which one to remove is not clear`,
-      `DELETE /v1/keys/${text} means the key, metastore member remove ${hex(member.id)} the member`,
+      `${text} is ambiguous: it identifies a member, and a key of that name was deleted at revision ${change.revision}`,
+      `use DELETE /v1/keys/${text} for the key, or "metastore member remove ${hex(member.id)}" for the member`,
     );
   }
   if (found.length > 1) {
     throw conflict(
-      `${text} names ${found.length} members: ${found.map(({ id }) => hex(id)).join(", ")}`,
-      "name one by metastore member remove ID",
+      `${text} is ambiguous: it matches ${found.length} members (${found.map(({ id }) => hex(id)).join(", ")})`,
+      'remove the member by its id with "metastore member remove ID"',
     );
   }
   await operations.memberRemove(member.id);
@@ -104,8 +114,11 @@ export async function removesMember(
   return true;
 }
 
-/** By the number that --id gave it, or by its id in hexadecimal, as tools print it, or in decimal, as JSON has it. */
-function isMeant({ id, name }: Member, text: string): boolean {
+/**
+ * Returns whether `text` is the member's number (`--id`), its hexadecimal id (as tools print it) or its
+ * decimal id (as in JSON).
+ */
+function matchesMember({ id, name }: Member, text: string): boolean {
   return (
     (shortNumber.test(text) && name === text) || hex(id) === text.toLowerCase() || id.toString() === text
   );
@@ -116,26 +129,30 @@ function hasConditions({ headers }: Request): boolean {
 }
 
 /**
- * A web page can send a POST anywhere without asking first, unlike PUT and DELETE; browsers say where it comes from.
+ * Throws a 403 error if the request comes from a web page whose origin is not allowed. Browsers send a
+ * cross-origin POST without a preflight, unlike PUT and DELETE, so CORS headers alone would not prevent it.
  */
-function refuseForeignPage({ headers: { origin } }: Request, corsOrigins: readonly string[]): void {
+function assertAllowedOrigin({ headers: { origin } }: Request, corsOrigins: readonly string[]): void {
   if (origin === undefined || corsOrigins.includes("*") || corsOrigins.includes(origin)) return;
   throw new HttpError({
     status: 403,
     code: "PERMISSION_DENIED",
-    message: `pages of ${JSON.stringify(origin)} may not add members`,
-    hint: "start the server with --cors to allow an origin",
+    message: `web pages from the origin ${JSON.stringify(origin)} are not allowed to add members`,
+    hint: "to allow this origin, list it in the server's --cors flag",
   });
 }
 
-/** The cluster learns a member's number when it starts; before that it has its id only. */
+/**
+ * Returns the 404 error for an unknown member number when some members have never started. The cluster only
+ * learns a member's number when that member starts.
+ */
 function notStarted(text: string, unstarted: readonly Member[]): HttpError {
   const ids = unstarted.map(({ id, peerUrls }) => `${hex(id)} (${peerUrls.join(",")})`);
   return new HttpError({
     status: 404,
     code: "NOT_FOUND",
-    message: `there is neither a key ${text} nor a member ${text}`,
-    hint: `members that were added and have not started are removed by their id: ${ids.join(", ")}`,
+    message: `no key or member named ${text} exists`,
+    hint: `a member that has never started has no number yet; remove it by its id: ${ids.join(", ")}`,
   });
 }
 

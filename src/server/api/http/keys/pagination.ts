@@ -1,24 +1,29 @@
+/**
+ * Reads a key listing page by page, so that a slow client of the HTTP key API holds only one page in memory.
+ */
+
 import type { KeyValue, RangeRequest, RangeResponse } from "../../../../codec/index.ts";
 import { keyAfter } from "../../../../lib/bytes.ts";
 import type { KeyOperations } from "./key-operations.ts";
 
-/** Each may have a megabyte and more. */
+/** Number of keys in the first page. It is small because each value can be a megabyte or more. */
 const FIRST_PAGE_KEYS = 4;
 const PAGE_BYTES = 1 << 20;
-/** What a key costs beside its bytes. */
+/** Estimated memory used per key in addition to the bytes of the key and its value. */
 const KEY_OVERHEAD_BYTES = 64;
 
-/** `more` and `count` as of the whole list; its keys are those of `pages`. */
+/** A range response whose keys arrive in `pages`. `more` and `count` refer to the whole listing. */
 export interface PagedList extends Omit<RangeResponse, "kvs"> {
   readonly pages: Iterable<readonly KeyValue[]> | AsyncIterable<readonly KeyValue[]>;
 }
 
 /**
- * A list of keys, all of one revision. From disk the next page is read when the one before is with the client: whoever reads
- * nothing costs a page, and not all that he has asked for. Reading on may reject with compacted.
+ * Lists keys at a single revision. With the memory engine there is only one page. With the disk engine each
+ * page is read when the previous one has been consumed, which fails with "compacted" if the revision has been
+ * compacted meanwhile.
  */
 export async function listInPages(operations: KeyOperations, request: RangeRequest): Promise<PagedList> {
-  if (operations.isAtHand) {
+  if (operations.isInMemory) {
     const { kvs, ...whole } = await operations.range(request);
     return { ...whole, pages: [kvs] };
   }
@@ -42,13 +47,13 @@ async function* pagesFrom(
     const last = kvs.at(-1);
     if (!more || leftKeys === 0 || last === undefined) return;
     const limit = Math.min(leftKeys, fittingKeys(kvs));
-    // The first page was read behind a barrier.
+    // The first page has fixed the revision, so later pages need no read barrier.
     const next = { ...request, serializable: true, key: keyAfter(last.key), limit };
     ({ kvs, more } = await operations.range(next));
   }
 }
 
-/** By the size of the last page. */
+/** Estimates from the previous page how many keys fit in PAGE_BYTES. */
 function fittingKeys(kvs: readonly KeyValue[]): number {
   const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
   return Math.max(1, Math.floor((PAGE_BYTES * kvs.length) / bytes));

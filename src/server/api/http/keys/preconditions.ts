@@ -1,3 +1,8 @@
+/**
+ * Implements If-Match and If-None-Match for the HTTP key API by translating them into transaction comparisons
+ * on the key's mod revision.
+ */
+
 import { type Compare, compareResult, compareTarget } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { badRequest, HttpError } from "../errors.ts";
@@ -8,14 +13,17 @@ export interface ConditionHeaders {
   readonly "if-none-match"?: string | undefined;
 }
 
-/** The entity tag of a key: its mod revision, which never names two values of one key. */
+/** Returns the ETag of a key. It is the key's mod revision, which uniquely identifies the value. */
 export function entityTag(modRevision: number): string {
   return `"${modRevision}"`;
 }
 
 /**
- * The comparisons that make a write conditional; empty when it is unconditional. A tag that this server cannot
- * have issued fails the condition at once (412). Lists of tags are refused (400): one transaction cannot say "or".
+ * Returns the comparisons for a conditional write, or an empty array if the write is unconditional.
+ *
+ * @throws HttpError with status 412 if If-Match has a tag that this server cannot have issued, or 400 for a
+ *   malformed tag or a list of tags. Lists are unsupported because the comparisons of a transaction cannot
+ *   express "or".
  */
 export function conditionsOf(key: ByteString, headers: ConditionHeaders): Compare[] {
   const conditions: Compare[] = [];
@@ -31,7 +39,7 @@ export function conditionsOf(key: ByteString, headers: ConditionHeaders): Compar
   return conditions;
 }
 
-/** Whether If-None-Match names the value that is there: a read answers 304 then. */
+/** Returns whether If-None-Match matches the current value, in which case a read responds with 304. */
 export function isUnchanged(noneMatch: string | undefined, modRevision: number): boolean {
   if (noneMatch === undefined) return false;
   const tags = noneMatch.split(",").map((tag) => tag.trim().replace(/^W\//, ""));
@@ -42,8 +50,8 @@ export function preconditionFailed(): HttpError {
   return new HttpError({
     status: 412,
     code: "FAILED_PRECONDITION",
-    message: "the condition of If-Match or If-None-Match does not hold",
-    hint: "GET the key, look at its ETag, and try again with that",
+    message: "precondition failed: the key does not satisfy If-Match or If-None-Match",
+    hint: "GET the key to obtain its current ETag, then retry with that ETag",
   });
 }
 
@@ -55,14 +63,17 @@ function issuedRevision(tag: string): number {
 
 function revisionOfTag(tag: string): number | undefined {
   if (tag.includes(",")) {
-    throw badRequest("only one entity tag can be compared", 'write If-Match: "REVISION", one tag in quotes');
+    throw badRequest(
+      "a conditional write supports only one entity tag",
+      'send a single tag in double quotes, for example If-Match: "42"',
+    );
   }
   const digits = /^"([1-9]\d{0,15})"$/.exec(tag)?.[1];
   if (digits === undefined) {
     if (/^(?:W\/)?"[^"]*"$/.test(tag)) return undefined;
     throw badRequest(
-      `${JSON.stringify(tag)} is no entity tag`,
-      'write If-Match: "REVISION", in double quotes',
+      `${JSON.stringify(tag)} is not a valid entity tag`,
+      'put the revision in double quotes, for example If-Match: "42"',
     );
   }
   const revision = Number(digits);

@@ -1,18 +1,20 @@
+/** Derives the size limits of HTTP request bodies from the limits of the gRPC API. */
+
 import type { ByteString } from "../../../../lib/bytes.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * The largest value that a PUT of `key` may store, in bytes: what a command of `requestBytesMax` has room for beside
- * the key, once for the put and once for each of its conditions. Negative when the key alone is too large.
+ * Returns the maximum size of the value in a PUT of `key`, in bytes. The key counts toward `requestBytesMax`
+ * once for the put and once for each condition. The result is negative if the key alone is too large.
  */
 export function valueBytesMax(requestBytesMax: number, key: ByteString, conditions: number): number {
   return requestBytesMax - limits.httpWriteOverheadBytes - key.length * (1 + conditions);
 }
 
-/** What bytes take in base64, and the names of the fields. */
-const JSON_SHARE = 1.5;
+/** Allowed ratio of JSON size to protobuf size, which covers base64 and the field names. */
+const JSON_SIZE_FACTOR = 1.5;
 
-/** The largest body that the JSON gateway takes, for messages of `messageBytesMax`. */
+/** Returns the maximum size of a JSON gateway request body, given the maximum size of a protobuf message. */
 export function jsonBytesMax(messageBytesMax: number): number {
-  return Math.ceil(messageBytesMax * JSON_SHARE);
+  return Math.ceil(messageBytesMax * JSON_SIZE_FACTOR);
 }

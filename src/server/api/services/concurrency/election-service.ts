@@ -1,3 +1,8 @@
+/**
+ * Implements etcd's `v3electionpb.Election` gRPC service, which offers leader election to clients without an
+ * election library. The candidates form a wait queue (wait-queue.ts), and the oldest is the leader.
+ */
+
 import {
   decodeCampaignRequest,
   decodeLeaderRequest,
@@ -19,29 +24,29 @@ import type { MethodHandler, ServerStream, UnaryHandler } from "../../transport/
 import type { ServiceContext } from "../shared/service-context.ts";
 import { roomOf } from "../shared/wait-writable.ts";
 import { EventReader } from "./event-reader.ts";
-import { type Claim, Claims, oldestOf, prefixOf } from "./wait-queue.ts";
+import { oldestOf, prefixOf, type Waiter, WaitQueue } from "./wait-queue.ts";
 
 /** In a range request, revision 0 selects the current revision. */
 const CURRENT_REVISION = 0;
 
-/** v3electionpb.Election: leader election for callers that have nothing but requests and answers. */
+/** Creates the handlers of the Election service. */
 export function createElectionService(context: ServiceContext): Record<string, MethodHandler> {
-  const claims = new Claims(context);
+  const queue = new WaitQueue(context);
 
   const campaign: UnaryHandler = async (bytes, call) => {
     const { name, lease, value } = recorded(decodeCampaignRequest(bytes), call);
-    const claim = await claims.acquire(
+    const acquired = await queue.acquire(
       { name, lease, value, expiredMessage: "election: session is expired" },
       call,
     );
-    const leader = { name, key: claim.key, rev: claim.createRevision, lease: claim.lease };
-    return encodeCampaignResponse({ header: claim.claimHeader, leader });
+    const leader = { name, key: acquired.key, rev: acquired.createRevision, lease: acquired.lease };
+    return encodeCampaignResponse({ header: acquired.enqueueHeader, leader });
   };
 
   const proclaim: UnaryHandler = async (bytes, call) => {
     context.guard.admit(call, false);
     const { leader, value } = recorded(decodeProclaimRequest(bytes), call);
-    const response = await claims.setValue(claimOf(leader), value, call);
+    const response = await queue.setValue(waiterOf(leader), value, call);
     return encodeHeaderOnlyResponse({ header: response.header });
   };
 
@@ -58,15 +63,15 @@ export function createElectionService(context: ServiceContext): Record<string, M
 
   const resign: UnaryHandler = async (bytes, call) => {
     context.guard.admit(call, false);
-    const { header } = await claims.withdraw(
-      claimOf(recorded(decodeResignRequest(bytes), call).leader),
+    const { header } = await queue.withdraw(
+      waiterOf(recorded(decodeResignRequest(bytes), call).leader),
       call,
     );
     return encodeHeaderOnlyResponse({ header });
   };
 
   const observe = (bytes: Buffer, stream: ServerStream): void => {
-    const observer = new Observer(stream, claims, context);
+    const observer = new Observer(stream, queue, context);
     observer
       .run(recorded(decodeLeaderRequest(bytes), stream.context).name)
       .catch((error: Error) => stream.end(error));
@@ -81,28 +86,32 @@ export function createElectionService(context: ServiceContext): Record<string, M
   };
 }
 
-function claimOf(leader: LeaderKey | undefined): Claim {
+function waiterOf(leader: LeaderKey | undefined): Waiter {
   if (leader === undefined) throw new StatusError(grpcCode.unknown, '"leader" field must be provided');
   return { key: leader.key, createRevision: leader.rev };
 }
 
-/** Tells who leads, and each time that another does or says something new. */
+/**
+ * Serves one Observe call. Sends the current leader, and then an update whenever the leader or its value
+ * changes.
+ */
 class Observer {
   readonly #stream: ServerStream;
-  readonly #claims: Claims;
+  readonly #queue: WaitQueue;
   readonly #context: ServiceContext;
-  readonly #room: ReturnType<typeof roomOf>;
+  readonly #writable: ReturnType<typeof roomOf>;
   #caller: Caller | undefined;
   #lastSent: Pick<KeyValue, "key" | "modRevision"> | undefined;
   #events: EventReader | undefined;
 
-  constructor(stream: ServerStream, claims: Claims, context: ServiceContext) {
+  constructor(stream: ServerStream, queue: WaitQueue, context: ServiceContext) {
     this.#stream = stream;
-    this.#claims = claims;
+    this.#queue = queue;
     this.#context = context;
-    this.#room = roomOf(stream);
-    // Once: there is a reader for each leader, and the call may see any number of them.
-    stream.context.onCancel(() => this.#events?.callerLeft());
+    this.#writable = roomOf(stream);
+    // Register only one listener. Each leader gets its own EventReader, and a call can see any number of
+    // leaders.
+    stream.context.onCancel(() => this.#events?.notifyCancelled());
   }
 
   /**
@@ -127,14 +136,14 @@ class Observer {
 
   /** Reports the leader at `revision` and its later values. Returns the revision at which the leader changes. */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
-    const { header, kvs } = await this.#claims.oldest(name, revision, this.#caller, this.#stream.context);
+    const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);
     const readRevision = revision === CURRENT_REVISION ? (header?.revision ?? 0) : revision;
     const [leader] = kvs;
     if (leader !== undefined) await this.#send(leader, readRevision);
     const prefix = prefixOf(name);
     const keys = leader === undefined ? { key: prefix, rangeEnd: prefixEnd(prefix) } : { key: leader.key };
-    const place = { ...keys, startRevision: readRevision + 1 };
-    const events = new EventReader(this.#context.node.watchHub, place, this.#stream.context);
+    const watchRange = { ...keys, startRevision: readRevision + 1 };
+    const events = new EventReader(this.#context.node.watchHub, watchRange, this.#stream.context);
     this.#events = events;
     try {
       for (;;) {
@@ -157,6 +166,6 @@ class Observer {
     // The caller may have lost the permission since the stream began.
     node.authorizer.assertRead({ key, rangeEnd: EMPTY }, this.#caller);
     if (!this.#stream.send(encodeLeaderResponse({ header: headerAt(revision, node), kv })))
-      await this.#room.wait();
+      await this.#writable.wait();
   }
 }

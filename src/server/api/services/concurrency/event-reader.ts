@@ -4,10 +4,14 @@ import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import type { WatchDelivery, WatchHubContract, WatchStream } from "../../../mvcc/index.ts";
 import type { CallContext } from "../../transport/transport.ts";
 
-type Place = Pick<WatchCreateRequest, "key" | "startRevision"> &
+type WatchRange = Pick<WatchCreateRequest, "key" | "startRevision"> &
   Partial<Pick<WatchCreateRequest, "rangeEnd">>;
 
-/** The events of some keys, one after the other, for a call that waits for them in the server. What is not asked for yet stays in history. */
+/**
+ * Reads the events of a key range one at a time through an internal watch, for Lock and Election calls that
+ * wait on the server. The watch is paused until more events are requested, so unread events stay in the
+ * store's history.
+ */
 export class EventReader {
   readonly #call: CallContext;
   readonly #stream: WatchStream;
@@ -15,19 +19,26 @@ export class EventReader {
   #isCompacted = false;
   #wake: (() => void) | undefined;
 
-  constructor(hub: WatchHubContract, { key, rangeEnd = EMPTY, startRevision }: Place, call: CallContext) {
+  constructor(
+    hub: WatchHubContract,
+    { key, rangeEnd = EMPTY, startRevision }: WatchRange,
+    call: CallContext,
+  ) {
     this.#call = call;
-    this.#stream = hub.openStream({ send: (delivery) => this.#take(delivery), isInternal: true });
+    this.#stream = hub.openStream({ send: (delivery) => this.#receive(delivery), isInternal: true });
     this.#stream.create({
       ...{ key, rangeEnd, startRevision, watchId: 0 },
       ...{ progressNotify: false, prevKv: false, fragment: false, filters: [] },
     });
   }
 
-  /** The caller has gone: whoever waits for the next event is told. */
-  readonly callerLeft = (): void => this.#wake?.();
+  /** Wakes a pending `next` so that it notices that the call was cancelled. */
+  readonly notifyCancelled = (): void => this.#wake?.();
 
-  /** Undefined: the history behind the last one is compacted. Throws StatusError once the caller has gone. */
+  /**
+   * Returns the next event, or undefined if it has been compacted. Throws StatusError if the call has been
+   * cancelled.
+   */
   async next(): Promise<Event | undefined> {
     while (this.#events.length === 0) {
       if (this.#call.isCancelled) throw new StatusError(grpcCode.canceled, "context canceled");
@@ -44,7 +55,7 @@ export class EventReader {
     this.#stream.close();
   }
 
-  #take({ events, canceled }: WatchDelivery): boolean {
+  #receive({ events, canceled }: WatchDelivery): boolean {
     for (const { event } of events) this.#events.push(event);
     this.#isCompacted ||= canceled;
     if (events.length === 0 && !canceled) return true;

@@ -9,17 +9,20 @@ import { recorded } from "../../dispatch/audit.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
-import { Claims } from "./wait-queue.ts";
+import { WaitQueue } from "./wait-queue.ts";
 
-/** v3lockpb.Lock: locks for callers that have nothing but requests and answers. */
+/**
+ * Creates the handlers of etcd's `v3lockpb.Lock` gRPC service, which offers distributed locks to clients
+ * without a lock library. The oldest entry of a wait queue (wait-queue.ts) holds the lock.
+ */
 export function createLockService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, operations } = context;
-  const claims = new Claims(context);
+  const queue = new WaitQueue(context);
 
   const lock: UnaryHandler = async (bytes, call) => {
     const { name, lease } = recorded(decodeLockRequest(bytes), call);
     const request = { name, lease, value: undefined, expiredMessage: "mutex: session is expired" };
-    const { header, key } = await claims.acquire(request, call);
+    const { header, key } = await queue.acquire(request, call);
     return encodeLockResponse({ header, key });
   };
 

@@ -1,3 +1,11 @@
+/**
+ * The queue of keys behind the Lock and Election services.
+ *
+ * Each waiter creates the key `NAME/LEASE_ID` (the id in hexadecimal), attached to its lease. The key with
+ * the lowest create revision holds the lock or is the leader. etcd's client/v3/concurrency package uses the
+ * same layout, so its clients and the callers of these services share one queue.
+ */
+
 import {
   type Compare,
   compareResult,
@@ -22,28 +30,31 @@ import type { CallContext } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { EventReader } from "./event-reader.ts";
 
-/** Of a lease that is granted because the caller has none: as long as a session of etcd's clients. */
+/**
+ * TTL of the lease that is granted if the caller supplies none. It equals the default session TTL of etcd's
+ * Go client.
+ */
 const OWN_LEASE_SECONDS = 60;
 
-/** Somebody's place among those who want a name. */
-export interface Claim {
+/** A client's entry in the queue of a lock or election. */
+export interface Waiter {
   readonly key: ByteString;
   readonly createRevision: number;
 }
 
-interface MadeClaim extends Claim {
+interface EnqueuedWaiter extends Waiter {
   /** The revision at which this call wrote the key. */
   readonly modRevision: number;
-  /** None was older. */
+  /** True if no older key existed when this key was written. */
   readonly isFirst: boolean;
   readonly header: ResponseHeader | undefined;
 }
 
 /** The result of waiting for a lock or for leadership. */
-export interface Acquisition extends Claim {
+export interface Acquisition extends Waiter {
   readonly lease: bigint;
   /** The header of the transaction that created or found the key. */
-  readonly claimHeader: ResponseHeader | undefined;
+  readonly enqueueHeader: ResponseHeader | undefined;
   /** The header of the request that showed that no older key is left. */
   readonly header: ResponseHeader | undefined;
 }
@@ -58,11 +69,8 @@ export interface AcquireRequest {
   readonly expiredMessage: string;
 }
 
-/**
- * Who has a name, and who waits for it, as etcd's clients keep it (Go's concurrency package), so that they stand in one queue with the
- * callers of our services: a claim is the key `name/` and its lease in hex, which goes with the lease; the oldest one has the name.
- */
-export class Claims {
+/** Enqueues, waits for and removes the keys of locks and elections on behalf of clients. */
+export class WaitQueue {
   readonly #context: ServiceContext;
 
   constructor(context: ServiceContext) {
@@ -81,23 +89,23 @@ export class Claims {
     const caller = await this.#context.credentials.callerOf(call);
     const isOwnLease = request.lease === 0n;
     const lease = isOwnLease ? await this.#grant(call) : request.lease;
-    let claim: MadeClaim | undefined;
+    let waiter: EnqueuedWaiter | undefined;
     try {
-      claim = await this.#make(name, lease, value, call);
-      const header = claim.isFirst ? claim.header : await this.#untilFirst(request, claim, caller, call);
+      waiter = await this.#enqueue(name, lease, value, call);
+      const header = waiter.isFirst ? waiter.header : await this.#untilFirst(request, waiter, caller, call);
       // The client could neither renew nor revoke a lease whose id it never receives.
       if (isOwnLease && call.isAbandoned) throw new RequestError("timeout");
       return {
-        key: claim.key,
-        createRevision: claim.createRevision,
+        key: waiter.key,
+        createRevision: waiter.createRevision,
         lease,
-        claimHeader: claim.header,
+        enqueueHeader: waiter.header,
         header,
       };
     } catch (error) {
       if (isOwnLease) await this.#revoke(lease, error);
       // If the first transaction has an unknown outcome, nothing is deleted: a retry with the same lease may hold the key by now.
-      else if (claim !== undefined) await this.#remove(name, claim);
+      else if (waiter !== undefined) await this.#remove(name, waiter);
       throw error;
     }
   }
@@ -106,12 +114,12 @@ export class Claims {
    * Creates the key of `lease`, or writes the existing one again. The second write changes the key's mod revision, which stops an
    * earlier call with the same lease, perhaps on a stalled member, from deleting the key when that call fails.
    */
-  async #make(
+  async #enqueue(
     name: ByteString,
     lease: bigint,
     value: ByteString | undefined,
     call: CallContext,
-  ): Promise<MadeClaim> {
+  ): Promise<EnqueuedWaiter> {
     const key = `${prefixOf(name)}${fromUtf8(lease.toString(16))}` as ByteString;
     const put = { key, value: value ?? EMPTY, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
     const rewrite = { ...put, ignoreValue: value === undefined };
@@ -132,7 +140,7 @@ export class Claims {
   /** Resolves when no older key is left. Rejects if the call is cancelled or the key has been deleted. */
   async #untilFirst(
     { name, expiredMessage }: AcquireRequest,
-    { key, createRevision }: Claim,
+    { key, createRevision }: Waiter,
     caller: Caller | undefined,
     call: CallContext,
   ): Promise<ResponseHeader | undefined> {
@@ -152,7 +160,7 @@ export class Claims {
 
   async #untilDeleted(key: ByteString, revision: number, call: CallContext): Promise<void> {
     const events = new EventReader(this.#context.node.watchHub, { key, startRevision: revision + 1 }, call);
-    call.onCancel(events.callerLeft);
+    call.onCancel(events.notifyCancelled);
     try {
       let event = await events.next();
       while (event !== undefined && event.type !== eventType.delete) event = await events.next();
@@ -162,7 +170,11 @@ export class Claims {
   }
 
   /** Changes the value of the key and keeps its lease. Rejects with "election: not leader" if the key no longer exists. */
-  async setValue({ key, createRevision }: Claim, value: ByteString, call: CallContext): Promise<TxnResponse> {
+  async setValue(
+    { key, createRevision }: Waiter,
+    value: ByteString,
+    call: CallContext,
+  ): Promise<TxnResponse> {
     const put = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: true };
     // The first comparison alone would also hold for revision 0 and a missing key.
     const compare = [
@@ -178,10 +190,10 @@ export class Claims {
   }
 
   /** Deletes the key, if it still exists, with the permissions of the client. */
-  async withdraw(claim: Claim, call: CallContext): Promise<TxnResponse> {
+  async withdraw(waiter: Waiter, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     return completeHeader(
-      await operations.propose<"txn">({ kind: "txn", request: removalOf(claim) }, call),
+      await operations.propose<"txn">({ kind: "txn", request: removalOf(waiter) }, call),
       node,
     );
   }
@@ -210,10 +222,10 @@ export class Claims {
   }
 
   /** Deletes the key of a failed call. The member does this itself, because the client may have left or lost its permission. */
-  async #remove(name: ByteString, claim: MadeClaim): Promise<void> {
+  async #remove(name: ByteString, waiter: EnqueuedWaiter): Promise<void> {
     const { node, log } = this.#context;
     try {
-      await node.propose<"txn">({ kind: "txn", request: cleanupOf(name, claim) }, memberItself);
+      await node.propose<"txn">({ kind: "txn", request: cleanupOf(name, waiter) }, memberItself);
     } catch (error) {
       log.warn(
         "could not delete the key of a failed Lock or Campaign call; it may remain until its lease ends",
@@ -230,7 +242,7 @@ export class Claims {
         memberItself,
       );
     } catch {
-      // It is left: the answer must not say that nothing was changed.
+      // The lease may remain, so the client must not get an error which implies that nothing was changed.
       if (error instanceof RequestError) throw new StatusError(error.grpc, error.message);
     }
   }
@@ -238,9 +250,9 @@ export class Claims {
   async #txn(request: TxnRequest, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     const neverRead = (): never => {
-      throw new AssertionError("a claim is written, not read");
+      throw new AssertionError("the transaction of a wait queue must not be read-only");
     };
-    const response = await operations.txn(request, call, neverRead, (answer: TxnResponse) => answer);
+    const response = await operations.txn(request, call, neverRead, (result: TxnResponse) => result);
     return completeHeader(response, node);
   }
 }
@@ -249,7 +261,7 @@ export function prefixOf(name: ByteString): ByteString {
   return `${name}/` as ByteString;
 }
 
-function removalOf({ key, createRevision }: Claim): TxnRequest {
+function removalOf({ key, createRevision }: Waiter): TxnRequest {
   const success: RequestOp[] = [{ case: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: false } }];
   return { compare: [isCreatedAt(key, createRevision)], success, failure: [] };
 }
@@ -258,11 +270,11 @@ function removalOf({ key, createRevision }: Claim): TxnRequest {
  * Returns the transaction that deletes the key of a failed call, unless another call with the same lease may hold the lock. That is
  * possible if a later call has written the key, or if an earlier call created the key and it is now the oldest.
  */
-function cleanupOf(name: ByteString, claim: MadeClaim): TxnRequest {
-  const { key, createRevision, modRevision } = claim;
+function cleanupOf(name: ByteString, waiter: EnqueuedWaiter): TxnRequest {
+  const { key, createRevision, modRevision } = waiter;
   const union = { case: "modRevision", value: modRevision } as const;
   const isUnchanged = { ...isCreatedAt(key, 0), target: compareTarget.mod, union };
-  const removal = { ...removalOf(claim), compare: [isUnchanged] };
+  const removal = { ...removalOf(waiter), compare: [isUnchanged] };
   if (modRevision === createRevision) return removal;
   const prefix = prefixOf(name);
   const isOldest = {
@@ -288,7 +300,10 @@ function range(fields: Partial<RangeRequest>): RangeRequest {
   };
 }
 
-/** `revision` 0: it does not exist. */
+/**
+ * Returns a comparison of the key's create revision with `revision`. Revision 0 means that the key does not
+ * exist.
+ */
 function isCreatedAt(key: ByteString, revision: number): Compare {
   const union = { case: "createRevision", value: revision } as const;
   return { result: compareResult.equal, target: compareTarget.create, key, rangeEnd: EMPTY, union };

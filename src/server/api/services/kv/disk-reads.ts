@@ -1,3 +1,8 @@
+/**
+ * Bounds the memory used by concurrent reads from the disk engine. The size of a record is unknown until it
+ * is loaded, so each read first reserves memory for the worst case.
+ */
+
 import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
 import { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
@@ -7,42 +12,45 @@ import { limits } from "../../../../lib/limits.ts";
 import { unreadAnswers } from "../../transport/response-budget.ts";
 import { BITE_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
-/** So many keys of a list are read from disk before anybody sees how large they are. */
+/** Number of keys that a range read may load from disk before their sizes are known. */
 const LIST_KEYS_UNSEEN = 16;
 
-/** Of all requests of the process. Whoever asks for one key does not wait for lists. */
-const room = {
+/**
+ * Process-wide memory budgets for reads in progress. They are separate so that single-key reads do not wait
+ * behind range reads.
+ */
+const budgets = {
   forKey: new ByteSemaphore(limits.loadedAnswerBytesMax),
   forLists: new ByteSemaphore(limits.loadedAnswerBytesMax),
 };
 
 interface DiskRead<T> {
-  /** How many keys may come into memory before their size is known: unseenKeys(). */
+  /** Number of keys that may be loaded before their sizes are known; see {@link unseenKeys}. */
   readonly keyCount: number;
-  /** The largest value that there may be. */
+  /** Maximum size of a value, in bytes. */
   readonly valueBytesMax: number;
-  /** Reads so much at most, or throws answerTooLarge. */
+  /** Performs the read. Throws RequestError if it would load more than `loadedBytesMax` bytes. */
   read(loadedBytesMax: number): MaybePromise<T>;
 }
 
-interface DiskAnswer<T> extends DiskRead<T> {
+interface DiskResponse<T> extends DiskRead<T> {
   encode(response: T): MaybePromise<Buffer>;
-  /** Reads it again when it is its turn, one such answer at a time. */
+  /** Repeats the read without a size limit, in the queue that builds one large response at a time. */
   readAlone(): Promise<Buffer>;
 }
 
 /**
- * An answer from records that are on disk, whose size is known only when they are read. Whoever turns out to ask for much gives
- * its room back before it waits.
+ * Reads from disk and encodes the response. A read that turns out to be large releases its reservation and is
+ * repeated with `readAlone`.
  */
-export async function answerFromDisk<T>(asked: DiskAnswer<T>): Promise<Buffer> {
-  const response = await readFromDisk(asked);
-  return response === undefined ? asked.readAlone() : asked.encode(response);
+export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buffer> {
+  const response = await readFromDisk(diskRead);
+  return response === undefined ? diskRead.readAlone() : diskRead.encode(response);
 }
 
 /**
- * Undefined: it is too large for one of many. Together such reads bring no more than loadedAnswerBytesMax into memory, the
- * others wait.
+ * Performs a read once its worst-case size fits in the memory budget. Returns undefined if the result is too
+ * large to be loaded concurrently with other reads.
  */
 export async function readFromDisk<T>({
   keyCount,
@@ -50,26 +58,31 @@ export async function readFromDisk<T>({
   read,
 }: DiskRead<T>): Promise<T | undefined> {
   const isOneKey = keyCount === 1;
-  const budget = isOneKey ? room.forKey : room.forLists;
-  const roomBytes = keyCount * valueBytesMax;
-  await budget.acquire(roomBytes);
+  const budget = isOneKey ? budgets.forKey : budgets.forLists;
+  const reservedBytes = keyCount * valueBytesMax;
+  await budget.acquire(reservedBytes);
   try {
-    // What is large would be kept until clients have read what others were answered.
+    // While the budget for unread responses is exhausted, a large result would only wait in memory, so it is
+    // not loaded.
     const bytesMax = unreadAnswers.isFull ? LARGE_BYTES : isOneKey ? Number.POSITIVE_INFINITY : BITE_BYTES;
     return await read(bytesMax);
   } catch (error) {
     if (error instanceof RequestError && error.code === "answerTooLarge") return undefined;
     throw error;
   } finally {
-    budget.release(roomBytes);
+    budget.release(reservedBytes);
   }
 }
 
+/** Returns how many keys a range request may load before their sizes are known. */
 export function unseenKeys({ rangeEnd }: RangeRequest): number {
   return rangeEnd === EMPTY ? 1 : LIST_KEYS_UNSEEN;
 }
 
-/** Of all that a transaction of ranges reads, whichever way it goes. */
+/**
+ * Returns the sum of {@link unseenKeys} over a read-only transaction, including its comparisons and both
+ * branches.
+ */
 export function unseenKeysOfTxn({ compare, success, failure }: TxnRequest): number {
   let count = compare.length;
   for (const operation of [...success, ...failure]) {

@@ -14,30 +14,33 @@ import { completeHeader } from "../../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { KvReads } from "./kv-reads.ts";
-import { RangeAnswers } from "./range-encoder.ts";
+import { RangeEncoder } from "./range-encoder.ts";
 import { createRangeStream } from "./range-stream.ts";
 
 /**
- * etcdserverpb.KV: bytes to requests, and the answers of `operations.ts` to bytes, long ones over many turns. Compact with
- * `physical` waits for the removal on this member, also when the request itself fails.
+ * Creates the handlers of the `etcdserverpb.KV` gRPC service. Each handler decodes the request, calls the
+ * matching operation in operations.ts and encodes the response. Large responses are encoded incrementally.
+ *
+ * Compact with `physical` set waits until this member has removed the compacted revisions, even if the
+ * request itself fails.
  */
 export function createKvService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations, txnOpsMax } = context;
-  const rangeAnswers = new RangeAnswers(context.clock);
-  const reads = new KvReads(context, rangeAnswers);
+  const encoder = new RangeEncoder(context.clock);
+  const reads = new KvReads(context, encoder);
 
   const range: UnaryHandler = (bytes, call) => {
     const request = decodeRangeRequest(bytes);
     return operations.range(request, call, () => reads.range(request, call));
   };
 
-  const answerPut = (response: PutResponse): Buffer => encodePutResponse(completeHeader(response, node));
+  const encodePut = (response: PutResponse): Buffer => encodePutResponse(completeHeader(response, node));
   const put: UnaryHandler = (bytes, call) =>
-    mapResult(operations.put(decodePutRequest(bytes), call), answerPut);
+    mapResult(operations.put(decodePutRequest(bytes), call), encodePut);
 
   const deleteRange: UnaryHandler = (bytes, call) =>
     mapResult(operations.deleteRange(decodeDeleteRangeRequest(bytes), call), (response) =>
-      rangeAnswers.encodeDeleteRange(completeHeader(response, node), call),
+      encoder.encodeDeleteRange(completeHeader(response, node), call),
     );
 
   const txn: UnaryHandler = (bytes, call) => {
@@ -46,7 +49,7 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
       request,
       call,
       () => reads.txn(request, call),
-      (response) => rangeAnswers.encodeTxn(completeHeader(response, node), call),
+      (response) => encoder.encodeTxn(completeHeader(response, node), call),
     );
   };
 
@@ -63,7 +66,7 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
 
   return {
     Range: { kind: "unary", handle: range },
-    RangeStream: createRangeStream(context, rangeAnswers),
+    RangeStream: createRangeStream(context, encoder),
     Put: { kind: "unary", handle: put },
     DeleteRange: { kind: "unary", handle: deleteRange },
     Txn: { kind: "unary", handle: txn },

@@ -23,50 +23,55 @@ import {
 import { type Call, LongAnswers } from "../shared/large-response-queue.ts";
 
 /**
- * Encodes answers that may have very many keys. Long ones are made as LongAnswers makes them, and so is any large one of few
- * keys while clients leave unreadAnswerBytesMax unread.
+ * Encodes the KV responses that can contain many keys.
+ *
+ * Small responses are encoded synchronously. Long ones go through the {@link LargeResponseQueue}, and so do
+ * moderately large ones while the budget for unread responses is exhausted.
  */
-export class RangeAnswers {
-  readonly #long: LongAnswers;
+export class RangeEncoder {
+  readonly #queue: LongAnswers;
 
   constructor(clock: Clock) {
-    this.#long = new LongAnswers(clock);
+    this.#queue = new LongAnswers(clock);
   }
 
   encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(unreadAnswers.isFull && isLarge(kvs))) return encodeRangeResponse(response);
-    return this.#long.make(() => partsOfRange(response), call);
+    return this.#queue.make(() => partsOfRange(response), call);
   }
 
-  /** The same as one message of KV.RangeStream. */
+  /** Encodes a range response as one message of KV.RangeStream. */
   encodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(unreadAnswers.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
-    return this.#long.make(() => partsOfChunk(response), call);
+    return this.#queue.make(() => partsOfChunk(response), call);
   }
 
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
     if (!isLong(prevKvs) && !(unreadAnswers.isFull && isLarge(prevKvs)))
       return encodeDeleteRangeResponse(response);
-    return this.#long.make(() => partsOfDeleteRange(response), call);
+    return this.#queue.make(() => partsOfDeleteRange(response), call);
   }
 
   encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
     if (!isLongTxn(response) && !(unreadAnswers.isFull && isLargeTxn(response)))
       return encodeTxnResponse(response);
-    return this.#long.make(() => partsOfTxn(response), call);
+    return this.#queue.make(() => partsOfTxn(response), call);
   }
 
-  /** Reads a long list when it is its turn: hundreds that wait, each with all its keys, would fill the memory. */
+  /**
+   * Queues a long range read and encodes its result. The read is deferred too, because hundreds of queued
+   * results would exhaust the memory.
+   */
   readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
-    return this.#long.make(async () => partsOfRange(await read()), call);
+    return this.#queue.make(async () => partsOfRange(await read()), call);
   }
 
-  /** The same for a transaction of ranges. */
+  /** Like {@link readAndEncode}, for a read-only transaction. */
   readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
-    return this.#long.make(async () => partsOfTxn(await read()), call);
+    return this.#queue.make(async () => partsOfTxn(await read()), call);
   }
 }

@@ -15,15 +15,16 @@ import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { roomOf } from "../shared/wait-writable.ts";
 import { readFromDisk, unseenKeys } from "./disk-reads.ts";
-import type { RangeAnswers } from "./range-encoder.ts";
+import type { RangeEncoder } from "./range-encoder.ts";
 
 const FIRST_CHUNK_KEYS = 10;
 
 /**
- * KV.RangeStream (semantics-kv-mvcc 3.9): the unary answer in chunks, all read at one revision. A chunk is read
- * when the peer has room for it, so a range of any size costs the memory of a few chunks.
+ * Creates the handler of KV.RangeStream, which sends the result of a Range in chunks that are all read at one
+ * revision. The next chunk is only read when the stream is writable, so a range of any size needs memory for
+ * only a few chunks.
  */
-export function createRangeStream(context: ServiceContext, rangeAnswers: RangeAnswers): MethodHandler {
+export function createRangeStream(context: ServiceContext, encoder: RangeEncoder): MethodHandler {
   const { node, guard, operations } = context;
 
   const serve = async (bytes: Buffer, stream: ServerStream): Promise<void> => {
@@ -37,7 +38,7 @@ export function createRangeStream(context: ServiceContext, rangeAnswers: RangeAn
       stream.send(encodeRangeStreamResponse({ rangeResponse: response }));
       return;
     }
-    await sendChunks(request, stream, context, rangeAnswers);
+    await sendChunks(request, stream, context, encoder);
   };
 
   return {
@@ -55,10 +56,10 @@ async function sendChunks(
   request: RangeRequest,
   stream: ServerStream,
   context: ServiceContext,
-  rangeAnswers: RangeAnswers,
+  encoder: RangeEncoder,
 ): Promise<void> {
   const { node, requestBytesMax } = context;
-  const room = roomOf(stream);
+  const writable = roomOf(stream);
   const keysMax = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let chunkKeys = FIRST_CHUNK_KEYS;
   let sentKeys = 0;
@@ -66,17 +67,18 @@ async function sendChunks(
   let { revision } = request;
   let firstRevision: number | undefined;
   for (;;) {
-    // What is read already, for thousands who read nothing, would fill the memory too.
+    // Wait before reading. Chunks that are read ahead for thousands of stalled clients would also exhaust the
+    // memory.
     if (unreadAnswers.isFull) await unreadAnswers.room();
     if (stream.context.isCancelled) return;
     const limit = Math.min(chunkKeys, keysMax - sentKeys);
-    // Only the last chunk tells a count.
+    // Only the last chunk reports a count.
     const isCounted = sentKeys + limit >= keysMax;
     const chunkRequest = { ...request, key, revision, limit };
-    const answer = context.operations.readPart(chunkRequest, stream.context, () =>
+    const pendingRead = context.operations.readPart(chunkRequest, stream.context, () =>
       readChunk(chunkRequest, isCounted, context),
     );
-    const read = answer instanceof Promise ? await answer : answer;
+    const read = pendingRead instanceof Promise ? await pendingRead : pendingRead;
     if (stream.context.isCancelled) return;
     if (read === undefined) {
       chunkKeys = Math.ceil(limit / 2);
@@ -92,21 +94,21 @@ async function sendChunks(
     const chunk: RangeResponse = isFinal
       ? lastChunk(read, sentKeys, firstRevision, node)
       : { header: undefined, kvs: read.kvs, more: false, count: 0 };
-    const message = await rangeAnswers.encodeChunk(chunk, stream.context);
+    const message = await encoder.encodeChunk(chunk, stream.context);
     if (stream.context.isCancelled) return;
-    const hasRoom = stream.send(message);
+    const isWritable = stream.send(message);
     if (isFinal) return;
     sentKeys = readKeys;
     const last = read.kvs.at(-1);
-    assert(last !== undefined, "a chunk with more behind it has keys");
+    assert(last !== undefined, "a chunk that is not the last must contain keys");
     key = keyAfter(last.key);
     if (message.length < requestBytesMax / 2) chunkKeys *= 2;
     else if (message.length > requestBytesMax * 2) chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
-    if (!hasRoom) await room.wait();
+    if (!isWritable) await writable.wait();
   }
 }
 
-/** Undefined: so many keys are too large to be read at once. */
+/** Reads one chunk. Returns undefined if the requested number of keys is too large to load together. */
 function readChunk(
   request: RangeRequest,
   isCounted: boolean,
@@ -116,13 +118,13 @@ function readChunk(
   return readFromDisk({
     keyCount: unseenKeys(request),
     valueBytesMax: requestBytesMax,
-    // One key comes whatever it takes.
+    // A single key is read whatever its size.
     read: (loadedBytesMax) =>
       node.kv.range(request, isCounted, request.limit === 1 ? undefined : loadedBytesMax),
   });
 }
 
-/** It has what a unary answer has beside the keys. */
+/** Builds the last chunk, which also carries the header, `more` and the total count. */
 function lastChunk(
   read: RangeResponse,
   keysBefore: number,
@@ -130,6 +132,6 @@ function lastChunk(
   node: ServiceContext["node"],
 ): RangeResponse {
   const { header, kvs, more, count } = completeHeader(read, node);
-  assert(header !== undefined, "completeHeader gives a header");
+  assert(header !== undefined, "completeHeader must set the header");
   return { header: { ...header, revision }, kvs, more, count: keysBefore + count };
 }

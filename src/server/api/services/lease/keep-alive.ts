@@ -8,20 +8,23 @@ import { headerAt } from "../../response-header.ts";
 import type { DuplexStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 
-interface PendingAnswer {
+interface PendingRenewal {
   readonly response: LeaseKeepAliveResponse;
   isReady: boolean;
 }
 
 /**
- * One LeaseKeepAlive call (semantics-watch-lease B3): an answer per request, in order, its header made before the
- * renewal. Renewals of one stream run side by side, because one client keeps all its leases on one stream and a
- * renewal may wait for the log; reading stops while too many wait or the peer takes no answers.
+ * Serves one LeaseKeepAlive stream. Each request gets one response, in order. As in etcd, the response header
+ * is taken before the renewal.
+ *
+ * The renewals of a stream run concurrently, because a client renews all its leases on one stream and a
+ * renewal may have to wait for the Raft log. Reading pauses while too many renewals are pending or the client
+ * is not reading responses.
  */
 export class KeepAliveCall {
   readonly #stream: DuplexStream;
   readonly #context: ServiceContext;
-  readonly #pending: PendingAnswer[] = [];
+  readonly #pending: PendingRenewal[] = [];
   /** Shared by all calls. A renewal of a closed call counts until it settles. */
   readonly #total: { pendingCount: number };
   /** True once a renewal has passed the permission check. */
@@ -36,14 +39,14 @@ export class KeepAliveCall {
     this.#context = context;
   }
 
-  /** Throws RequestError when the guard refuses the call. */
+  /** Starts serving the stream. Throws RequestError if the member cannot accept the call. */
   open(): void {
     this.#stopRequiringLeader = this.#context.guard.admitStream(this.#stream, () => this.#close());
     this.#stream.context.onCancel(() => this.#close());
-    this.#stream.onDrain(() => this.#readOn());
+    this.#stream.onDrain(() => this.#resumeReading());
     this.#stream.onHalfClose(() => {
       this.#isHalfClosed = true;
-      this.#endWhenAnswered();
+      this.#endIfDone();
     });
     this.#stream.onMessage((message) => this.#receive(message));
   }
@@ -52,18 +55,18 @@ export class KeepAliveCall {
     if (this.#isClosed) return;
     const { node } = this.#context;
     const id = this.#leaseOf(message);
-    const answer: PendingAnswer = {
+    const renewal: PendingRenewal = {
       response: { header: headerAt(node.kv.currentRevision, node), id, ttl: 0 },
       isReady: false,
     };
-    this.#pending.push(answer);
+    this.#pending.push(renewal);
     this.#total.pendingCount++;
     this.#renew(id).then(
       (ttl) => {
         if (this.#isClosed) this.#total.pendingCount--;
-        answer.response.ttl = ttl;
-        answer.isReady = true;
-        this.#answerReady();
+        renewal.response.ttl = ttl;
+        renewal.isReady = true;
+        this.#sendReady();
       },
       (error: Error) => {
         this.#total.pendingCount--;
@@ -96,23 +99,23 @@ export class KeepAliveCall {
     }
   }
 
-  #answerReady(): void {
+  #sendReady(): void {
     if (this.#isClosed) return;
     let ready = 0;
-    let hasRoom = true;
-    for (const answer of this.#pending) {
-      if (!answer.isReady) break;
-      hasRoom = this.#stream.send(encodeLeaseKeepAliveResponse(answer.response));
+    let isWritable = true;
+    for (const renewal of this.#pending) {
+      if (!renewal.isReady) break;
+      isWritable = this.#stream.send(encodeLeaseKeepAliveResponse(renewal.response));
       ready++;
     }
     this.#pending.splice(0, ready);
     this.#total.pendingCount -= ready;
-    if (hasRoom) this.#readOn();
+    if (isWritable) this.#resumeReading();
     else this.#stream.pause();
-    this.#endWhenAnswered();
+    this.#endIfDone();
   }
 
-  #readOn(): void {
+  #resumeReading(): void {
     if (this.#canRead()) this.#stream.resume();
   }
 
@@ -133,7 +136,7 @@ export class KeepAliveCall {
     this.#stopRequiringLeader?.();
   }
 
-  #endWhenAnswered(): void {
+  #endIfDone(): void {
     if (!this.#isHalfClosed || this.#isClosed || this.#pending.length > 0) return;
     this.#close();
     this.#stream.end();

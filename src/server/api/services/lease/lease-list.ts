@@ -3,46 +3,51 @@ import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { AnswerParts } from "../shared/chunked-encoder.ts";
 import type { Call, LongAnswers } from "../shared/large-response-queue.ts";
 
-/** Ids encoded in one turn: a few milliseconds. */
-const BITE_IDS = 2_000;
+/** Number of lease ids encoded per event-loop iteration, which takes a few milliseconds. */
+const IDS_PER_BATCH = 2_000;
 
 /**
- * Encodes what LeaseLeases answers, over many turns and once for all who share a listing (ServerNode.leases). Protobuf
- * lets a message be the encodings of its parts one after the other.
+ * Encodes LeaseLeases responses incrementally. Calls that share one array of ids (see `ServerNode.leases`)
+ * also share its encoding. This works because concatenating protobuf messages merges their fields.
  */
-export class LeaseListings {
+export class LeaseListEncoder {
   readonly #clock: Clock;
-  readonly #long: LongAnswers;
+  readonly #queue: LongAnswers;
   readonly #encoded = new WeakMap<readonly bigint[], Promise<Buffer>>();
 
-  constructor(clock: Clock, long: LongAnswers) {
+  constructor(clock: Clock, queue: LongAnswers) {
     this.#clock = clock;
-    this.#long = long;
+    this.#queue = queue;
   }
 
   async encode(header: ResponseHeader, ids: readonly bigint[], call: Call): Promise<Buffer> {
     let leases = this.#encoded.get(ids);
     if (leases === undefined) {
-      leases = this.#encodeInBites(ids);
+      leases = this.#encodeInBatches(ids);
       this.#encoded.set(ids, leases);
     }
     const parts = [encodeLeaseLeasesResponse({ header, leases: [] }), await leases];
-    return ids.length <= BITE_IDS ? Buffer.concat(parts) : this.#long.make(() => inOwnTurn(parts), call);
+    return ids.length <= IDS_PER_BATCH
+      ? Buffer.concat(parts)
+      : this.#queue.make(() => afterYield(parts), call);
   }
 
-  async #encodeInBites(ids: readonly bigint[]): Promise<Buffer> {
+  async #encodeInBatches(ids: readonly bigint[]): Promise<Buffer> {
     const parts: Buffer[] = [];
-    for (let from = 0; from < ids.length; from += BITE_IDS) {
+    for (let from = 0; from < ids.length; from += IDS_PER_BATCH) {
       if (from > 0) await yieldToEventLoop(this.#clock);
-      const leases = ids.slice(from, from + BITE_IDS).map((id) => ({ id }));
+      const leases = ids.slice(from, from + IDS_PER_BATCH).map((id) => ({ id }));
       parts.push(encodeLeaseLeasesResponse({ header: undefined, leases }));
     }
     return Buffer.concat(parts);
   }
 }
 
-/** Hundreds who share a listing have a copy each. */
-function* inOwnTurn(parts: Buffer[]): AnswerParts {
+/**
+ * Returns `parts` after one yield. Each of possibly hundreds of calls copies the shared encoding, so the
+ * copies are spread over event-loop iterations.
+ */
+function* afterYield(parts: Buffer[]): AnswerParts {
   yield;
   return parts;
 }

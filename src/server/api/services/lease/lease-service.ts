@@ -13,13 +13,16 @@ import { areLongKeys, partsOfTimeToLive } from "../shared/chunked-encoder.ts";
 import { LongAnswers } from "../shared/large-response-queue.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { KeepAliveCall } from "./keep-alive.ts";
-import { LeaseListings } from "./lease-list.ts";
+import { LeaseListEncoder } from "./lease-list.ts";
 
-/** etcdserverpb.Lease (semantics-watch-lease, part B). */
+/**
+ * Creates the handlers of the `etcdserverpb.Lease` gRPC service, which grants, renews, revokes and lists
+ * leases.
+ */
 export function createLeaseService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, operations } = context;
-  const long = new LongAnswers(context.clock);
-  const listings = new LeaseListings(context.clock, long);
+  const largeResponses = new LongAnswers(context.clock);
+  const listEncoder = new LeaseListEncoder(context.clock, largeResponses);
   const keepAlives = { pendingCount: 0 };
 
   const grant: UnaryHandler = (bytes, call) => {
@@ -38,13 +41,13 @@ export function createLeaseService(context: ServiceContext): Record<string, Meth
     operations.leaseTimeToLive(decodeLeaseTimeToLiveRequest(bytes), call).then(async (response) => {
       completeHeader(response, node);
       if (!areLongKeys(response.keys)) return encodeLeaseTimeToLiveResponse(response);
-      return long.make(() => partsOfTimeToLive(response), call);
+      return largeResponses.make(() => partsOfTimeToLive(response), call);
     });
 
   const leases: UnaryHandler = (_bytes, call) =>
     operations
       .leases(call)
-      .then(async (ids) => listings.encode(headerAt(node.kv.currentRevision, node), ids, call));
+      .then(async (ids) => listEncoder.encode(headerAt(node.kv.currentRevision, node), ids, call));
 
   return {
     LeaseGrant: { kind: "unary", handle: grant },

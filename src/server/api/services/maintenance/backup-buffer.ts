@@ -1,3 +1,5 @@
+/** Decouples the reading of the store for a backup from a client that downloads it slowly. */
+
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import { pauseAfterWork } from "../../../../lib/async/throttle.ts";
 import type { Clock } from "../../../../lib/clock.ts";
@@ -5,18 +7,24 @@ import { writeFully } from "../../../../lib/fs/file-operations.ts";
 import type { FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
 
-/** Kept in memory for a client that keeps up. */
+/** Maximum number of bytes buffered in memory before the producer waits for the client. */
 const MEMORY_BYTES = 1 << 20;
-/** Written, and durable, at once: the log must not wait for all of a backup to reach the disk. */
+/**
+ * Size of each durable write to the spill file, in bytes. Small writes keep the WAL from waiting behind the
+ * flush of a whole backup.
+ */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
-/** Rest after each write, in times of what it took with all that was made for it. */
-const REST_FACTOR = 1;
-const REST_MS_MAX = 50;
+/** Length of the pause after each write, as a multiple of the time spent producing and writing that data. */
+const PAUSE_FACTOR = 1;
+const PAUSE_MS_MAX = 50;
 
 /**
- * Between the state, which holds up compaction while it is read, and a client, who may be slow. What a client lets us wait for
- * more than backupHoldMsMax in all goes to a file, and the state is let go of when that is written.
+ * Buffers a backup between the store and the client.
+ *
+ * Reading the store blocks compaction, so a slow client must not prolong it. Once the producer has waited for
+ * the client for `limits.backupHoldMsMax` in total, the rest of the backup is spilled to a file and the store
+ * is released.
  */
 export class BackupBuffer {
   readonly #openFile: () => Promise<FsFile | undefined>;
@@ -24,39 +32,45 @@ export class BackupBuffer {
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #file: FsFile | undefined;
-  #hasAskedForFile = false;
+  #hasTriedSpilling = false;
   #waitedMs = 0;
   #writtenBytes = 0;
   #readBytes = 0;
   #isFilled = false;
   #failure: unknown;
   #isClosed = false;
-  /** Resolved with the next change by either side. */
+  /** Resolved, and replaced, whenever the producer or the consumer makes progress. */
   #changed: Deferred<void> = createDeferred();
 
-  /** `openFile` is called once at most; undefined: there is no room on the disk, and the client is waited for. */
+  /**
+   * @param openFile - Opens the spill file and is called at most once. If it returns undefined because the
+   *   disk is too full, the producer keeps waiting for the client.
+   */
   constructor(openFile: () => Promise<FsFile | undefined>, clock: Clock) {
     this.#openFile = openFile;
     this.#clock = clock;
   }
 
-  /** Takes all pieces, or as many as come until it is closed. Never rejects: read() throws what fails. */
+  /**
+   * Consumes `pieces` until they end or the buffer is closed. Never rejects; a failure is thrown by `read`
+   * instead.
+   */
   async fill(pieces: AsyncIterable<Uint8Array>): Promise<void> {
     try {
       let fromMs = this.#clock.nowMs();
       for await (const piece of pieces) {
-        if (this.#file === undefined) await this.#waitForRoom();
+        if (this.#file === undefined) await this.#waitForCapacity();
         if (this.#isClosed) return;
         this.#pieces.push(piece);
         this.#piecesBytes += piece.length;
-        if (this.#file === undefined) this.#change();
+        if (this.#file === undefined) this.#notify();
         else if (this.#piecesBytes >= WRITE_BYTES) {
           await this.#write(this.#file);
           await pauseAfterWork(
             { clock: this.#clock, isUrgent: () => this.#isClosed },
             fromMs,
-            REST_FACTOR,
-            REST_MS_MAX,
+            PAUSE_FACTOR,
+            PAUSE_MS_MAX,
           );
           fromMs = this.#clock.nowMs();
         }
@@ -66,11 +80,11 @@ export class BackupBuffer {
     } catch (error) {
       this.#failure = error;
     } finally {
-      this.#change();
+      this.#notify();
     }
   }
 
-  /** All that fill() takes, in its order. */
+  /** Yields the data passed to `fill`, in order. */
   async *read(): AsyncGenerator<Uint8Array> {
     for (;;) {
       const changed = this.#changed.promise;
@@ -82,31 +96,31 @@ export class BackupBuffer {
     }
   }
 
-  /** Nobody reads any more. */
+  /** Signals that the consumer has stopped reading, which makes `fill` return. */
   close(): void {
     this.#isClosed = true;
-    this.#change();
+    this.#notify();
   }
 
-  /** After fill() has ended. */
+  /** Closes the spill file. Call this after `fill` has returned. */
   async release(): Promise<void> {
     await this.#file?.close();
   }
 
-  async #waitForRoom(): Promise<void> {
+  async #waitForCapacity(): Promise<void> {
     while (this.#piecesBytes >= MEMORY_BYTES && !this.#isClosed) {
       const leftMs = limits.backupHoldMsMax - this.#waitedMs;
-      if (leftMs <= 0 && !this.#hasAskedForFile) {
-        this.#hasAskedForFile = true;
+      if (leftMs <= 0 && !this.#hasTriedSpilling) {
+        this.#hasTriedSpilling = true;
         const file = await this.#openFile();
         if (file === undefined) continue;
-        // What waits in memory goes first.
+        // Write the pieces buffered in memory first, to preserve the order.
         this.#file = file;
         await this.#write(file);
         return;
       }
       const { changed, fromMs } = { changed: this.#changed, fromMs: this.#clock.nowMs() };
-      const timer = leftMs > 0 ? this.#clock.after(leftMs, () => this.#change()) : undefined;
+      const timer = leftMs > 0 ? this.#clock.after(leftMs, () => this.#notify()) : undefined;
       await changed.promise;
       timer?.cancel();
       this.#waitedMs += this.#clock.nowMs() - fromMs;
@@ -121,13 +135,13 @@ export class BackupBuffer {
     if (bytes === 0) return;
     await writeFully(file, pieces, this.#writtenBytes);
     this.#writtenBytes += bytes;
-    this.#change();
+    this.#notify();
   }
 
   async #readBlock(file: FsFile): Promise<Uint8Array> {
     const block = Buffer.allocUnsafeSlow(Math.min(READ_BYTES, this.#writtenBytes - this.#readBytes));
     const bytes = await file.read(block, this.#readBytes);
-    if (bytes !== block.length) throw new Error("what was written of a backup cannot be read again");
+    if (bytes !== block.length) throw new Error("short read from the temporary file of a backup");
     this.#readBytes += bytes;
     return block;
   }
@@ -135,11 +149,11 @@ export class BackupBuffer {
   #takePiece(): Uint8Array {
     const piece = this.#pieces.shift() as Uint8Array;
     this.#piecesBytes -= piece.length;
-    this.#change();
+    this.#notify();
     return piece;
   }
 
-  #change(): void {
+  #notify(): void {
     this.#changed.resolve();
     this.#changed = createDeferred();
   }

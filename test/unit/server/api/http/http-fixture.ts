@@ -7,8 +7,8 @@ import {
   type CheckKind,
   type HealthObserver,
   type HttpAppOptions,
-  HttpEndpoint,
-  type HttpEndpointOptions,
+  HttpServer,
+  type HttpServerOptions,
   keyOperationsOf,
 } from "../../../../../src/server/api/http/index.ts";
 import { createMethodTable, Operations } from "../../../../../src/server/api/index.ts";
@@ -49,7 +49,7 @@ export interface WorldOptions {
   readonly corsOrigins?: readonly string[];
   readonly hostWhitelist?: readonly string[];
   readonly requestBytesMax?: number;
-  readonly timeouts?: HttpEndpointOptions["timeouts"];
+  readonly timeouts?: HttpServerOptions["timeouts"];
   readonly renderMetrics?: () => Promise<string>;
 }
 
@@ -58,7 +58,7 @@ export class HttpWorld {
   readonly node = new FakeNode();
   readonly health = new HealthRecorder();
   readonly lines: LogLine[] = [];
-  readonly endpoint: HttpEndpoint;
+  readonly endpoint: HttpServer;
   port = 0;
 
   constructor(options: WorldOptions = {}) {
@@ -108,7 +108,7 @@ export class HttpWorld {
         : {}),
       log,
     });
-    this.endpoint = new HttpEndpoint({
+    this.endpoint = new HttpServer({
       listener,
       address: { host: "127.0.0.1", port: 0 },
       tls: undefined,

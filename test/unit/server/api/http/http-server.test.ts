@@ -8,7 +8,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { HttpEndpoint, type HttpEndpointOptions } from "../../../../../src/server/api/http/index.ts";
+import { HttpServer, type HttpServerOptions } from "../../../../../src/server/api/http/index.ts";
 import type { ConnectionRoom } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import { HttpWorld } from "./http-fixture.ts";
 
@@ -119,7 +119,7 @@ describe("An HTTP endpoint", () => {
   });
 
   it("rejects when the port is taken", async () => {
-    const second = new HttpEndpoint({ ...bare(), address: { host: "127.0.0.1", port: world.port } });
+    const second = new HttpServer({ ...bare(), address: { host: "127.0.0.1", port: world.port } });
     await assert.rejects(second.listen(), { code: "EADDRINUSE" });
   });
 });
@@ -161,7 +161,7 @@ describe("An HTTP endpoint with the JSON gateway", () => {
 
 describe("An HTTP endpoint that is handed its sockets", () => {
   it("serves them, and enforces the same time-outs", async () => {
-    const endpoint = new HttpEndpoint({ ...bare(), timeouts: quick });
+    const endpoint = new HttpServer({ ...bare(), timeouts: quick });
     const acceptor = createServer((socket) => endpoint.serve(socket));
     acceptor.listen(0, "127.0.0.1");
     await once(acceptor, "listening");
@@ -184,7 +184,7 @@ describe("An HTTP endpoint that is handed its sockets", () => {
   });
 
   it("answers a client that has shut down its side behind its request, also when that takes a while", async () => {
-    const endpoint = new HttpEndpoint({
+    const endpoint = new HttpServer({
       ...bare(),
       listener: (req, res) => void req.resume().once("end", () => setTimeout(() => res.end("stored"), 100)),
       address: { host: "127.0.0.1", port: 0 },
@@ -198,7 +198,7 @@ describe("An HTTP endpoint that is handed its sockets", () => {
   });
 
   it("closes what still runs after the grace", async () => {
-    const endpoint = new HttpEndpoint({
+    const endpoint = new HttpServer({
       ...bare(),
       listener: () => {},
       address: { host: "127.0.0.1", port: 0 },
@@ -220,11 +220,11 @@ describe("An HTTP endpoint without room for more connections", () => {
       reclaim = fn;
     };
     const bytes = 32 << 20;
-    const endpoint = new HttpEndpoint({
+    const endpoint = new HttpServer({
       ...bare(),
       listener: (req, res) => res.end(req.url === "/long" ? Buffer.alloc(bytes) : "ok"),
       address: { host: "127.0.0.1", port: 0 },
-      room: { guard: () => {}, onFull } as unknown as ConnectionRoom,
+      connectionLimiter: { guard: () => {}, onFull } as unknown as ConnectionRoom,
     });
     const port = await endpoint.listen();
     const [idle, reader, beginner] = [1, 2, 3].map(() => connect(port, "127.0.0.1")) as [
@@ -254,7 +254,7 @@ describe("An HTTPS endpoint", () => {
 
   it("serves over TLS and warns of failed handshakes", async () => {
     const warnings: string[] = [];
-    const endpoint = new HttpEndpoint({
+    const endpoint = new HttpServer({
       ...bare(),
       address: { host: "127.0.0.1", port: 0 },
       tls: {
@@ -286,7 +286,7 @@ describe("An HTTPS endpoint", () => {
   it("sends an answer to its end to who reads on, however often the connection is looked at", async () => {
     const bytes = 48 << 20;
     let look = (): void => {};
-    const endpoint = new HttpEndpoint({
+    const endpoint = new HttpServer({
       ...bare(),
       listener: ({ socket }, res) => {
         // What Node does when nothing has been sent or read for as long as a connection may be idle.
@@ -316,7 +316,7 @@ describe("An HTTPS endpoint", () => {
   });
 });
 
-function bare(): HttpEndpointOptions {
+function bare(): HttpServerOptions {
   return {
     listener: (_req, res) => res.end("ok"),
     address: undefined,

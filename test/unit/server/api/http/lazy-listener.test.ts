@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as settled } from "node:timers/promises";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
-import { lateListener } from "../../../../../src/server/api/http/index.ts";
+import { lazyListener } from "../../../../../src/server/api/http/index.ts";
 
 const request = {} as IncomingMessage;
 
@@ -21,7 +21,7 @@ describe("A late listener", () => {
     const made = createDeferred<(req: IncomingMessage, res: ServerResponse) => void>();
     const served: object[] = [];
     let makings = 0;
-    const { listener } = lateListener(() => {
+    const { listener } = lazyListener(() => {
       makings++;
       return made.promise;
     });
@@ -40,7 +40,7 @@ describe("A late listener", () => {
 
   it("serves nobody who has gone while it was made", async () => {
     const served: object[] = [];
-    const { listener } = lateListener(async () => (_req, res) => served.push(res));
+    const { listener } = lazyListener(async () => (_req, res) => served.push(res));
     const gone = Object.assign(response(), { destroyed: true });
     const there = response();
     listener(request, gone);
@@ -50,7 +50,7 @@ describe("A late listener", () => {
   });
 
   it("cuts off what waited for one that cannot be made", async () => {
-    const { listener, load } = lateListener(() => Promise.reject(new Error("no module")));
+    const { listener, load } = lazyListener(() => Promise.reject(new Error("no module")));
     const cut = response();
     listener(request, cut);
     await assert.rejects(load(), /no module/);
@@ -61,7 +61,7 @@ describe("A late listener", () => {
   it("is made for a later request when it could not be made for the first", async () => {
     const served: object[] = [];
     let makings = 0;
-    const { listener } = lateListener(async () => {
+    const { listener } = lazyListener(async () => {
       if (++makings === 1) throw new Error("too many open files");
       return (_req, res) => served.push(res);
     });

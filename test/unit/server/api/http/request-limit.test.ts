@@ -4,18 +4,18 @@ import type { ServerResponse } from "node:http";
 import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { HttpEndpoint } from "../../../../../src/server/api/http/http-server.ts";
+import { HttpServer } from "../../../../../src/server/api/http/http-server.ts";
 import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
 import { until } from "../fake-call.ts";
 
 describe("HTTP requests under a stream limit that has room for two", () => {
-  let endpoint: HttpEndpoint;
+  let endpoint: HttpServer;
   let port: number;
   let waiting: ServerResponse[];
   beforeEach(async () => {
     const clock = new SystemClock();
     waiting = [];
-    endpoint = new HttpEndpoint({
+    endpoint = new HttpServer({
       listener: (req, res) => void (req.url === "/wait" ? waiting.push(res) : res.end()),
       ...{
         address: { host: "127.0.0.1", port: 0 },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { encodeLeaseKeepAliveResponse } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { GatewayLines, lineOf } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
+import { lineOf, NdjsonWriter } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
 import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { until } from "../../fake-call.ts";
 import { StillAnswer } from "../still-answer.ts";
@@ -23,11 +23,11 @@ describe("What a stream of the JSON gateway answers", () => {
   const open = () => {
     const answer = new StillAnswer();
     const told: string[] = [];
-    const lines = new GatewayLines({
-      ...{ answer: answer.asResponse, type: TYPE, clock: new SystemClock() },
-      onRoom: () => told.push("room"),
+    const lines = new NdjsonWriter({
+      ...{ res: answer.asResponse, type: TYPE, clock: new SystemClock() },
+      onDrain: () => told.push("room"),
       onError: () => told.push("error"),
-      onHoard: () => told.push("hoard"),
+      onStalled: () => told.push("hoard"),
     });
     return { answer, lines, told };
   };
@@ -61,6 +61,6 @@ describe("What a stream of the JSON gateway answers", () => {
     lines.send(Buffer.alloc(100_000));
     await until(() => told.length > 0);
     assert.deepEqual([told, answer.written, gone.answer.written], [["error"], [], []]);
-    lines.forget();
+    lines.discard();
   });
 });

@@ -3,12 +3,12 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { UnfinishedBodies } from "../../../../../../src/server/api/http/io/body-budget.ts";
+import { BodyBudget } from "../../../../../../src/server/api/http/io/body-budget.ts";
 import { HttpWorld } from "../http-fixture.ts";
 
 describe("HTTP bodies that have not arrived whole", () => {
   it("give way beyond their bytes: the oldest of the large ones, never a small one or one that is alone", () => {
-    const bodies = new UnfinishedBodies(1_000);
+    const bodies = new BodyBudget(1_000);
     const refused: string[] = [];
     const begin = (name: string, bytes: number) => {
       const body = bodies.begin(5_000, () => refused.push(name));
@@ -32,7 +32,7 @@ describe("HTTP bodies that have not arrived whole", () => {
   });
 
   it("count while they are held, and are told when they give way", () => {
-    const bodies = new UnfinishedBodies(1_000);
+    const bodies = new BodyBudget(1_000);
     const refused: string[] = [];
     const hold = (name: string, bytes: number) => bodies.hold(bytes, () => refused.push(name));
     const letGo = hold("taken", 600);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fromJson } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { longJson } from "../../../../../../src/server/api/http/io/chunked-json.ts";
+import { chunkedJson } from "../../../../../../src/server/api/http/io/chunked-json.ts";
 
 describe("The JSON of a long message", () => {
   it("says what the message does, and lets others in while it is made", async () => {
@@ -9,7 +9,7 @@ describe("The JSON of a long message", () => {
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
     let turns = 0;
     const count = setInterval(() => turns++, 0);
-    const json = await longJson("etcdserverpb.RangeResponse", message, new SystemClock());
+    const json = await chunkedJson("etcdserverpb.RangeResponse", message, new SystemClock());
     clearInterval(count);
     assert.deepEqual(JSON.parse(json.toString()), { kvs });
     assert.ok(turns > 5, `${turns} turns`);
@@ -18,7 +18,7 @@ describe("The JSON of a long message", () => {
   it("is made no further when nobody wants it any more", async () => {
     const kvs = Array.from({ length: 20_000 }, () => ({ key: "YQ==" }));
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
-    const json = await longJson("etcdserverpb.RangeResponse", message, new SystemClock(), () => false);
+    const json = await chunkedJson("etcdserverpb.RangeResponse", message, new SystemClock(), () => false);
     assert.ok(json.length < 50_000, `${json.length} bytes`);
   });
 });

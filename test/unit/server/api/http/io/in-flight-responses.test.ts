@@ -9,7 +9,7 @@ import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { SystemClock, type Timer } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
-import { HttpEndpoint } from "../../../../../../src/server/api/http/index.ts";
+import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
 
 const GRACE_MS = 20;
 const LARGE_BYTES = 30_000_000;
@@ -28,12 +28,12 @@ class StopClock extends SystemClock {
 describe("An HTTP server", () => {
   const clients: Socket[] = [];
   let clock: StopClock;
-  let endpoint: HttpEndpoint;
+  let endpoint: HttpServer;
 
   async function ask(listener: RequestListener, pipelined = ""): Promise<Socket> {
     clock = new StopClock();
     const address = { host: "127.0.0.1", port: 0 };
-    endpoint = new HttpEndpoint({
+    endpoint = new HttpServer({
       listener,
       address,
       tls: undefined,

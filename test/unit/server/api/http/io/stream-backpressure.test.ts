@@ -6,8 +6,8 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { connect } from "node:tls";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { UnreadStream } from "../../../../../../src/server/api/http/io/stream-backpressure.ts";
-import { showWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
+import { StreamBackpressure } from "../../../../../../src/server/api/http/io/stream-backpressure.ts";
+import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
 import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { StillAnswer } from "../still-answer.ts";
@@ -17,7 +17,7 @@ describe("What a stream over HTTP has for a client that does not read", () => {
   const hoards: StillAnswer[] = [];
   const open = () => {
     const answer = new StillAnswer();
-    return { answer, stream: new UnreadStream(answer.asResponse, clock, () => hoards.push(answer)) };
+    return { answer, stream: new StreamBackpressure(answer.asResponse, clock, () => hoards.push(answer)) };
   };
 
   it("counts among all unread answers until it is read, or the client has gone", () => {
@@ -77,14 +77,14 @@ describe("What a stream over HTTP has for a client that does not read", () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });
-    server.on("secureConnection", showWriteProgress);
+    server.on("secureConnection", exposeWriteProgress);
     await once(server.listen(0, "127.0.0.1"), "listening");
     const client = connect({ port: (server.address() as AddressInfo).port, rejectUnauthorized: false });
     client.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const [, answer] = (await once(server, "request")) as [unknown, ServerResponse];
     const bytes = 32 << 20;
     unreadAnswers.add(limits.unreadAnswerBytesMax);
-    new UnreadStream(answer, clock, () => {}).write(Buffer.alloc(bytes));
+    new StreamBackpressure(answer, clock, () => {}).write(Buffer.alloc(bytes));
     for await (const _ of client.iterator({ destroyOnReturn: false }))
       if (client.bytesRead > bytes / 2) break;
     clock.advance(10_000);

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
-import { showWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
+import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
 
 describe("What is left of a write", () => {
   const leftAt = (socket: object): unknown => {
-    showWriteProgress(socket as Duplex);
+    exposeWriteProgress(socket as Duplex);
     return (socket as { _handle?: { writeQueueSize?: number } })._handle?.writeQueueSize;
   };
 

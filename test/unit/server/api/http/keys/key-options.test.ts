@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { HttpError } from "../../../../../../src/server/api/http/errors.ts";
 import { parseOptions } from "../../../../../../src/server/api/http/io/request-target.ts";
 import {
+  assertKnownOptions,
   booleanOption,
   integerOption,
   keyOption,
-  refuseUnknownOptions,
 } from "../../../../../../src/server/api/http/keys/key-options.ts";
 
 const is400 = (error: unknown): boolean => error instanceof HttpError && error.status === 400;
@@ -35,7 +35,7 @@ describe("Options of the key API", () => {
   });
 
   it("are refused when they are unknown", () => {
-    assert.throws(() => refuseUnknownOptions(parseOptions("prefx"), ["prefix"], "GET"), is400);
-    refuseUnknownOptions(parseOptions("prefix"), ["prefix"], "GET");
+    assert.throws(() => assertKnownOptions(parseOptions("prefx"), ["prefix"], "GET"), is400);
+    assertKnownOptions(parseOptions("prefix"), ["prefix"], "GET");
   });
 });

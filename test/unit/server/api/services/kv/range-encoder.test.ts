@@ -13,7 +13,7 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { RangeAnswers } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
+import { RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
 import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
@@ -51,7 +51,7 @@ async function turnsUntil(clock: SimClock, made: Promise<unknown>): Promise<numb
 
 describe("Answers of Range", () => {
   it("are there at once up to a mebibyte", () => {
-    const answers = new RangeAnswers(new SimClock());
+    const answers = new RangeEncoder(new SimClock());
     for (const response of [responseOf(0, 0, false), responseOf(1, 5_000_000), responseOf(1_000, 900)]) {
       assert.deepEqual(answers.encode(response, goingOn), encodeRangeResponse(response));
     }
@@ -66,7 +66,7 @@ describe("Answers of Range", () => {
         async (keys, valueBytes, more) => {
           const clock = new SimClock();
           const response = responseOf(keys, valueBytes, more);
-          const answer = Promise.resolve(new RangeAnswers(clock).encode(response, goingOn));
+          const answer = Promise.resolve(new RangeEncoder(clock).encode(response, goingOn));
           await turnsUntil(clock, answer);
           assert.ok((await answer).equals(encodeRangeResponse(response)));
         },
@@ -77,7 +77,7 @@ describe("Answers of Range", () => {
 
   it("of many keys take a turn for each mebibyte, and wait for those that were asked for before", async () => {
     const clock = new SimClock();
-    const answers = new RangeAnswers(clock);
+    const answers = new RangeEncoder(clock);
     const first = answers.encode(responseOf(40_000, 200), goingOn) as Promise<Buffer>;
     const second = answers.encode(responseOf(40_000, 200), goingOn) as Promise<Buffer>;
     const order: string[] = [];
@@ -92,7 +92,7 @@ describe("Answers of Range", () => {
 
   it("to transactions and deletions are the same bytes when they are made over many turns", async () => {
     const clock = new SimClock();
-    const answers = new RangeAnswers(clock);
+    const answers = new RangeEncoder(clock);
     const long = responseOf(10_000, 200);
     const deletion = { header, deleted: 10_000, prevKvs: long.kvs };
     const put = { header, prevKv: long.kvs[0] };
@@ -120,7 +120,7 @@ describe("Answers of Range", () => {
 
   it("of long lists are read one at a time, and not while unreadAnswerBytesMax wait to be read", async () => {
     const clock = new SimClock();
-    const answers = new RangeAnswers(clock);
+    const answers = new RangeEncoder(clock);
     let reads = 0;
     const read = (): RangeResponse => {
       reads++;
@@ -142,7 +142,7 @@ describe("Answers of Range", () => {
 
   it("of few keys are given at once, but large ones wait while unreadAnswerBytesMax wait to be read", async () => {
     const clock = new SimClock();
-    const answers = new RangeAnswers(clock);
+    const answers = new RangeEncoder(clock);
     const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];
     assert.ok(Buffer.isBuffer(answers.encode(large, goingOn)));
     unreadAnswers.add(limits.unreadAnswerBytesMax);
@@ -163,7 +163,7 @@ describe("Answers of Range", () => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc") as () => void;
     const clock = new SimClock();
-    const answers = new RangeAnswers(clock);
+    const answers = new RangeEncoder(clock);
     const give = async (): Promise<WeakRef<Buffer>> => {
       const answer = answers.encode(responseOf(20_000, 200), goingOn) as Promise<Buffer>;
       await turnsUntil(clock, answer);
@@ -178,7 +178,7 @@ describe("Answers of Range", () => {
 
   it("are not made to the end for a call that is cancelled, and the next one is", async () => {
     const clock = new SimClock();
-    const answers = new RangeAnswers(clock);
+    const answers = new RangeEncoder(clock);
     const call = { isCancelled: false };
     const cancelled = answers.encode(responseOf(40_000, 200), call) as Promise<Buffer>;
     const response = responseOf(20_000, 200);
