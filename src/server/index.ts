@@ -1,4 +1,7 @@
-/** The only door to the server: its flags, its configuration, how to start it, and its backups. */
+/**
+ * Public entry point of the server: its flags and configuration, starting a member, backups, and the WAL
+ * dump.
+ */
 
 export { ETCD_API_VERSION } from "./api/index.ts";
 export {

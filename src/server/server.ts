@@ -1,3 +1,9 @@
+/**
+ * Starts and stops a member. `bootstrap/` opens the data directory and builds the node, and `runtime/` adds
+ * the listeners and background tasks. This file calls them in the right order and closes everything again on
+ * shutdown or after a failed start.
+ */
+
 import { createDeferred } from "../lib/async/deferred.ts";
 import { type Clock, SystemClock } from "../lib/clock.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
@@ -14,7 +20,7 @@ import {
   openNetwork,
   recoverLog,
   type StartContext,
-  withFoundMembers,
+  withDiscoveredMembers,
 } from "./bootstrap/index.ts";
 import { type Config, clientUrlsOf } from "./config/index.ts";
 import { createServerLog, type ServerLog } from "./logging/index.ts";
@@ -33,27 +39,34 @@ import {
 import type { MemberTls } from "./secrets/index.ts";
 import type { MemberIdentity } from "./storage/index.ts";
 
-/** A member that serves. */
+/** A started member that is serving clients. */
 export interface RunningServer {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly addresses: ServerAddresses;
   readonly log: Log;
-  /** Resolves when the member must not go on: a broken disk, a bug. It answers nothing any more; end the process. */
+  /**
+   * Resolves when the member hits a fatal error, such as a disk failure. It then serves no more requests, and
+   * the process should exit.
+   */
   readonly fatal: Promise<Error>;
-  /** Lets requests that run end, closes everything and unlocks the data directory. */
+  /** Waits briefly for in-flight requests, closes everything and unlocks the data directory. */
   close(): Promise<void>;
 }
 
 const STOP_GRACE_MS = 1_000;
-/** A leader that goes waits this long for another to lead. */
-const HAND_OVER_TIMEOUT_MS = 500;
+/** Maximum time that a leader waits for its leadership transfer during shutdown. */
+const LEADER_TRANSFER_TIMEOUT_MS = 500;
 
 /**
- * Starts one member: opens its data, replays its log, speaks with the other members, and serves clients once it
- * can, which takes a quorum; until then they wait at its ports. Throws UsageError for what the operator can mend (a port in use, a locked
- * directory), StorageFailure for data that cannot be trusted, and RequestError stopped when `signal` fires before. `findMembers` is
- * for a configuration with discovery.
+ * Starts a member: opens its data directory, replays the log and connects to its peers. Resolves once the
+ * member serves clients, which requires a quorum. Clients that connect earlier wait until then.
+ *
+ * @param findMembers - Implements cluster discovery. Used only with --discovery-endpoints.
+ * @throws UsageError for problems that the operator can fix, such as a port in use or a locked data
+ *   directory.
+ * @throws StorageFailure if the stored data is corrupt.
+ * @throws RequestError `stopped` if `signal` fires during startup.
  */
 export async function startServer(
   config: Config,
@@ -63,14 +76,14 @@ export async function startServer(
   const clock = new SystemClock();
   const log = createServerLog({ ...config.log, clock });
   for (const warning of config.warnings) log.warn(warning);
-  // A program reads them all; for people the line would be longer than all the others together.
+  // The full list of settings is useful to log processors, but too long for the console format.
   if (config.log.format === "json") log.info("starting an etcd server", config.settings);
   const hold = clock.holdProcess();
   const earlyPorts = await openEarlyPorts(config, clock, log.forModule("api"));
   try {
     const fs = new NodeFs();
-    const whole = await withFoundMembers(config, fs, log, findMembers, signal);
-    const server = await start(whole, earlyPorts, clock, fs, log, signal);
+    const resolvedConfig = await withDiscoveredMembers(config, fs, log, findMembers, signal);
+    const server = await start(resolvedConfig, earlyPorts, clock, fs, log, signal);
     return { ...server, close: () => server.close().finally(() => hold.cancel()) };
   } catch (error) {
     for (const port of earlyPorts) port?.close();
@@ -80,14 +93,17 @@ export async function startServer(
   }
 }
 
-/** What is up so far, in the order in which it came up. */
-interface Parts {
+/** The components that have been started so far, in startup order. */
+interface Components {
   readonly log: ServerLog;
   readonly metrics: ServerMetrics;
   readonly tls: MemberTls;
   readonly failing: StartContext["failing"];
   readonly tracing: StartContext["tracing"];
-  /** Not the storage itself: it has what was found in the log. */
+  /**
+   * Only `close` is kept. The storage object references the recovered log entries, which would otherwise stay
+   * in memory.
+   */
   readonly storage: Pick<MemberStorage, "close">;
   network?: SocketPeerNetwork;
   node?: MemberNode;
@@ -106,7 +122,7 @@ async function start(
 ): Promise<RunningServer> {
   const fatal = createDeferred<Error>();
   const onFatal = (error: Error): void => {
-    log.error("this member cannot go on", { error });
+    log.error("fatal error; this member is stopping", { error });
     fatal.resolve(error);
   };
   const startedMs = clock.nowMs();
@@ -117,21 +133,21 @@ async function start(
     node === undefined ? onFatal(failure) : node.fail(failure),
   );
   const { close, identity } = member.storage;
-  const parts: Parts = { log, metrics, tls, failing, tracing, storage: { close } };
+  const parts: Components = { log, metrics, tls, failing, tracing, storage: { close } };
   const onAbort = (): void => void node?.stop();
   try {
     tls.watch();
     const recovered = await recoverLog(context, member.storage, fatal.promise, refuseOtherMembers);
     parts.network = await openNetwork(context, member.storage, () => node);
-    await member.bootstrapCheck.outwait(context, signal);
+    await member.bootstrapCheck.waitForOldClusterToEnd(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);
     parts.node = node;
     signal?.addEventListener("abort", onAbort);
     if (signal?.aborted) onAbort();
-    log.info("speaking with other members", { peer: parts.network.addresses });
+    log.info("listening for peer connections", { peer: parts.network.addresses });
     const addresses = await serve(context, parts, node, member, earlyPorts, startedMs);
     signal?.removeEventListener("abort", onAbort);
-    sayReady(log, config.name, identity, addresses);
+    logReady(log, config.name, identity, addresses);
     let closing: Promise<void> | undefined;
     return {
       ...identity,
@@ -145,17 +161,17 @@ async function start(
     };
   } catch (error) {
     signal?.removeEventListener("abort", onAbort);
-    throw await undo(parts, member, asUsageError(error));
+    throw await abortStartup(parts, member, asUsageError(error));
   }
 }
 
 /**
- * Serves the metrics URLs, starts the node, which waits for a quorum, then serves clients and publishes the client URLs.
- * Returns the addresses in use.
+ * Serves the metrics URLs, starts the node and waits for a quorum, then serves clients and publishes the
+ * client URLs. Returns the addresses that the member listens on.
  */
 async function serve(
   context: StartContext,
-  parts: Parts,
+  parts: Components,
   node: MemberNode,
   { storage, begin, bootstrapCheck }: Awaited<ReturnType<typeof openMember>>,
   earlyPorts: EarlyPorts,
@@ -171,7 +187,7 @@ async function serve(
   const beforeClients = async (): Promise<void> => {
     const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
     await node.start().finally(() => recheck?.cancel());
-    sayOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
+    logDataDirOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
     parts.versions = versions;
     versions.start();
     if (config.corruptionChecks.isAtStart)
@@ -180,40 +196,47 @@ async function serve(
   const shared = { node, config, metrics, tls: tls.client, tracer: tracing?.tracer, fs, clock };
   parts.listeners = await openListeners({ ...shared, earlyPorts, beforeClients, log: log.forModule("api") });
   await node.publish(advertisedUrls(config, parts.listeners.clientPorts));
-  // A new member has agreed on its version by now. Who has read that it serves may end it, and remove its directory at once.
+  // Record the cluster version on disk before logging that the member is ready. A script that waits for that
+  // line may stop the member and delete its directory immediately.
   await versions.recordCurrent();
   parts.housekeeping = await startHousekeeping(context, node, { paths });
   return parts.listeners.addresses;
 }
 
-/** Requests that run end first, and leadership goes to another member. */
-async function closeGracefully(parts: Parts): Promise<void> {
+/** Shuts down gracefully: transfers leadership, drains in-flight requests, then closes all components. */
+async function closeGracefully(parts: Components): Promise<void> {
   const { log, node, versions, listeners, housekeeping } = parts;
   log.info("closing the server");
   await housekeeping?.stop();
   await versions?.stop();
-  await node?.resign(HAND_OVER_TIMEOUT_MS);
+  await node?.resign(LEADER_TRANSFER_TIMEOUT_MS);
   await listeners?.close(STOP_GRACE_MS, () => node!.drainProposals(limits.stopWritesMsMax));
   await close(parts);
   log.info("closed the server");
   log.close();
 }
 
-/** Closes what a start that failed has brought up. Answers what it failed by. */
-async function undo(parts: Parts, { storage, begin }: OpenedMember, error: unknown): Promise<unknown> {
+/** Closes the components of a failed start. Returns `error` for the caller to throw. */
+async function abortStartup(
+  parts: Components,
+  { storage, begin }: OpenedMember,
+  error: unknown,
+): Promise<unknown> {
   const { node, versions, listeners } = parts;
   await versions?.stop();
   await listeners?.close(0);
-  // While it runs it may still promise something.
+  // Stop the node first, because a running node could still vote or acknowledge entries after the check
+  // below.
   await node?.stop();
-  const isWorthless = node?.isPristine ?? (begin !== undefined && storage.hasPromisedNothing);
-  // As where it is refused before there is a directory: the next start goes by its flags.
-  if (error instanceof UsageError && isWorthless) storage.giveUp();
+  const isDisposable = node?.isPristine ?? (begin !== undefined && storage.hasPromisedNothing);
+  // Discard a data directory that the cluster does not depend on, so that the next start can use corrected
+  // flags.
+  if (error instanceof UsageError && isDisposable) storage.giveUp();
   await close(parts);
   return error;
 }
 
-async function close({ storage, node, network, metrics, tls, failing, tracing }: Parts): Promise<void> {
+async function close({ storage, node, network, metrics, tls, failing, tracing }: Components): Promise<void> {
   await node?.stop();
   await network?.close();
   await storage.close();
@@ -223,7 +246,7 @@ async function close({ storage, node, network, metrics, tls, failing, tracing }:
   await tracing?.close();
 }
 
-function sayOpened(
+function logDataDirOpened(
   log: Log,
   path: string,
   { opened, state: { store } }: MemberStorage,
@@ -238,7 +261,7 @@ function sayOpened(
   });
 }
 
-function sayReady(
+function logReady(
   log: Log,
   name: string,
   { memberId, clusterId }: MemberIdentity,
@@ -250,13 +273,18 @@ function sayReady(
   });
 }
 
-/** Where clients are told to come: with the ports that the system chose, unless the operator named URLs. */
+/**
+ * Returns the client URLs to advertise: --advertise-client-urls if set, otherwise the listen URLs with their
+ * actual ports.
+ */
 function advertisedUrls(config: Config, clientPorts: readonly number[]): readonly string[] {
   if (config.isAdvertiseGiven) return config.advertiseClientUrls;
   return clientUrlsOf(config.clientListeners.map((at, i) => ({ ...at, port: clientPorts[i] ?? at.port })));
 }
 
-/** What the system says about an address becomes what the operator can do about it. */
+/**
+ * Converts a system error from `listen()` into a UsageError with a hint. Other errors are returned unchanged.
+ */
 function asUsageError(error: unknown): unknown {
   if (error instanceof UsageError || error instanceof StorageFailure || !(error instanceof Error))
     return error;
@@ -264,12 +292,15 @@ function asUsageError(error: unknown): unknown {
     case "EADDRINUSE":
       return new UsageError(
         `cannot listen: ${error.message}`,
-        "Another server uses that port: stop it, or choose another port (--listen-client-urls, --listen-peer-urls, --grpc-addr, --port).",
+        "Another process is using this port. Stop it, or choose a different port with --listen-client-urls, --listen-peer-urls, --grpc-addr or --port.",
       );
     case "EADDRNOTAVAIL":
     case "EACCES":
     case "ENOTFOUND":
-      return new UsageError(`cannot listen: ${error.message}`, "Check the addresses to listen on.");
+      return new UsageError(
+        `cannot listen: ${error.message}`,
+        "Check that each listen address belongs to this host and that this user may bind to its port.",
+      );
     default:
       return error;
   }

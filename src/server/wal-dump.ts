@@ -53,10 +53,13 @@ export interface WalDump {
   readonly clusterId: string;
   readonly memberId: string;
   readonly commitIndex: number;
-  /** Whether the log has every entry from index 1. If not, a command that a missing entry makes void is not marked as skipped. */
+  /**
+   * Whether the log has every entry from index 1. If not, `skipped` can be missing for a command whose
+   * skipping depends on an earlier entry.
+   */
   readonly complete: boolean;
   readonly snapshots: readonly LogPosition[];
-  /** Decoded while they are iterated. */
+  /** The log entries, decoded lazily during iteration. */
   readonly entries: Iterable<DumpedEntry>;
 }
 
@@ -102,11 +105,11 @@ export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
 }
 
 /**
- * A state machine that records which commands it does not admit, so that the verdicts are those of a running member. It does
- * not execute commands: admission does not depend on keys, leases or users, and the log may start in the middle of their history.
+ * A state machine that records which commands a running member would skip. It does not execute commands:
+ * skipping does not depend on keys, leases or users, and the log may start in the middle of their history.
  */
 class SkipRecorder extends StateMachine {
-  /** The reasons by log index. */
+  /** Why each skipped command was skipped, by log index. */
   readonly skipped = new Map<number, DumpedEntry["skipped"]>();
 
   constructor() {

@@ -1,3 +1,8 @@
+/**
+ * Prevents a member with an empty data directory from bootstrapping a cluster that conflicts with one that is
+ * already running.
+ */
+
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
@@ -6,31 +11,29 @@ import type { MemberNode } from "../node/index.ts";
 import { hasStarted } from "../state/index.ts";
 import {
   areSameMembers,
+  assertNotBootstrapped,
   type ClusterStart,
   decideClusterStart,
   type FetchMembers,
   newClusterOf,
-  refuseSecondBootstrap,
 } from "./cluster-bootstrap.ts";
 
 const POLL_INTERVAL_MS = 500;
 const LOG_INTERVAL_MS = 5_000;
-/** A first election is normally over by then. */
+/** Interval between checks while there is no leader. The first election normally takes less than this. */
 const RECHECK_INTERVAL_MS = 3_000;
 
 const waitingText =
-  "this member waits and serves nothing: it has no data, and has already been bootstrapped in another cluster than its flags " +
-  "make (cluster ID mismatch)";
+  "not serving: this member has no data, but has already been bootstrapped in a different cluster than its flags define (cluster ID mismatch); waiting for the other members to be re-created";
 const hint =
-  "To begin anew, without any of the data: start each of the others with this --initial-cluster-token and an empty data " +
-  "directory too. Otherwise stop this one and name its --data-dir; if its data is lost: metastore member replace.";
+  "To re-create the cluster and discard all data, restart every other member with this --initial-cluster-token and an empty data directory. Otherwise stop this member and correct its --data-dir, or run metastore member replace if its data is lost.";
 
 /**
- * Compares the flags of a member without data with the member lists at the other members' URLs.
+ * Compares the flags of a member without data with the member lists that its peers report.
  *
- * A conflict is an error, except that a cluster may be re-created member by member with a new token. A member that finds the
- * old cluster then waits until every other member has been re-created. Silence is not enough, because this member may instead
- * have lost its disk while the member with the data is down.
+ * A conflict is an error, except that a cluster may be re-created member by member with a new token. A member
+ * that finds the old cluster then waits until every other member reports the new one. An unreachable peer
+ * does not count, because this member may instead have lost its disk while the member with the data is down.
  */
 export class BootstrapCheck {
   readonly #initial: InitialMembers;
@@ -42,7 +45,10 @@ export class BootstrapCheck {
     this.#fetchMembers = fetchMembers;
   }
 
-  /** Decides how the member starts. Call {@link outwait} afterwards. Throws UsageError for a conflict. */
+  /**
+   * Decides how the member starts. Call {@link waitForOldClusterToEnd} afterwards. Throws UsageError for a
+   * conflict.
+   */
   async decide(): Promise<ClusterStart> {
     const initial = this.#initial;
     const mayRecreate = initial.state === "new" && initial.token !== defaultClusterToken;
@@ -57,7 +63,7 @@ export class BootstrapCheck {
    * Waits until an old cluster that was found is gone. Call this with the peer port open, so that the others can see this
    * member, and before it can vote. Throws UsageError for a conflict, and RequestError `stopped` if `signal` fires.
    */
-  async outwait(
+  async waitForOldClusterToEnd(
     { clock, log }: { readonly clock: Clock; readonly log: Log },
     signal?: AbortSignal,
   ): Promise<void> {
@@ -97,7 +103,7 @@ export class BootstrapCheck {
         areSameMembers(initial.members, remote.members) &&
         remote.members.every(hasStarted);
       if (isOld && mayRecreate) this.#oldClusterId = remote.clusterId;
-      else refuseSecondBootstrap(remote, identity, initial);
+      else assertNotBootstrapped(remote, identity, initial);
     }
     return others.filter((_, i) => responses[i]?.clusterId !== identity.clusterId).map(({ name }) => name);
   }

@@ -1,3 +1,8 @@
+/**
+ * Decides whether a member restarts from its data, bootstraps a new cluster or joins an existing one, and
+ * checks its flags against what its peers report. It corresponds to etcd's `server/etcdserver/bootstrap.go`.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
@@ -7,28 +12,36 @@ import { encodePeerUrls, hasStarted } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 import { clusterIdOf, memberIdOf } from "./ids.ts";
 
-/** A cluster as one of its members describes it (GET /members on a peer URL). */
+/** A cluster as reported by one of its members (GET /members on a peer URL). */
 export interface RemoteCluster {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
 }
 
-/** Asks the peer URLs one after the other until a member answers. Rejects when none does. */
+/** Tries the peer URLs in order and returns the first member list received. Rejects if no peer responds. */
 export type FetchMembers = (peerUrls: readonly string[]) => Promise<RemoteCluster>;
 
-/** How a member begins. */
+/** How a member starts. */
 export type ClusterStart =
-  /** Its data directory knows who it is and, from its log, who the others are; the flags do not count. */
+  /**
+   * The data directory supplies the identity, and its log supplies the membership. The initial-cluster flags
+   * are ignored.
+   */
   | { readonly kind: "restart"; readonly identity: MemberIdentity }
-  /** One of the first members: its log begins with `changes`, which are the same bytes on all of them. */
+  /**
+   * A founding member of a new cluster. Its log starts with `changes`, which are byte-identical on all
+   * founding members.
+   */
   | {
       readonly kind: "bootstrap";
       readonly identity: MemberIdentity;
       readonly changes: readonly ConfChange[];
-      /** All members, this one too, in order of id. */
+      /** All members, including this one, sorted by id. */
       readonly members: readonly MemberAddress[];
     }
-  /** Added to a cluster that runs: its log is empty until the leader fills it. */
+  /**
+   * A member that was added to a running cluster. Its log is empty until the leader replicates entries to it.
+   */
   | {
       readonly kind: "join";
       readonly identity: MemberIdentity;
@@ -41,13 +54,15 @@ export interface MemberAddress {
 }
 
 /**
- * Decides how this member begins (etcd semantics-cluster A1 and A3). Throws UsageError when the flags do not fit the
- * cluster, when nobody can be asked who must be, and when this member has been in the cluster before: one that comes
- * back without its data has forgotten what it promised, and must be replaced.
+ * Decides whether this member restarts, bootstraps a cluster or joins one.
+ *
+ * @throws UsageError if the flags do not match the running cluster, if no peer responds during a join, or if
+ *   this member has served before. A member that returns without its data has lost its votes and acknowledged
+ *   entries, and must be replaced.
  */
 export async function decideClusterStart(options: {
   readonly initial: InitialMembers;
-  /** What the data directory says; undefined while it is new. */
+  /** The identity stored in the data directory. Undefined if the directory is new. */
   readonly onDisk: MemberIdentity | undefined;
   readonly fetchMembers: FetchMembers;
 }): Promise<ClusterStart> {
@@ -66,7 +81,7 @@ function urlsOfOthers({ members, self }: InitialMembers): string[] {
     .sort();
 }
 
-/** Who the members of a new cluster are, in order of id, and which of them is this one. */
+/** Computes this member's identity in a new cluster, and the list of members sorted by id. */
 export function newClusterOf(initial: Pick<InitialMembers, "self" | "members" | "token">): {
   readonly identity: MemberIdentity;
   readonly members: readonly MemberAddress[];
@@ -88,9 +103,9 @@ async function bootstrap(
 ): Promise<ClusterStart> {
   const { identity, members } = newClusterOf(initial);
   if (othersUrls.length > 0) {
-    // That nobody answers is how a cluster begins.
+    // It is normal for no peer to respond while a new cluster is starting.
     const remote = await fetchMembers(othersUrls).catch(() => undefined);
-    if (remote !== undefined) refuseSecondBootstrap(remote, identity, initial);
+    if (remote !== undefined) assertNotBootstrapped(remote, identity, initial);
   }
   const changes = members.map(({ id, peerUrls }) => ({
     type: confChangeType.addNode,
@@ -100,8 +115,11 @@ async function bootstrap(
   return { kind: "bootstrap", identity, changes, members };
 }
 
-/** That a list is empty means that its member is about to begin, too. */
-export function refuseSecondBootstrap(
+/**
+ * Throws UsageError if a peer's view of the cluster shows that this member must not bootstrap. An empty
+ * member list with the same cluster id is accepted: that peer is about to bootstrap too.
+ */
+export function assertNotBootstrapped(
   { clusterId, members }: RemoteCluster,
   own: MemberIdentity,
   { self, members: named }: InitialMembers,
@@ -111,30 +129,32 @@ export function refuseSecondBootstrap(
     if (byId !== undefined && hasStarted(byId)) throw dataLostError(byId);
     return;
   }
-  const place = members.find((member) => haveSameUrls(member, self));
-  if (place !== undefined) {
-    // The ids may differ from those that the flags make: after a restore, or where it has replaced a first member.
-    throw hasStarted(place) ? dataLostError(place) : withOtherFlags(clusterId, place, members, named);
+  const ownEntry = members.find((member) => haveSameUrls(member, self));
+  if (ownEntry !== undefined) {
+    // Match by URL, because after a restore or a replacement the id differs from the one that the flags
+    // produce.
+    throw hasStarted(ownEntry) ? dataLostError(ownEntry) : mustJoinError(clusterId, ownEntry, members, named);
   }
-  if (clusterId === own.clusterId) throw noLongerMember(clusterId, self);
-  if (!members.some(hasStarted)) throw flaggedApart(clusterId, own);
+  if (clusterId === own.clusterId) throw removedMemberError(clusterId, self);
+  if (!members.some(hasStarted)) throw inconsistentFlagsError(clusterId, own);
   throw new UsageError(
-    `the members that this one is told of already form the cluster ${hex(clusterId)}; its flags make ` +
-      `the cluster ${hex(own.clusterId)} (cluster ID mismatch)`,
-    "To join: metastore member add, then start with --join or --initial-cluster-state=existing. To start anew: the same " +
-      "members and --initial-cluster-token on all of them, with empty data directories.",
+    `the configured peers already form cluster ${hex(clusterId)}, but this member's flags define cluster ${hex(own.clusterId)} (cluster ID mismatch)`,
+    "To join that cluster, run metastore member add, then start with --join or --initial-cluster-state=existing. To create a new cluster, start all members with empty data directories and the same member list and --initial-cluster-token.",
   );
 }
 
-/** It was added, or is a first member that comes late: in either case it can join, as the others know the cluster. */
-function withOtherFlags(
+/**
+ * Returns the error for a member that the cluster expects but whose flags define another cluster. Whether it
+ * was added later or is a late founding member, it can join, so the hint lists the flags for that.
+ */
+function mustJoinError(
   clusterId: bigint,
-  place: Member,
+  ownEntry: Member,
   members: readonly Member[],
   named: readonly InitialMember[],
 ): UsageError {
-  const { id, peerUrls } = place;
-  // With --cluster the order gives the numbers: what the flags name keeps its own.
+  const { id, peerUrls } = ownEntry;
+  // Keep the order from the flags, because with --cluster the position determines a member's number.
   const known = named.flatMap((each) => {
     const member = members.find((other) => haveSameUrls(each, other));
     return member === undefined ? [] : [{ member, name: each.name }];
@@ -143,30 +163,29 @@ function withOtherFlags(
   const all = [...known, ...unnamed.map((member) => ({ member, name: member.name || hex(member.id) }))];
   const byName = all.flatMap(({ member, name }) => member.peerUrls.map((url) => `${name}=${url}`));
   const byNumber = all.map(({ member }) => member.peerUrls[0]);
-  const number = all.findIndex(({ member }) => member === place) + 1;
+  const number = all.findIndex(({ member }) => member === ownEntry) + 1;
   return new UsageError(
-    `the cluster ${hex(clusterId)} waits for this member, ${hex(id)} at ${peerUrls.join(",")}, and its flags would make ` +
-      "another cluster: it was added later, or the others were started with another --initial-cluster or " +
-      "--initial-cluster-token",
+    `cluster ${hex(clusterId)} expects this member (${hex(id)} at ${peerUrls.join(",")}), but its flags define a different cluster: it was added later, or its peers were started with a different --initial-cluster or --initial-cluster-token`,
     `Start it with --initial-cluster-state=existing --initial-cluster=${byName.join(",")}, or with --join ` +
       `--id=${number} --cluster=${byNumber.join(",")}.`,
   );
 }
 
-/** Nobody of them has served: there is no cluster yet, and one of the two sides has a mistake in its flags. */
-function flaggedApart(clusterId: bigint, own: MemberIdentity): UsageError {
+/**
+ * Returns the error for founding members with inconsistent flags. None has served yet, so either side may be
+ * wrong.
+ */
+function inconsistentFlagsError(clusterId: bigint, own: MemberIdentity): UsageError {
   return new UsageError(
-    `a member that waits for the others was told to begin the cluster ${hex(clusterId)}, and the flags of this one make the ` +
-      `cluster ${hex(own.clusterId)} (cluster ID mismatch)`,
-    "Give all first members the same --initial-cluster and --initial-cluster-token, and start again those where they were " +
-      "others: a member that has not served yet goes by its new flags.",
+    `a peer is bootstrapping cluster ${hex(clusterId)}, but this member's flags define cluster ${hex(own.clusterId)} (cluster ID mismatch)`,
+    "Give all initial members the same --initial-cluster and --initial-cluster-token, and restart the members whose flags you corrected. A member that has not served yet adopts its new flags.",
   );
 }
 
-function noLongerMember(clusterId: bigint, { name, peerUrls }: InitialMember): UsageError {
+function removedMemberError(clusterId: bigint, { name, peerUrls }: InitialMember): UsageError {
   return new UsageError(
-    `the cluster ${hex(clusterId)} runs, and no member of it is at ${peerUrls.join(",")}: this one was removed`,
-    `metastore member add ${name} --peer-urls ${peerUrls.join(",")}, then start with --initial-cluster-state=existing.`,
+    `this member was removed: cluster ${hex(clusterId)} is running and has no member at ${peerUrls.join(",")}`,
+    `Run metastore member add ${name} --peer-urls ${peerUrls.join(",")}, then start with --initial-cluster-state=existing.`,
   );
 }
 
@@ -177,9 +196,8 @@ async function join(
 ): Promise<ClusterStart> {
   if (othersUrls.length === 0) {
     throw new UsageError(
-      "--initial-cluster-state=existing, but no other member is named and the data directory holds no member",
-      "Name all members in --initial-cluster or --cluster, or name the --data-dir of the member; to start a new " +
-        "cluster leave the flag out.",
+      "cannot join a cluster (--initial-cluster-state=existing): no other member is listed, and the data directory is empty",
+      "To join, list all members in --initial-cluster or --cluster. To restart a member, correct --data-dir. To create a new cluster, remove --initial-cluster-state.",
     );
   }
   let remote: RemoteCluster;
@@ -189,17 +207,18 @@ async function join(
     const reason = error instanceof Error ? error.message : String(error);
     throw new UsageError(
       `could not retrieve cluster information from the given URLs (${othersUrls.join(",")}): ${reason}`,
-      "At least one other member must run and be reached at its peer URL.",
+      "Check that at least one other member is running and reachable at its peer URL.",
     );
   }
   const isKnown = ({ members }: RemoteCluster): boolean => areSameMembers(initial.members, members);
-  const answers = isKnown(remote) ? [remote] : await askAll(remote, othersUrls, fetchMembers);
-  remote = answers.find(isKnown) ?? remote;
+  const responses = isKnown(remote) ? [remote] : await fetchFromAllPeers(remote, othersUrls, fetchMembers);
+  remote = responses.find(isKnown) ?? remote;
   checkSameMembers(initial.members, remote.members);
   const self = remote.members.find((member) => haveSameUrls(member, initial.self));
-  if (self === undefined) throw new Error("each member of equal lists is found in both");
-  // Who says that it has not may have been away since before it did.
-  const served = answers
+  if (self === undefined) throw new Error("this member is missing from a member list that matched its flags");
+  // Check every response, because a peer that has been offline may not know that this member has already
+  // served.
+  const served = responses
     .flatMap(({ members }) => members)
     .find((member) => member.id === self.id && hasStarted(member));
   if (served !== undefined) throw dataLostError(served);
@@ -211,16 +230,20 @@ async function join(
 }
 
 /**
- * What the first to answer has said, and what all others of its cluster say. One that is behind may not have heard of the newest
- * member yet, and never will where that one's vote is missing.
+ * Queries every peer, and returns `first` plus all responses from the same cluster. The first peer to respond
+ * may not know about the newest member yet, and cannot learn of it if the cluster needs that member for a
+ * quorum.
  */
-async function askAll(
+async function fetchFromAllPeers(
   first: RemoteCluster,
   urls: readonly string[],
   fetchMembers: FetchMembers,
 ): Promise<RemoteCluster[]> {
-  const answers = await Promise.all(urls.map((url) => fetchMembers([url]).catch(() => undefined)));
-  return [first, ...answers.flatMap((answer) => (answer?.clusterId === first.clusterId ? [answer] : []))];
+  const responses = await Promise.all(urls.map((url) => fetchMembers([url]).catch(() => undefined)));
+  return [
+    first,
+    ...responses.flatMap((response) => (response?.clusterId === first.clusterId ? [response] : [])),
+  ];
 }
 
 export function areSameMembers(named: readonly InitialMember[], existing: readonly Member[]): boolean {
@@ -230,20 +253,19 @@ export function areSameMembers(named: readonly InitialMember[], existing: readon
   );
 }
 
-/** The flags and the cluster must name the same members, told apart by their peer URLs. */
+/** Throws UsageError unless the flags and the cluster list the same members, compared by peer URLs. */
 function checkSameMembers(named: readonly InitialMember[], existing: readonly Member[]): void {
   const hint =
-    "Name exactly the members that `metastore member list` shows, with their peer URLs spelled the same way; " +
-    "a new one comes in by `metastore member add` first.";
+    "List exactly the members that `metastore member list` shows, with identically spelled peer URLs. A new member must first be added with `metastore member add`.";
   const missing = named.filter((member) => !existing.some((other) => haveSameUrls(member, other)));
   const unnamed = existing.filter((member) => !named.some((other) => haveSameUrls(member, other)));
   const problems = [
-    ...missing.map(({ peerUrls }) => `no member of the cluster has ${peerUrls.join(",")}`),
-    ...unnamed.map(({ id, peerUrls }) => `the flags do not name member ${hex(id)} (${peerUrls.join(",")})`),
+    ...missing.map(({ peerUrls }) => `the cluster has no member at ${peerUrls.join(",")}`),
+    ...unnamed.map(({ id, peerUrls }) => `the flags do not list member ${hex(id)} (${peerUrls.join(",")})`),
   ];
   if (named.length !== existing.length) {
     throw new UsageError(
-      `member count is unequal: the flags name ${named.length}, the cluster has ${existing.length}` +
+      `\`member count is unequal: the flags list ${named.length}, the cluster has ${existing.length}\` + (problems.length === 0 ? "" : \`; ${problems.join("; ")}\`)` +
         (problems.length === 0 ? "" : `; ${problems.join("; ")}`),
       hint,
     );

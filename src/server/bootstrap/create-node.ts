@@ -1,3 +1,5 @@
+/** Constructs a member's peer network and node from its configuration and opened storage. */
+
 import type { Member } from "../../codec/index.ts";
 import type { Log } from "../../lib/logger.ts";
 import { ETCD_API_VERSION } from "../api/index.ts";
@@ -6,17 +8,20 @@ import { createPeerNetwork, type SocketPeerNetwork } from "../peer/index.ts";
 import { clusterVersionKnown } from "../state/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../watch/index.ts";
 import { newClusterOf } from "./cluster-bootstrap.ts";
-import { markForgottenPast } from "./data-loss-marker.ts";
+import { writeDataLossMarker } from "./data-loss-marker.ts";
 import type { OpenedMember } from "./first-start.ts";
 import type { RecoveredLog } from "./force-new-cluster.ts";
 import { runtimeMemberIdOf } from "./ids.ts";
 import type { MemberStorage } from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
-/** Less log than this is replayed in a moment: no snapshot is worth it. */
+/** Minimum log size that justifies a snapshot by size. A smaller log replays quickly. */
 const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
 
-/** Listens for other members. `node`: undefined until there is one. Rejects as createPeerNetwork. */
+/**
+ * Opens the peer listeners. `node` returns undefined until the node exists. Rejects if an address cannot be
+ * bound.
+ */
 export function openNetwork(
   { config, clock, fs, prng, log, metrics, tls }: StartContext,
   { identity, state, paths }: MemberStorage,
@@ -28,8 +33,8 @@ export function openNetwork(
     listen: config.peers.listeners,
     isBegunByFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
     markSuperseded: () =>
-      markForgottenPast(fs, paths).catch((error: unknown) =>
-        log.warn("could not mark the data directory as begun after its member's data was lost", { error }),
+      writeDataLossMarker(fs, paths).catch((error: unknown) =>
+        log.warn("could not write the data-loss marker to the data directory", { error }),
       ),
     ownUrls: config.peers.self.peerUrls,
     hostWhitelist: config.hostWhitelist.includes("*") ? undefined : config.keyApiHosts,
@@ -47,12 +52,15 @@ export function openNetwork(
   });
 }
 
-/** Who reads along wants to know who leads, not of each vote. */
-function withoutDetails(log: Log): Log {
+/**
+ * Returns a logger that demotes info messages to debug. Console readers want to see leader changes, not every
+ * vote.
+ */
+function demoteInfoToDebug(log: Log): Log {
   return { ...log, info: log.debug };
 }
 
-/** The member over its data and its network, not started yet. `onFatal`: it must not go on. */
+/** Creates the node without starting it. `onFatal` is called if the member has to stop. */
 export function createNode(
   { config, clock, prng, log, metrics, failing }: StartContext,
   { storage, begin }: OpenedMember,
@@ -73,7 +81,7 @@ export function createNode(
   const node = new MemberNode({
     ...identity,
     ...{ name: config.name, clock, prng, log: log.forModule("node"), network, state, watchHub },
-    ...(config.log.format === "console" ? { raftLog: withoutDetails(log.forModule("raft")) } : {}),
+    ...(config.log.format === "console" ? { raftLog: demoteInfoToDebug(log.forModule("raft")) } : {}),
     ...(durable === undefined ? {} : { durable }),
     wal: failing?.log(opened.wal) ?? opened.wal,
     snapshots: failing?.snapshots(storage.snapshots) ?? storage.snapshots,

@@ -1,3 +1,5 @@
+/** Creates a member's state machine, with its MVCC store and lessor, on the memory or RocksDB engine. */
+
 import { getHeapStatistics } from "node:v8";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import type { Config } from "../config/index.ts";
@@ -16,17 +18,25 @@ import {
 } from "../storage/index.ts";
 import type { MemberState } from "./open-storage.ts";
 
-/** After each bite a compaction rests so many times as long: it takes a tenth of the time, however fast the machine. */
-const COMPACTION_REST_FACTOR = 9;
-/** While more is written than that removes, and memory would grow: half of the time. */
-const COMPACTION_REST_FACTOR_BEHIND = 1;
-/** The shortest that a timer waits. */
-const REST_MS_MIN = 1;
-/** A bite may have taken hours, most of them waiting for a read of the past to end. */
-const REST_MS_MAX = 5_000;
-/** Of the heap, what one read from disk may take: a larger one would end the member. */
+/**
+ * After each batch, compaction pauses this many times as long as the batch took. It thus uses a tenth of the
+ * time on any machine.
+ */
+const COMPACTION_PAUSE_FACTOR = 9;
+/**
+ * Pause factor while writes add records faster than compaction removes them. Compaction then uses half of the
+ * time.
+ */
+const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
+/** Minimum pause, which is the resolution of a timer. */
+const PAUSE_MS_MIN = 1;
+/**
+ * Maximum pause. A batch can appear to take hours if it had to wait for a read of an old revision to finish.
+ */
+const PAUSE_MS_MAX = 5_000;
+/** Default share of the heap that a single read from disk may use. A larger read could crash the member. */
 const READ_SHARE = 0.25;
-/** Of the cache, what newest records have as they are used; the rest is for the files. */
+/** Share of the cache for recently used latest records. The remainder is RocksDB's block cache. */
 const RECORDS_SHARE = 0.5;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /** With less memory for stored data than this, RocksDB's fixed-size buffers do not fit (see config/DESIGN.md). */
@@ -35,7 +45,7 @@ const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
 export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
-  readonly compactionPace?: Config["compactionPace"];
+  readonly compactionThrottle?: Config["compactionThrottle"];
   /** StoreOptions.deletesPerSliceMax. */
   readonly deletesPerSliceMax?: number;
   /** See DiskEngineOptions.onRewriteSkipped. */
@@ -44,30 +54,39 @@ export interface MemberStateOptions {
   readonly memoryBytes?: number;
 }
 
-/** Throws UsageError where a new member could not have the engine: to be asked before a directory is made for it. */
+/**
+ * Throws UsageError if the engine is not installed. Call this before creating a data directory for the
+ * engine.
+ */
 export async function assertEngineAvailable(kind: EngineKind): Promise<void> {
   if (kind === "rocksdb") await assertRocksModule();
 }
 
 /**
- * An empty state over the engine of that kind, or what an engine on disk holds. Throws UsageError where the engine
- * cannot be had, StorageFailure when its files are damaged.
+ * Creates an empty state on the memory engine, or loads the state that the RocksDB engine holds.
+ *
+ * @throws UsageError if the engine is not installed.
+ * @throws StorageFailure if its files are corrupt.
  */
 export async function createMemberState(
   options: MemberStateOptions & {
     readonly kind: EngineKind;
-    /** Where an engine on disk has its files. */
+    /** Directory of the RocksDB files. */
     readonly path: string;
     readonly cacheSizeBytes: number;
-    /** How long each write to an engine on disk took. */
+    /** Called with the duration of each write to RocksDB. */
     readonly onWritten?: (durationMs: number) => void;
-    /** What is on disk is wrong: the member must not go on. */
+    /** Called when the engine fails or finds corrupt data. The member must then stop. */
     readonly onFailure: (failure: Error) => void;
   },
 ): Promise<MemberState> {
   const { kind, path, cacheSizeBytes, clock, onWritten, onFailure } = options;
   if (kind === "memory") {
-    return { state: stateOver(new MemoryEngine(), options), durable: undefined, close: async () => {} };
+    return {
+      state: createStateMachine(new MemoryEngine(), options),
+      durable: undefined,
+      close: async () => {},
+    };
   }
   const recordBytes = Math.floor(cacheSizeBytes * RECORDS_SHARE);
   const opened = await openRocksDatabase({
@@ -100,7 +119,7 @@ function timed(database: DiskDatabase, clock: Clock, onWritten: (durationMs: num
   };
 }
 
-/** The state that `database` holds. */
+/** Opens the disk engine on `database` and recovers the state stored in it. */
 export async function openDurableState(
   options: MemberStateOptions & {
     readonly database: DiskDatabase;
@@ -120,7 +139,7 @@ export async function openDurableState(
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,
     });
-    const state = stateOver(engine, options);
+    const state = createStateMachine(engine, options);
     const durable = new DurableState(state, engine);
     durable.recover();
     return { state, durable, close: (isKept = true) => engine.isConsistent(isKept && !state.isTorn) };
@@ -130,21 +149,21 @@ export async function openDurableState(
   }
 }
 
-function stateOver(engine: Engine, options: MemberStateOptions): StateMachine {
-  const { clock, observer, compactionPace, deletesPerSliceMax } = options;
-  const restMsMin = Math.max(REST_MS_MIN, compactionPace?.restMsMin ?? 0);
+function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {
+  const { clock, observer, compactionThrottle, deletesPerSliceMax } = options;
+  const pauseMsMin = Math.max(PAUSE_MS_MIN, compactionThrottle?.pauseMsMin ?? 0);
   const lessor = new Lessor();
-  const rest = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
-  const pauseCompaction = (biteMs: number, isBehind: boolean): Promise<void> => {
-    const factor = isBehind ? COMPACTION_REST_FACTOR_BEHIND : COMPACTION_REST_FACTOR;
-    return rest(Math.max(restMsMin, Math.min(REST_MS_MAX, factor * biteMs)));
+  const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
+  const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
+    const factor = isBehind ? COMPACTION_PAUSE_FACTOR_BEHIND : COMPACTION_PAUSE_FACTOR;
+    return pause(Math.max(pauseMsMin, Math.min(PAUSE_MS_MAX, factor * batchMs)));
   };
   const store = new Store({
     engine,
     leases: lessor,
     yieldControl: () => yieldToEventLoop(clock),
     pauseCompaction,
-    compactionBatchRecordsMax: compactionPace?.batchRecordsMax,
+    compactionBatchRecordsMax: compactionThrottle?.batchRecordsMax,
     observed: { clock, observer },
     ...(deletesPerSliceMax === undefined ? {} : { deletesPerSliceMax }),
   });

@@ -1,3 +1,8 @@
+/**
+ * Detects operator mistakes with data directories: starting with another member's directory, or with a copy
+ * of a running member's.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember } from "../config/index.ts";
@@ -5,34 +10,37 @@ import { type AskMembers, findTwin } from "../peer/index.ts";
 import type { recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
-/** What the flags say of a member when nobody has said anything: it tells nothing. */
-const untold: InitialMember = { name: "default", peerUrls: ["http://localhost:2380"] };
+/** The default name and peer URL. They do not indicate which member the operator meant to start. */
+const defaultMember: InitialMember = { name: "default", peerUrls: ["http://localhost:2380"] };
 
 /**
- * The data directory is that of another member than the flags name, or a copy of one that runs. Throws UsageError. To be asked
- * before the member speaks or listens.
+ * Throws UsageError if the data directory belongs to a different member than the flags describe, or is a copy
+ * of a running member's directory. Call this before the member listens or connects to peers.
  */
-export async function refuseWrongDirectory(
+export async function assertOwnDataDir(
   path: string,
   self: InitialMember,
   identity: MemberIdentity,
   { members, clusterFingerprint }: ReturnType<typeof recoverMembership>,
-  askMembers: AskMembers,
+  fetchMembers: AskMembers,
 ): Promise<void> {
-  refuseDirectoryOfOther(path, self, identity.memberId, members);
+  assertFlagsMatchDataDir(path, self, identity.memberId, members);
   const owner = members.find(({ id }) => id === identity.memberId);
-  // Members of many clusters that were begun without flags have the same ids: without a mark nothing is sure.
+  // All clusters started with default flags have the same ids, so a duplicate can only be identified by the
+  // cluster fingerprint.
   if (owner === undefined || clusterFingerprint === "") return;
-  const url = await findTwin(identity, clusterFingerprint, owner.peerUrls, askMembers);
-  if (url !== undefined) throw runsElsewhere(path, owner, url);
+  const url = await findTwin(identity, clusterFingerprint, owner.peerUrls, fetchMembers);
+  if (url !== undefined) throw alreadyRunningError(path, owner, url);
 }
 
 /**
- * On a restart the data directory decides who the member is, whatever the flags say. Where they are plainly those of another
- * member of its cluster, disks were put into the wrong hosts, or a --data-dir was mistyped: throws UsageError. Flags that are
- * merely old, after a move or a new name, are passed over as ever. `members`: as the data directory tells of them.
+ * Throws UsageError if the flags clearly describe another member of the same cluster, which suggests swapped
+ * disks or a mistyped --data-dir. Flags that are merely outdated after a move or rename are accepted, because
+ * the data directory determines the identity on a restart.
+ *
+ * @param members - The membership recorded in the data directory.
  */
-export function refuseDirectoryOfOther(
+export function assertFlagsMatchDataDir(
   path: string,
   self: InitialMember,
   memberId: bigint,
@@ -43,24 +51,23 @@ export function refuseDirectoryOfOther(
   const others = members.filter((member) => member !== owner);
   const isNamed = ({ name }: Member): boolean => name === self.name;
   if (isNamed(owner) && !others.some(isNamed)) return;
-  // A name that the owner has too says nothing: members that go by their numbers may share one.
-  const byName = self.name === untold.name || isNamed(owner) ? undefined : others.find(isNamed);
-  const meant =
-    byName ?? (shareUrl(untold, self) ? undefined : others.find((other) => shareUrl(other, self)));
-  if (meant === undefined) return;
+  // Ignore a name that the directory's owner also has, because members that are named by number can share a
+  // name.
+  const byName = self.name === defaultMember.name || isNamed(owner) ? undefined : others.find(isNamed);
+  const intended =
+    byName ?? (shareUrl(defaultMember, self) ? undefined : others.find((other) => shareUrl(other, self)));
+  if (intended === undefined) return;
   throw new UsageError(
-    `${path} is the data directory of ${described(owner)}, and the flags are those of ${described(meant)}`,
-    `Name the --data-dir of ${nameOf(meant)}, or bring it back to this host; to start ${nameOf(owner)} here, give it its own ` +
-      "--name and --initial-advertise-peer-urls.",
+    `${path} is the data directory of ${describeMember(owner)}, but the flags describe ${describeMember(intended)}`,
+    `To start ${nameOf(intended)}, set --data-dir to its directory or move that directory back to this host. To start ${nameOf(owner)} here, use its --name and --initial-advertise-peer-urls.`,
   );
 }
 
-/** The member runs already, where the others know it to be. */
-export function runsElsewhere(path: string, owner: Member, url: string): UsageError {
+/** Returns the error for a member that is already running at its advertised peer URL. */
+export function alreadyRunningError(path: string, owner: Member, url: string): UsageError {
   return new UsageError(
-    `${described(owner)} runs already, at ${url}: ${path} is a copy of its data directory`,
-    "A member runs once. For a further member: metastore member add, then start with an empty --data-dir and " +
-      `--initial-cluster-state=existing. To move ${nameOf(owner)} here, stop it there first.`,
+    `${describeMember(owner)} is already running at ${url}: ${path} is a copy of its data directory`,
+    `To add another member, run metastore member add, then start with an empty --data-dir and --initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process first.`,
   );
 }
 
@@ -68,7 +75,7 @@ function nameOf({ name, id }: Member): string {
   return name === "" ? id.toString(16) : name;
 }
 
-function described(member: Member): string {
+function describeMember(member: Member): string {
   return `member ${nameOf(member)} (${member.peerUrls.join(",")})`;
 }
 

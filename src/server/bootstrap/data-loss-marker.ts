@@ -3,20 +3,23 @@ import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
 
 /**
- * Marks the data directory of a single member that exits because it has lost its data (peer/admission/admission.ts). Without the marker, a
- * service manager could restart the member while the others are down, and it would serve an empty cluster. A marked directory
- * starts only with --force-new-cluster.
+ * Writes the data-loss marker. A single member does this before it exits on learning from a peer that it once
+ * had data (see peer/admission/admission.ts). Without the marker, a service manager could restart the member
+ * while its peers are down, and it would serve an empty cluster. A directory with the marker starts only with
+ * --force-new-cluster.
  */
-export async function markForgottenPast(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
+export async function writeDataLossMarker(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
   await (await fs.open(dataLossMarker, { access: "create" })).close();
   await fs.syncDirectory(member);
 }
 
 /**
- * Throws UsageError where the directory is marked. `self`: as its flags name it. With `isForced` (--force-new-cluster) the mark is
- * removed instead.
+ * Throws UsageError if the data-loss marker exists. With `isForced` (--force-new-cluster), removes the marker
+ * instead.
+ *
+ * @param self - This member as the flags describe it, for the error message.
  */
-export async function refuseForgottenPast(
+export async function checkDataLossMarker(
   fs: Fs,
   { member, dataLossMarker }: MemberPaths,
   self: Parameters<typeof supersededError>[0],

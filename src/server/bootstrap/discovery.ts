@@ -1,3 +1,8 @@
+/**
+ * Completes the initial membership through DNS SRV records or a discovery service, as an alternative to
+ * --initial-cluster.
+ */
+
 import { resolveSrv } from "node:dns/promises";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Log } from "../../lib/logger.ts";
@@ -6,24 +11,30 @@ import { DataDir } from "../storage/index.ts";
 import { memberIdOf } from "./ids.ts";
 import { membersInDns } from "./srv-discovery.ts";
 
-/** A member that asks who the others are. */
-export interface Seeker {
-  /** Its name in the other cluster, the same after a restart. */
+/** What a member registers with the discovery service. */
+export interface DiscoveryRegistration {
+  /** The member's key in the discovery service. It is stable across restarts. */
   readonly id: string;
-  /** NAME=URL,..., for the others. */
+  /** The member's part of --initial-cluster: NAME=URL,... */
   readonly entry: string;
 }
 
-/** Tells the other cluster of the member, and answers all members as --initial-cluster names them once they are there. */
+/**
+ * Registers a member with the discovery service, waits for all other members, and returns them in the
+ * notation of --initial-cluster.
+ */
 export type FindMembers = (
   discovery: Discovery,
-  seeker: Seeker,
+  registration: DiscoveryRegistration,
   log: Log,
   signal: AbortSignal | undefined,
 ) => Promise<string>;
 
-/** The configuration with all members, where a member that has no data yet is to find the others: in DNS, or by way of another cluster. */
-export async function withFoundMembers(
+/**
+ * Returns `config` with the discovered members. Returns it unchanged if discovery is not configured or the
+ * data directory already holds a member.
+ */
+export async function withDiscoveredMembers(
   config: Config,
   fs: Fs,
   log: Log,
@@ -34,7 +45,9 @@ export async function withFoundMembers(
   if (srvDiscovery !== undefined) {
     if (await DataDir.holdsMember(fs, dataDir)) return config;
     const members = await membersInDns(srvDiscovery, peers.self, resolveSrv);
-    log.info("found the members in DNS", { members: members.flatMap((member) => member.peerUrls) });
+    log.info("discovered the initial members in DNS", {
+      members: members.flatMap((member) => member.peerUrls),
+    });
     return { ...config, peers: { ...peers, self: members[0] ?? peers.self, members } };
   }
   if (discovery === undefined || findMembers === undefined) return config;

@@ -1,16 +1,21 @@
+/**
+ * Lets an operator correct the flags after a failed first start without deleting the data directory by hand.
+ */
+
 import type { MemberIdentity } from "../storage/index.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
 import type { MemberStorage } from "./open-storage.ts";
 
-/** What a member keeps, and how it begins; undefined: as its log says. */
+/** A member's opened storage, and how it starts. `begin` is undefined if it restarts from its log. */
 export interface OpenedMember {
   readonly storage: MemberStorage;
   readonly begin: ClusterStart | undefined;
 }
 
 /**
- * A directory that has promised nothing is as none: where the flags make another member by now, since an earlier start had a
- * mistake in them and was ended, it is made anew. Throws what `open` and `decide` throw.
+ * Opens the storage, and decides how to start if the directory is new or unused. A directory is unused if its
+ * member has never voted or acknowledged an entry. If the flags now produce a different identity, an unused
+ * directory is discarded and created again. Errors from `open` and `decide` propagate.
  */
 export async function openByFlags(
   open: (identify: () => Promise<MemberIdentity>) => Promise<MemberStorage>,
@@ -28,13 +33,14 @@ export async function openByFlags(
   try {
     begin = await decide();
   } catch (error) {
-    // Its log knows whom to wait for; without one it is refused as where there is no directory.
+    // With a log, the member can restart and wait for the peers listed there. Without one, fail as if there
+    // were no directory.
     if (!isEmpty) return { storage, begin: undefined };
     if (hasPromisedNothing) storage.giveUp();
     await storage.close();
     throw error;
   }
-  // Beginning a cluster would take back its term and its vote.
+  // Join instead, because bootstrapping would reset the persisted term and vote.
   if (!hasPromisedNothing && begin.kind === "bootstrap")
     begin = { kind: "join", identity, members: begin.members };
   if (!hasPromisedNothing || isSame(begin.identity, identity)) return { storage, begin };

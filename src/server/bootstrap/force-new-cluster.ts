@@ -1,3 +1,8 @@
+/**
+ * Implements --force-new-cluster, which recovers from a permanent loss of quorum by making one member a
+ * single-member cluster.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -9,23 +14,26 @@ import type { MemberIdentity, OpenedWal } from "../storage/index.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
 import type { MemberStorage } from "./open-storage.ts";
 
-/** What the log of a member holds when it starts. */
+/** The hard state and entries with which a member starts. */
 export type RecoveredLog = Pick<OpenedWal, "hardState" | "entries">;
 
 /**
- * --force-new-cluster: a member whose cluster has lost its quorum for good goes on alone, with all that its log holds. What
- * was not known to be committed is kept: it may have been acknowledged. The other members are removed, so that their data,
- * should they come back, is refused.
+ * Removes all other members if `isForced` is set, and returns the log to start from. Entries that are not
+ * known to be committed are kept, because they may have been acknowledged. Removed members are rejected if
+ * they come back.
  *
- * All of that is one write to the log: a crash leaves the old cluster or the new one. As in etcd, every start
- * with the flag does this. The start is rejected if another member of the cluster is running.
+ * The change is a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
+ * etcd, it happens on every start with the flag.
+ *
+ * @throws UsageError if another member of the cluster is running, or if this member is no longer in the
+ *   cluster.
  */
 export async function forceNewCluster(options: {
-  /** Flag --force-new-cluster. */
+  /** Whether --force-new-cluster is set. */
   readonly isForced: boolean;
   readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
   readonly fetchMembers: FetchMembers;
-  /** Resolves when the disk has failed: what is written then is never done. */
+  /** Resolves if the disk fails, in which case a pending write never completes. */
   readonly failure: Promise<Error>;
   readonly clock: Clock;
   readonly log: Log;
@@ -34,8 +42,8 @@ export async function forceNewCluster(options: {
   const { opened, state, durable } = storage;
   if (!isForced) return opened;
   const members = membershipInLog(state, opened.entries);
-  await refuseBesideOthers(members.list(), storage.identity, options.fetchMembers);
-  const changes = changesToAlone(members, storage.identity.memberId);
+  await assertNoPeerRunning(members.list(), storage.identity, options.fetchMembers);
+  const changes = changesToSingleMember(members, storage.identity.memberId);
   const recovered = await Promise.race([writeChanges(storage, changes), options.failure]);
   if (recovered instanceof Error) throw recovered;
   await replayLog({ state, entries: recovered.entries, clock, log });
@@ -47,8 +55,11 @@ export async function forceNewCluster(options: {
   return recovered;
 }
 
-/** Two that both go on alone would be two clusters with the same ids. An address may be another cluster's by now. */
-async function refuseBesideOthers(
+/**
+ * Throws UsageError if another member is running, because there would then be two clusters with the same ids.
+ * A process of an unrelated cluster at an old peer URL is ignored.
+ */
+async function assertNoPeerRunning(
   members: readonly Member[],
   { memberId, clusterId }: MemberIdentity,
   fetchMembers: FetchMembers,
@@ -59,23 +70,22 @@ async function refuseBesideOthers(
       (found) => found.clusterId === clusterId,
       () => false,
     );
-  const answers = others.map(({ peerUrls }) => Promise.all(peerUrls.map(isOfCluster)));
-  const running = (await Promise.all(answers)).findIndex((each) => each.includes(true));
+  const responses = others.map(({ peerUrls }) => Promise.all(peerUrls.map(isOfCluster)));
+  const running = (await Promise.all(responses)).findIndex((each) => each.includes(true));
   const other = others[running];
   if (other === undefined) return;
   throw new UsageError(
-    `--force-new-cluster: the member ${other.name || other.id.toString(16)} at ${other.peerUrls.join(",")} runs`,
-    "With a majority of the members no force is needed: start without the flag. Where the majority is lost, stop all " +
-      "other members first; what they alone have is lost then.",
+    `cannot use --force-new-cluster: member ${other.name || other.id.toString(16)} at ${other.peerUrls.join(",")} is still running`,
+    "If a majority of the members is available, start without the flag. If the majority is permanently lost, stop all other members first. Writes that only they hold will be lost.",
   );
 }
 
-function changesToAlone(members: Membership, memberId: bigint): ConfChange[] {
+function changesToSingleMember(members: Membership, memberId: bigint): ConfChange[] {
   const self = members.get(memberId);
   if (self === undefined) {
     throw new UsageError(
-      "--force-new-cluster: by its log this member is not, or no longer, one of the cluster",
-      "Start the flag on another member, or restore a backup: metastore snapshot restore.",
+      "cannot use --force-new-cluster: according to its log, this member is not part of the cluster",
+      "Use the flag on another member, or restore a backup with metastore snapshot restore.",
     );
   }
   const bare = { peerUrls: [], learnersMax: 0, isPendingVoter: false };
@@ -88,11 +98,13 @@ function changesToAlone(members: Membership, memberId: bigint): ConfChange[] {
     const context = encodeProposedChange({ ...bare, isPromotion: false });
     return id === memberId ? [] : [{ type: confChangeType.removeNode, nodeId: id, context }];
   });
-  // First the vote: the last voter cannot be removed.
+  // A learner is promoted first, because the last voter cannot be removed.
   return self.isLearner ? [promotion, ...removals] : removals;
 }
 
-/** As a leader of a new term would have written them, committed with all that is before them. */
+/**
+ * Appends the changes as a leader of a new term would, and commits them together with all earlier entries.
+ */
 async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,
   changes: readonly ConfChange[],

@@ -1,18 +1,24 @@
+/**
+ * Derives member and cluster ids deterministically, so that all founding members compute the same ids without
+ * communicating. An id is the first 8 bytes of a SHA-1 hash, as in etcd. The hash has no security purpose.
+ */
+
 import { createHash } from "node:crypto";
 
-/**
- * Member and cluster ids, derived from what all members are started with, so that each computes the same ones
- * (etcd: membership of a new cluster). The first 8 bytes of a SHA-1 serve as the id; nothing secret rests on it.
- */
+/** Returns the id of a founding member. */
 export function memberIdOf(peerUrls: readonly string[], clusterToken: string): bigint {
   return digest([...peerUrls].sort().join("") + clusterToken);
 }
 
-/** Of a member that is added to a running cluster: the time keeps it apart from one that had the URLs before. */
+/**
+ * Returns the id of a member that is added to a running cluster. The timestamp distinguishes it from an
+ * earlier member with the same URLs.
+ */
 export function runtimeMemberIdOf(peerUrls: readonly string[], wallSeconds: number): bigint {
   return memberIdOf(peerUrls, String(wallSeconds));
 }
 
+/** Returns the id of the cluster that has these founding members. */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * memberIds.length);
   const sorted = [...memberIds].sort((left, right) => (left < right ? -1 : 1));

@@ -9,8 +9,8 @@ import { DataDir, type MemberIdentity, wasTakenOver } from "../storage/index.ts"
 import { BootstrapCheck } from "./bootstrap-check.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
 import { assertEngineAvailable, createMemberState } from "./create-state.ts";
-import { refuseWrongDirectory } from "./data-dir-checks.ts";
-import { refuseForgottenPast } from "./data-loss-marker.ts";
+import { assertOwnDataDir } from "./data-dir-checks.ts";
+import { checkDataLossMarker } from "./data-loss-marker.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
 import { forceNewCluster, type RecoveredLog } from "./force-new-cluster.ts";
 import { type MemberStorage, openMemberStorage } from "./open-storage.ts";
@@ -32,7 +32,7 @@ export async function openMember(
   takeOver: (options: { fs: Fs; log: Log; path: string; engine: Config["engine"] }) => Promise<unknown>,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
-  const { engine, dataDir, cacheSizeBytes, compactionPace } = config;
+  const { engine, dataDir, cacheSizeBytes, compactionThrottle } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
     await takeOver({ fs, log: log.forModule("storage"), path: dataDir, engine });
@@ -57,7 +57,7 @@ export async function openMember(
           path,
           cacheSizeBytes,
           memoryBytes: config.memory.storeBytes,
-          compactionPace,
+          compactionThrottle,
           clock,
           observer,
           onWritten: metrics.timings.databaseWritten,
@@ -70,7 +70,7 @@ export async function openMember(
     });
   const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));
   const decide = (): Promise<ClusterStart> => {
-    if (config.isForcedAlone) throw nothingToForce(dataDir);
+    if (config.forceNewCluster) throw nothingToForce(dataDir);
     return bootstrapCheck.decide();
   };
   return { ...(await openByFlags(open, decide)), bootstrapCheck };
@@ -97,16 +97,16 @@ export async function recoverLog(
   const ask = (urls: readonly string[]) => askMembers(urls, TWIN_TIMEOUT_MS);
   const fetchMembers = (urls: readonly string[]) => askMembers(urls, FETCH_TIMEOUT_MS);
   const past = recoverMembership(state, storage.opened.entries, storage.opened.hardState.commit);
-  await refuseWrongDirectory(config.dataDir, config.peers.self, identity, past, ask);
-  await refuseForgottenPast(
+  await assertOwnDataDir(config.dataDir, config.peers.self, identity, past, ask);
+  await checkDataLossMarker(
     fs,
     storage.paths,
     { ...config.peers.self, id: identity.memberId },
-    config.isForcedAlone,
+    config.forceNewCluster,
   );
   // Who is refused is as before: the others are not gone from its log.
   return await forceNewCluster({
-    ...{ isForced: config.isForcedAlone, storage, clock, log: log.forModule("storage") },
+    ...{ isForced: config.forceNewCluster, storage, clock, log: log.forModule("storage") },
     ...{ fetchMembers, failure },
   });
 }

@@ -1,3 +1,8 @@
+/**
+ * Builds the validated configuration of `metastore serve` from flags, environment variables and the config
+ * file.
+ */
+
 import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { isHeaderDebugOn } from "../api/index.ts";
@@ -21,35 +26,35 @@ import { type TlsConfig, tlsConfigOf } from "./sections/tls.ts";
 import { memberHostsOf, type Topology, topologyOf } from "./sections/topology.ts";
 import { type TracingConfig, tracingOf } from "./sections/tracing.ts";
 
-/** Everything that `metastore serve` can be told, checked. Times in milliseconds, sizes in bytes. */
+/** The validated configuration of a member. Times are in milliseconds and sizes in bytes. */
 export interface Config extends Topology {
   readonly dataDir: string;
   readonly engine: EngineKind;
-  /** Undefined: the flags name the members. */
+  /** Settings for discovery through another cluster. Undefined without --discovery-endpoints. */
   readonly discovery: Discovery | undefined;
-  /** Undefined: the flags name the members, or `discovery` does. */
+  /** Settings for discovery through DNS. Undefined without --discovery-srv. */
   readonly srvDiscovery: SrvDiscovery | undefined;
-  /** What an engine on disk keeps in memory. */
+  /** Size of the RocksDB engine's in-memory caches. */
   readonly cacheSizeBytes: number;
-  /** The majority of the members is lost: this one goes on alone. */
-  readonly isForcedAlone: boolean;
+  /** Whether to remove all other members at startup (--force-new-cluster). */
+  readonly forceNewCluster: boolean;
   readonly snapshotCount: number;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** An entry that takes longer to apply is logged. */
+  /** An entry that takes longer than this to apply is logged. */
   readonly slowApplyMs: number;
-  /** A call that takes longer to answer is logged. */
+  /** A unary request that takes longer than this is logged. */
   readonly slowRequestMs: number;
-  /** Defragment at start when so much would come back; undefined: never. */
+  /** Defragment at startup if that would free at least this many bytes. Undefined disables it. */
   readonly startDefragBytesMin: number | undefined;
   readonly memory: MemoryBudget;
   /** The effective quota. Number.MAX_SAFE_INTEGER if it is disabled, which only RocksDB allows. */
   readonly quotaBytes: number;
-  /** Whether the NOSPACE alarm goes by itself when there is room again. */
+  /** Whether the NOSPACE alarm is cleared automatically once usage has dropped below the quota. */
   readonly isQuotaAlarmClearing: boolean;
   readonly autoCompaction: AutoCompaction;
-  /** Makes compactions gentler than they are by themselves. */
-  readonly compactionPace: { readonly batchRecordsMax: number | undefined; readonly restMsMin: number };
+  /** Optional limits that slow compaction down further than its built-in throttling does. */
+  readonly compactionThrottle: { readonly batchRecordsMax: number | undefined; readonly pauseMsMin: number };
   readonly corruptionChecks: CorruptionChecks;
   readonly txnOpsMax: number;
   readonly requestSizeBytesMax: number;
@@ -60,47 +65,53 @@ export interface Config extends Topology {
     readonly timeoutMs: number;
   };
   readonly watchProgressIntervalMs: number;
-  /** Undefined when no listener has https. */
+  /** TLS settings for client connections. Undefined if no client or metrics listener uses TLS. */
   readonly tls: TlsConfig | undefined;
-  /** How long certificates that the member makes for itself are good for, in years. */
+  /** Validity period of generated self-signed certificates, in years. */
   readonly selfSignedYears: number;
   readonly authentication: AuthenticationConfig;
-  /** Whether the etcd API is served as JSON too. */
+  /** Whether the JSON gateway to the etcd API is enabled. */
   readonly hasGateway: boolean;
-  /** For the client and metrics listeners. */
+  /** Allowed CORS origins for the client and metrics listeners. */
   readonly corsOrigins: readonly string[];
-  /** For the key API on --port: empty unless --cors was given, since its writes need no token. */
+  /**
+   * Allowed CORS origins for the key API (--port). Empty unless --cors is set, so that web pages cannot write
+   * keys by default.
+   */
   readonly keyApiCorsOrigins: readonly string[];
   readonly hostWhitelist: readonly string[];
-  /** Names by which the key API may be called: those of this member, as far as its flags tell, and --host-whitelist. */
+  /**
+   * Host names that the key API accepts: the names in this member's own URLs, plus those in --host-whitelist.
+   */
   readonly keyApiHosts: readonly string[];
   readonly isMetricsExtensive: boolean;
-  /** How each call names itself goes to stderr (GODEBUG=http2debug=2, as with programs in Go). */
+  /** Whether to print request headers to stderr. Enabled by GODEBUG=http2debug=2, as in Go programs. */
   readonly isHeaderDebugged: boolean;
-  /** Undefined unless the environment asks for them. */
+  /** Failpoint settings. Undefined unless GOFAIL_HTTP or GOFAIL_FAILPOINTS is set. */
   readonly failpoints: FailpointConfig | undefined;
   readonly tracing: TracingConfig | undefined;
   readonly log: LogConfig;
-  /** Where every call is written down: "stderr", "stdout" or paths of files; none: nowhere. */
+  /** Destinations of the audit log: "stderr", "stdout" or file paths. Empty if auditing is disabled. */
   readonly auditOutputs: readonly string[];
-  /** The flags that count, by name: to be logged at start. */
+  /** The effective value of each flag, by name. Logged at startup. */
   readonly settings: Readonly<Record<string, unknown>>;
-  /** What was ignored or has no effect, one sentence each: to be logged at start. */
+  /** Warnings about settings that are ignored or have no effect. Logged at startup. */
   readonly warnings: readonly string[];
 }
 
 export interface LogConfig {
   readonly level: "debug" | "info" | "warn" | "error";
   readonly format: "json" | "console";
-  /** "stderr", "stdout" or paths of files. */
+  /** Log destinations: "stderr", "stdout" or file paths. */
   readonly outputs: readonly string[];
 }
 
 const progressIntervalDefaultMs = 600_000;
 
 /**
- * Command line, environment and configuration file as one checked Config (issue 2, point 7; etcd flags.md sections 1
- * and 2). Throws UsageError, with a hint, for the first thing that is wrong.
+ * Merges the command line, the environment and the config file into a validated Config.
+ *
+ * @throws UsageError for the first invalid setting, with a hint on how to fix it.
  */
 export function loadConfig(input: ConfigInput): Config {
   const resolved = resolveValues(input);
@@ -115,7 +126,7 @@ export function loadConfig(input: ConfigInput): Config {
     srvDiscovery: srvDiscoveryOf(settings),
     dataDir: dataDirOf(settings, topology.name),
     ...storageOf(settings, memoryBudgetOf(input.memory ?? availableMemory()), warnings),
-    isForcedAlone: settings.boolean("force-new-cluster"),
+    forceNewCluster: settings.boolean("force-new-cluster"),
     snapshotCount: settings.integer("snapshot-count", { min: 1, max: Number.MAX_SAFE_INTEGER }),
     heartbeatIntervalMs,
     electionTimeoutMs: electionTimeoutOf(settings, heartbeatIntervalMs),
@@ -127,7 +138,7 @@ export function loadConfig(input: ConfigInput): Config {
       settings.choice("auto-compaction-mode"),
       settings.raw("auto-compaction-retention"),
     ),
-    compactionPace: compactionPaceOf(settings),
+    compactionThrottle: compactionThrottleOf(settings),
     corruptionChecks: corruptionChecksOf(settings, warnings),
     txnOpsMax: settings.integer("max-txn-ops", { min: 1, max: 1_000_000 }),
     requestSizeBytesMax: settings.integer("max-request-bytes", {
@@ -147,7 +158,7 @@ export function loadConfig(input: ConfigInput): Config {
     tracing: tracingOf(settings),
     auditOutputs: settings.list("audit-log"),
     log: logOf(settings, input.isTerminal === true),
-    settings: settings.shown(),
+    settings: settings.toLogFields(),
     warnings,
   };
 }
@@ -163,21 +174,21 @@ function cacheSizeOf(settings: Settings, memory: MemoryBudget, warnings: string[
   const cacheBytes = Math.min(requestedBytes, Math.max(bounds.min, memory.storeBytes));
   if (cacheBytes < requestedBytes && settings.isSet("storage-cache-bytes")) {
     warnings.push(
-      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is ${cacheBytes} bytes. ` +
+      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is ${cacheBytes} bytes.` +
         memoryAdvice(requestedBytes),
     );
   }
   return cacheBytes;
 }
 
-/** Where the member keeps its data. */
+/** Returns the data directory: --data-dir if set, otherwise NAME.metastore in the working directory. */
 export function dataDirOf(settings: Settings, name: string): string {
   if (settings.isSet("data-dir")) return settings.text("data-dir");
-  // The name becomes a path here; one that leaves the working directory would put data where nobody looks.
+  // Reject names that would place the directory outside the working directory.
   if (/[/\\\0]/.test(name) || name === "." || name === "..") {
     throw new UsageError(
-      `the name ${JSON.stringify(name)} cannot name a data directory`,
-      "add --data-dir, or choose a name without slashes",
+      `cannot derive a data directory from the member name ${JSON.stringify(name)}`,
+      "Set --data-dir, or choose a --name that is a plain file name without slashes.",
     );
   }
   return `${name}.metastore`;
@@ -189,7 +200,7 @@ function electionTimeoutOf(settings: Settings, heartbeatIntervalMs: number): num
     throw new UsageError(
       `--election-timeout[${electionTimeoutMs}ms] should be at least as 5 times as ` +
         `--heartbeat-interval[${heartbeatIntervalMs}ms]`,
-      `write --election-timeout=${5 * heartbeatIntervalMs} or more`,
+      `Set --election-timeout=${5 * heartbeatIntervalMs} or more, or lower --heartbeat-interval.`,
     );
   }
   return electionTimeoutMs;
@@ -199,8 +210,8 @@ function watchProgressIntervalOf(settings: Settings): number {
   const intervalMs = settings.durationMs("watch-progress-notify-interval");
   if (intervalMs !== 0 && intervalMs < 100) {
     throw new UsageError(
-      "--watch-progress-notify-interval is below 100ms",
-      "write 100ms or more, or 0 for the default of 10m",
+      "--watch-progress-notify-interval must be at least 100ms",
+      "Use 100ms or more, or 0 for the default of 10m.",
     );
   }
   return intervalMs === 0 ? progressIntervalDefaultMs : intervalMs;
@@ -228,11 +239,11 @@ function webAccessOf(
   };
 }
 
-function compactionPaceOf(settings: Settings): Config["compactionPace"] {
+function compactionThrottleOf(settings: Settings): Config["compactionThrottle"] {
   const records = settings.integer("compaction-batch-limit", { min: 0, max: Number.MAX_SAFE_INTEGER });
   return {
     batchRecordsMax: records === 0 ? undefined : records,
-    restMsMin: settings.durationMs("compaction-sleep-interval"),
+    pauseMsMin: settings.durationMs("compaction-sleep-interval"),
   };
 }
 
@@ -278,10 +289,12 @@ function tlsOf(settings: Settings, topology: Topology, warnings: string[]): TlsC
   const secureMetrics = topology.metricsListeners.find((at) => at.isTls);
   if (tls !== undefined) {
     if (secureClient !== undefined || secureMetrics !== undefined) return tls;
-    warnings.push("a certificate is given but no URL to listen on has https: traffic is not encrypted");
+    warnings.push(
+      "a server certificate is configured, but no client or metrics listen URL uses https; client traffic is not encrypted",
+    );
     return undefined;
   }
-  const hint = "add --cert-file and --key-file, or --auto-tls, or listen on http://";
+  const hint = "Set --cert-file and --key-file, or use --auto-tls, or listen on an http:// URL.";
   if (secureClient !== undefined) {
     throw new UsageError(
       `TLS key/cert (--cert-file, --key-file) must be provided for client url ${secureClient.url} with HTTPS scheme`,
@@ -298,16 +311,19 @@ function tlsOf(settings: Settings, topology: Topology, warnings: string[]): TlsC
   return undefined;
 }
 
-/** `isTerminal`: somebody reads stderr as it comes. */
+/**
+ * Returns the logging settings. Without --log-format, the console format is used if all output goes to a
+ * terminal's stderr.
+ */
 function logOf(settings: Settings, isTerminal: boolean): LogConfig {
   const level = settings.choice("log-level");
   const outputs = settings.list("log-outputs").map((output) => (output === "default" ? "stderr" : output));
-  const isForPeople = settings.isSet("log-format")
+  const isConsole = settings.isSet("log-format")
     ? settings.choice("log-format") === "console"
     : isTerminal && outputs.every((output) => output === "stderr");
   return {
     level: level === "debug" || level === "info" || level === "warn" ? level : "error",
-    format: isForPeople ? "console" : "json",
+    format: isConsole ? "console" : "json",
     outputs: outputs.length === 0 ? ["stderr"] : [...new Set(outputs)],
   };
 }

@@ -1,4 +1,6 @@
-/** The settings of a member: flags, environment, file. */
+/**
+ * Server configuration: reads and validates flags, environment variables and the config file. See DESIGN.md.
+ */
 
 export { type Config, dataDirOf, loadConfig, storageOf } from "./config.ts";
 export type { FlagSpec } from "./flags/flag-spec.ts";

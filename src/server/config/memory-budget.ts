@@ -1,3 +1,8 @@
+/**
+ * Derives the storage quota and other limits from the available memory, so that a member raises NOSPACE
+ * before it runs out of memory.
+ */
+
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { limits } from "../../lib/limits.ts";
@@ -6,7 +11,7 @@ import type { EngineKind } from "../storage/index.ts";
 const MIB = 1_048_576;
 /** Memory that a member needs without any data: Node itself, the program, request buffers and uncollected garbage. */
 const PROCESS_RESERVE_BYTES = 144 * MIB;
-/** The part of that reserve that is on the heap. */
+/** The part of PROCESS_RESERVE_BYTES that is on the JavaScript heap. */
 const HEAP_RESERVE_BYTES = 32 * MIB;
 /**
  * Heap needed per byte of stored data. A member holds two copies while it installs a snapshot, V8 leaves up to a third of

@@ -177,8 +177,8 @@ function addressesOf(
   tls: TlsSource | undefined,
   earlyPorts: EarlyPorts,
 ): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
-  const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, isPlainToo }, i) => ({
-    ...{ host, port, path, isPlainToo },
+  const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, acceptsPlaintext }, i) => ({
+    ...{ host, port, path, isPlainToo: acceptsPlaintext },
     tls: isTls ? tls : undefined,
     early: earlyPorts[i],
   }));

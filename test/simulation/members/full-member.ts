@@ -1,7 +1,7 @@
 import { RequestError, UsageError } from "../../../src/lib/errors.ts";
 import type { Log, LogFields } from "../../../src/lib/logger.ts";
 import type { ClusterStart } from "../../../src/server/bootstrap/cluster-bootstrap.ts";
-import { refuseWrongDirectory } from "../../../src/server/bootstrap/data-dir-checks.ts";
+import { assertOwnDataDir } from "../../../src/server/bootstrap/data-dir-checks.ts";
 import {
   type MemberState,
   type MemberStorage,
@@ -202,7 +202,7 @@ export class WorldMember {
     if (isEmpty) begin ??= await decide();
     const self = seams.self?.(flags.self) ?? flags.self;
     const logged = recoverMembership(state, opened.entries, opened.hardState.commit);
-    await refuseWrongDirectory(DATA_DIR, self, identity, logged, seams.ask?.(this.#ask) ?? this.#ask);
+    await assertOwnDataDir(DATA_DIR, self, identity, logged, seams.ask?.(this.#ask) ?? this.#ask);
     this.#options.onOpened(identity);
     const { invariants, golden, tripwire } = this.#observers;
     const recovered = seams.recovered?.(found) ?? found;

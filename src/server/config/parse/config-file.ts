@@ -1,15 +1,17 @@
+/** Parses the YAML file given to --config-file, which has the same format as etcd's config file. */
+
 import { type Document, parseDocument } from "yaml";
 import { UsageError } from "../../../lib/errors.ts";
 import type { FlagSpec } from "../flags/flag-spec.ts";
 import type { RawValue } from "./values.ts";
 
 export interface ConfigFile {
-  /** By flag name. Empty values are left out: they mean the default. */
+  /** Values by flag name. Empty values are omitted because they select the default. */
   readonly values: ReadonlyMap<string, RawValue>;
   readonly warnings: readonly string[];
 }
 
-/** The sections that etcd keeps TLS flags in, and what their keys are called as flags. */
+/** etcd's config file nests the TLS settings in two sections. This maps each section's keys to flag names. */
 const tlsSections: Record<string, Record<string, string>> = {
   "client-transport-security": {
     "cert-file": "cert-file",
@@ -38,23 +40,25 @@ const tlsSections: Record<string, Record<string, string>> = {
 };
 
 /**
- * Reads the YAML of --config-file: flag names as keys, TLS in two sections, durations as text or as whole
- * nanoseconds, lists as comma text or YAML lists (etcd flags.md section 1). Unknown keys only warn, as in etcd.
- * Throws UsageError for YAML that does not parse and values of the wrong shape.
+ * Parses a config file. Keys are flag names, except in the two TLS sections. A duration is a string or a
+ * number of nanoseconds. A list is a comma-separated string or a YAML sequence. As in etcd, unknown keys are
+ * not an error; they produce a warning.
+ *
+ * @throws UsageError if the YAML is invalid or a value has the wrong type.
  */
 export function parseConfigFile(path: string, text: string, flags: readonly FlagSpec[]): ConfigFile {
   const document = parseDocument(text, { uniqueKeys: true, prettyErrors: true });
   const problem = document.errors[0];
-  if (problem !== undefined) throw notYaml(path, problem);
+  if (problem !== undefined) throw invalidYamlError(path, problem);
   const root = plainValue(path, document);
   const values = new Map<string, RawValue>();
   const warnings: string[] = [];
   if (root === null || root === undefined) return { values, warnings };
   const known = new Map(flags.map((flag) => [flag.name, flag]));
-  const take = (key: string, flagName: string | undefined, value: unknown): void => {
+  const addValue = (key: string, flagName: string | undefined, value: unknown): void => {
     const flag = flagName === undefined ? undefined : known.get(flagName);
     if (flag === undefined) {
-      warnings.push(`${path}: the key ${key} is not known and ignored`);
+      warnings.push(`${path}: ignoring unknown key ${key}`);
       return;
     }
     const source = `${key} in ${path}`;
@@ -64,36 +68,36 @@ export function parseConfigFile(path: string, text: string, flags: readonly Flag
   for (const [key, value] of Object.entries(asMapping(root, path))) {
     const section = tlsSections[key];
     if (section === undefined) {
-      take(key, key, value);
+      addValue(key, key, value);
     } else if (value !== null) {
       for (const [inner, innerValue] of Object.entries(asMapping(value, `${key} in ${path}`))) {
-        take(`${key}.${inner}`, section[inner], innerValue);
+        addValue(`${key}.${inner}`, section[inner], innerValue);
       }
     }
   }
   return { values, warnings };
 }
 
-/** Aliases may repeat values, but not multiply them without end: the parser counts and throws. */
+/** Converts the document to plain values. Alias expansion is limited to prevent a "billion laughs" attack. */
 function plainValue(path: string, document: Document.Parsed): unknown {
   try {
     return document.toJS({ maxAliasCount: 100 });
   } catch (error) {
-    throw notYaml(path, error);
+    throw invalidYamlError(path, error);
   }
 }
 
-function notYaml(path: string, problem: unknown): UsageError {
+function invalidYamlError(path: string, problem: unknown): UsageError {
   const message = problem instanceof Error ? problem.message : String(problem);
   return new UsageError(
-    `${path} is no valid YAML: ${message.split("\n")[0] ?? ""}`,
-    "keys are flag names without dashes in front, one per line: name: default",
+    `${path} is not valid YAML: ${message.split("\n")[0] ?? ""}`,
+    'Write one setting per line, using the flag name without the leading dashes, for example "name: default".',
   );
 }
 
 function asMapping(value: unknown, where: string): object {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value;
-  throw new UsageError(`${where} holds no keys`, "write one KEY: VALUE per line");
+  throw new UsageError(`${where} is not a YAML mapping`, "Write one KEY: VALUE pair per line.");
 }
 
 function scalarText(value: unknown, flag: FlagSpec, source: string): string {
@@ -104,5 +108,5 @@ function scalarText(value: unknown, flag: FlagSpec, source: string): string {
   }
   const isList = flag.type === "list" || flag.type === "urls";
   if (isList && Array.isArray(value)) return value.map((item) => scalarText(item, flag, source)).join(",");
-  throw new UsageError(`${source} has a value of the wrong shape`, `write it as a plain ${flag.type}`);
+  throw new UsageError(`${source} has the wrong type`, `Write a plain ${flag.type} value.`);
 }

@@ -1,33 +1,40 @@
+/**
+ * Parses a command line the way Go's flag package does, so that scripts and systemd units written for etcd
+ * work unchanged.
+ */
+
 import type { FlagSpec } from "../flags/flag-spec.ts";
 
 export interface GivenFlags {
-  /** As text, by name. */
+  /** Unparsed flag values by flag name. */
   readonly flags: Readonly<Record<string, string>>;
-  /** The words that are none of these flags, in order. */
+  /** The arguments that are not among the given flags, in their original order. */
   readonly rest: readonly string[];
 }
 
 /**
- * Takes the flags out of a command line as Go's flag package does, since scripts and units are written for it: `-name x`, `--name=x`, a
- * switch alone or with a value (`--name=false`), and of a flag that is given more than once the last counts.
+ * Extracts the flags in `specs` from a command line. A flag may have one or two dashes, and its value follows
+ * `=` or is the next argument. A boolean flag takes a value only after `=`. If a flag is repeated, the last
+ * value wins.
  */
 export function readGoFlags(
-  words: readonly string[],
+  args: readonly string[],
   specs: readonly Pick<FlagSpec, "name" | "type">[],
 ): GivenFlags {
   const types = new Map(specs.map(({ name, type }) => [name, type]));
   const flags: Record<string, string> = {};
   const rest: string[] = [];
-  for (let i = 0; i < words.length; i++) {
-    const word = words[i] as string;
-    if (word === "--") return { flags, rest: [...rest, ...words.slice(i)] };
-    const [, name = "", value] = /^--?([a-z][\w-]*)(?:=(.*))?$/s.exec(word) ?? [];
+  for (let i = 0; i < args.length; i++) {
+    const arg = args[i] as string;
+    if (arg === "--") return { flags, rest: [...rest, ...args.slice(i)] };
+    const [, name = "", value] = /^--?([a-z][\w-]*)(?:=(.*))?$/s.exec(arg) ?? [];
     const type = types.get(name);
-    if (type === undefined) rest.push(word);
+    if (type === undefined) rest.push(arg);
     else if (value !== undefined) flags[name] = value;
     else if (type === "boolean") flags[name] = "true";
-    else if (i + 1 < words.length) flags[name] = words[++i] as string;
-    // Whoever reads the rest says that it has no value, and knows it by two dashes alone.
+    else if (i + 1 < args.length) flags[name] = args[++i] as string;
+    // The value is missing. Pass the flag on with two dashes, the only form that the next parser recognizes,
+    // so that it reports the error.
     else rest.push(`--${name}`);
   }
   return { flags, rest };

@@ -10,7 +10,7 @@ import {
   type RawValue,
 } from "./values.ts";
 
-/** Reads flags by name from what was given, else from their defaults. */
+/** Typed access to flag values by name. A flag that was not set yields its default. */
 export class Settings {
   readonly #values: ReadonlyMap<string, RawValue>;
 
@@ -50,17 +50,21 @@ export class Settings {
     return parseChoice(this.raw(name), specOf(name));
   }
 
-  /** What counts, by the names of the flags, for the log: given or not, and not what has no effect. */
-  shown(): Record<string, unknown> {
-    const counting = serveFlags.filter(
-      // The user may have a password behind the name; the log leaves other secrets out by their names.
+  /**
+   * Returns the effective flag values, including defaults, for the startup log. Flags that MetaStore ignores
+   * or rejects are omitted.
+   */
+  toLogFields(): Record<string, unknown> {
+    const loggedFlags = serveFlags.filter(
+      // --discovery-user can contain a password (NAME:PASSWORD). The logger redacts other secrets by field
+      // name.
       ({ name, support }) => (support === "served" || support === "legacy") && name !== "discovery-user",
     );
-    const shown = counting.map((spec): [string, unknown] => {
+    const toLogFields = loggedFlags.map((spec): [string, unknown] => {
       const value = spec.support === "legacy" ? { text: spec.default, source: "" } : this.raw(spec.name);
       return [spec.name, value.text === "" ? undefined : typedValue(value, spec)];
     });
-    return Object.fromEntries(shown.filter(([, value]) => value !== undefined));
+    return Object.fromEntries(toLogFields.filter(([, value]) => value !== undefined));
   }
 }
 
@@ -72,6 +76,7 @@ function typedValue(value: RawValue, { type }: FlagSpec): unknown {
 
 function specOf(name: string): FlagSpec {
   const spec = serveFlags.find((flag) => flag.name === name);
-  if (spec === undefined) throw new UsageError(`--${name} is no flag of serve`, "metastore serve --help");
+  if (spec === undefined)
+    throw new UsageError(`unknown flag --${name}`, "Run metastore serve --help to list the flags.");
   return spec;
 }

@@ -1,3 +1,8 @@
+/**
+ * Decides which value each flag takes when it is set on the command line, in the environment or in the config
+ * file.
+ */
+
 import { UsageError } from "../../../lib/errors.ts";
 import { environmentNames, type FlagSpec } from "../flags/flag-spec.ts";
 import { serveFlags } from "../flags/flags.ts";
@@ -9,7 +14,7 @@ export interface ConfigInput {
   /** Flags that were given on the command line, by name without dashes. */
   readonly flags: Readonly<Record<string, string | number | boolean | undefined>>;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Content of the configuration file as text; throws when it cannot be read. */
+  /** Returns the contents of the config file. Throws if the file cannot be read. */
   readonly readFile: (path: string) => string;
   /** Whether stderr is a terminal. */
   readonly isTerminal?: boolean;
@@ -17,21 +22,30 @@ export interface ConfigInput {
   readonly memory?: AvailableMemory;
 }
 
-/** The values that count, by flag name, after precedence; flags left at their default are absent. */
+/** The winning value of each flag that was set, by flag name. */
 export interface ResolvedValues {
   readonly values: ReadonlyMap<string, RawValue>;
   readonly warnings: readonly string[];
 }
 
-/** ETCD_* variables that are nobody's flag and yet normal: etcd's own, and what Kubernetes sets for a service. */
-const foreignVariable =
+/**
+ * Matches ETCD_* variables that are not flags but need no warning: etcd's own, and those that Kubernetes sets
+ * for a service named etcd.
+ */
+const unrelatedVariable =
   /^ETCD_(?:VERSION|UNSUPPORTED_ARCH|SERVICE_(?:HOST|PORT(?:_\w+)?)|PORT(?:_\d+_(?:TCP|UDP)(?:_\w+)?)?)$/;
 
 /**
- * Flag over METASTORE_* over ETCD_* over default. With a configuration file its values stand alone for etcd's
- * flags, as in etcd; ours (--port and so on) still come from flag and environment first.
+ * Resolves the value of each flag. The precedence is: command line, METASTORE_* variable, ETCD_* variable,
+ * default.
  *
- * etcd ends when a flag and its variable are both set; here the flag wins, with a warning. Throws UsageError.
+ * With --config-file, etcd's flags are read from the file only, as in etcd. MetaStore's own flags, such as
+ * --port, can still be overridden by the command line and the environment.
+ *
+ * etcd exits if both a flag and its variable are set. Here the flag wins, with a warning if the values
+ * differ.
+ *
+ * @throws UsageError for an unknown or unsupported flag, or an invalid config file.
  */
 export function resolveValues(input: ConfigInput): ResolvedValues {
   const warnings: string[] = [];
@@ -40,8 +54,8 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
     const value = userValue(flag, input, warnings);
     if (value !== undefined) fromUser.set(flag.name, value);
   }
-  refuseUnknownFlags(input);
-  warnOfUnknownVariables(input, warnings);
+  assertKnownFlags(input);
+  warnAboutUnknownVariables(input, warnings);
 
   const file = fromUser.get("config-file");
   const values = file === undefined ? fromUser : withFile(file, fromUser, input, warnings);
@@ -60,7 +74,7 @@ function userValue(flag: FlagSpec, input: ConfigInput, warnings: string[]): RawV
     const text = input.env[name];
     if (text === undefined || text === "") continue;
     if (/^(?:tcp|udp):\/\//.test(text) && flag.name === "port") {
-      warnings.push(`${name}=${text} comes from Kubernetes service links and is ignored`);
+      warnings.push(`ignoring ${name}=${text}, which was set by a Kubernetes service link`);
       continue;
     }
     found.push({ text, source: name });
@@ -88,7 +102,7 @@ function withFile(
     const reason = error instanceof Error ? error.message : String(error);
     throw new UsageError(
       `${file.source}: cannot read ${path}: ${reason}`,
-      "check the path and its permissions",
+      "Check that the file exists and that this user can read it.",
     );
   }
   const { values: fromFile, warnings: fileWarnings } = parseConfigFile(path, text, serveFlags);
@@ -102,7 +116,9 @@ function withFile(
     else ignored.push(value.source);
   }
   if (ignored.length > 0) {
-    warnings.push(`ignored because ${path} is used, as in etcd: ${ignored.join(", ")}`);
+    warnings.push(
+      `these settings are ignored because the config file ${path} is used: ${ignored.join(", ")}`,
+    );
   }
   return values;
 }
@@ -112,7 +128,7 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
     case "served":
       return;
     case "legacy":
-      refuseOtherChoice(flag, value);
+      assertValidChoice(flag, value);
       warnings.push(`${value.source} ${flag.reason ?? ""}`);
       return;
     case "inert":
@@ -122,32 +138,35 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
       if (isDefault(value, flag)) return;
       throw new UsageError(
         `${value.source} is not supported: ${flag.reason ?? ""}`,
-        `start without ${value.source}; ignoring it silently would not be what you asked for`,
+        `Remove ${value.source} and start again.`,
       );
   }
 }
 
-/** Ignored or not, etcd refuses it, in these words of Go's. */
-function refuseOtherChoice({ name, choices }: FlagSpec, { text }: RawValue): void {
+/**
+ * Validates the value of a legacy flag. etcd rejects an invalid value, with this text, even though it ignores
+ * the flag.
+ */
+function assertValidChoice({ name, choices }: FlagSpec, { text }: RawValue): void {
   if (choices === undefined || choices.includes(text)) return;
   const invalid = `invalid value ${JSON.stringify(text)}`;
-  throw new UsageError(`${invalid} for flag -${name}: ${invalid}`, `choose ${choices.join(" or ")}`);
+  throw new UsageError(`${invalid} for flag -${name}: ${invalid}`, `Use one of: ${choices.join(", ")}.`);
 }
 
-function refuseUnknownFlags(input: ConfigInput): void {
+function assertKnownFlags(input: ConfigInput): void {
   const known = new Set(serveFlags.map(({ name }) => name));
   const unknown = Object.keys(input.flags).find(
     (name) => input.flags[name] !== undefined && !known.has(name),
   );
   if (unknown !== undefined) {
-    throw new UsageError(`--${unknown} is no flag of serve`, "metastore serve --help lists the flags");
+    throw new UsageError(`unknown flag --${unknown}`, "Run metastore serve --help to list the flags.");
   }
 }
 
-function warnOfUnknownVariables(input: ConfigInput, warnings: string[]): void {
+function warnAboutUnknownVariables(input: ConfigInput, warnings: string[]): void {
   const known = new Set(serveFlags.flatMap(environmentNames));
   for (const name of Object.keys(input.env)) {
-    if (!name.startsWith("ETCD_") || known.has(name) || foreignVariable.test(name)) continue;
+    if (!name.startsWith("ETCD_") || known.has(name) || unrelatedVariable.test(name)) continue;
     warnings.push(`unrecognized environment variable ${name}`);
   }
 }

@@ -1,18 +1,22 @@
+/**
+ * Parses and validates the URLs and addresses in flags: listen URLs, advertised URLs and --initial-cluster.
+ */
+
 import { isIP } from "node:net";
 import { UsageError } from "../../../lib/errors.ts";
 import { parseList, type RawValue } from "./values.ts";
 
-/** One address to listen on. `host` is an IP address, "localhost", or "0.0.0.0" for all IPv4 interfaces. */
+/** An address to listen on. `host` is an IP address or "localhost"; "0.0.0.0" means all IPv4 interfaces. */
 export interface ListenAddress {
   readonly host: string;
-  /** 0: any free port. */
+  /** TCP port. 0 lets the operating system choose a free port. */
   readonly port: number;
   readonly isTls: boolean;
-  /** With `isTls`: who speaks without TLS is served too. */
-  readonly isPlainToo?: boolean;
-  /** A unix socket; `host` is "localhost" then, and `port` 0. */
+  /** Whether a TLS listener also accepts plaintext connections on the same port. */
+  readonly acceptsPlaintext?: boolean;
+  /** Path of a Unix socket. If set, `host` is "localhost" and `port` is 0. */
   readonly path?: string;
-  /** As given, for logs. */
+  /** The URL as configured, for log messages. */
   readonly url: string;
 }
 
@@ -27,7 +31,8 @@ interface UrlParts {
 const urlPattern = /^([a-z]+):\/\/(\[[0-9a-fA-F:.%\w]+\]|[^:/?#@[\]]*)(?::(\d{1,5}))?\/?$/;
 
 /**
- * URLs to listen on: an IP address or localhost, and a port, or a unix socket (etcd flags.md section 1). Throws UsageError.
+ * Parses a list of listen URLs. As in etcd, each must be a Unix socket, or an IP address or localhost with a
+ * port. Throws UsageError otherwise.
  */
 export function parseListenUrls(value: RawValue): ListenAddress[] {
   const addresses = parseList(value).map((url) => {
@@ -35,49 +40,55 @@ export function parseListenUrls(value: RawValue): ListenAddress[] {
     if (path !== undefined) return { host, port, isTls: scheme === "unixs", path, url };
     if (host !== "localhost" && isIP(host) === 0) {
       throw new UsageError(
-        `${value.source}: expected an IP address in the URL to listen on, not ${JSON.stringify(host)} (${url})`,
-        `write ${scheme}://0.0.0.0:${port} for all interfaces, or the address of one`,
+        `${value.source}: a listen URL needs an IP address or localhost, not ${JSON.stringify(host)} (${url})`,
+        `Use ${scheme}://0.0.0.0:${port} to listen on all interfaces, or the IP address of one interface.`,
       );
     }
     return { host, port, isTls: scheme === "https", url };
   });
-  refuseDuplicates(
+  assertNoDuplicates(
     addresses.filter(isFixed).map((at) => at.path ?? `${at.host}:${at.port}`),
     value.source,
   );
   return addresses;
 }
 
-/** The same for clients, who may come to one port with TLS and without: it is named as https:// and as http://. */
+/**
+ * Parses client listen URLs. An address that is listed with both http:// and https:// becomes one listener
+ * that accepts both.
+ */
 export function parseClientListenUrls(value: RawValue): ListenAddress[] {
   const urls = parseList(value);
   const isBoth = (url: string): boolean => urls.includes(url.replace(/^http:/, "https:"));
   const plain = urls.filter((url) => url.startsWith("http:") && !/:0\/?$/.test(url) && isBoth(url));
   const others = { ...value, text: urls.filter((url) => !plain.includes(url)).join(",") };
   return parseListenUrls(others).map((at) =>
-    plain.includes(at.url.replace(/^https:/, "http:")) ? { ...at, isPlainToo: true } : at,
+    plain.includes(at.url.replace(/^https:/, "http:")) ? { ...at, acceptsPlaintext: true } : at,
   );
 }
 
-/** Whether it is one address, and not any free port. */
+/** Returns false if the address leaves the choice of port to the operating system. */
 function isFixed({ port, path }: ListenAddress): boolean {
   return port !== 0 || path !== undefined;
 }
 
-/** URLs that others are told: scheme, host and port, or a unix socket. Throws UsageError. */
+/**
+ * Parses and normalizes a list of advertised URLs. Unlike listen URLs, they may contain host names. Throws
+ * UsageError.
+ */
 export function parseAdvertiseUrls(value: RawValue): string[] {
   const urls = parseList(value).map((url) => {
     const { scheme, host, port, path } = parseUrl(url, value.source);
     if (path !== undefined) return url;
     return `${scheme}://${host.includes(":") ? `[${host}]` : host}:${port}`;
   });
-  refuseDuplicates(urls, value.source);
+  assertNoDuplicates(urls, value.source);
   return urls;
 }
 
 /**
- * Where to listen for those who come to `advertised`: the same address, or all interfaces when a name stands there,
- * since it may mean another address to others.
+ * Derives listen addresses from advertised URLs. A URL with a host name listens on all interfaces, because
+ * the name may resolve to a different address on other hosts.
  */
 export function parseAdvertisedListeners(advertised: readonly string[]): ListenAddress[] {
   const addresses = advertised.map((url) => {
@@ -91,13 +102,13 @@ export function parseAdvertisedListeners(advertised: readonly string[]): ListenA
       url: isAddress ? url : `${scheme}://0.0.0.0:${port}`,
     };
   });
-  // Several names for one port need one listener.
+  // Several host names with the same port share one listener.
   return addresses.filter(({ url }, i) => addresses.findIndex((other) => other.url === url) === i);
 }
 
 /**
- * A peer URL in the notation in which equal ones compare equal: host names have no case, files have one, and localhost is an address.
- * Other names are not looked up, as etcd does.
+ * Normalizes a peer URL for comparison. The URL is lowercased unless it is a Unix socket, and localhost
+ * becomes 127.0.0.1. Unlike etcd, MetaStore does not resolve other host names.
  */
 export function comparableUrl(url: string): string {
   if (url.startsWith("unix")) return url;
@@ -105,16 +116,17 @@ export function comparableUrl(url: string): string {
 }
 
 /**
- * "PORT", "HOST:PORT" or ":PORT" (all interfaces). `bareHost` is the host of a bare port; undefined refuses one.
- * Throws UsageError.
+ * Parses "PORT", "HOST:PORT" or ":PORT" (all interfaces). Throws UsageError.
+ *
+ * @param bareHost - The host to use if only a port is given. If undefined, a bare port is an error.
  */
 export function parseHostPort({ text, source }: RawValue, bareHost: string | undefined): ListenAddress {
   const match = /^(?:(\[[^\]]+\]|[^:]*):)?(\d{1,5})$/.exec(text);
   const port = Number(match?.[2] ?? Number.NaN);
   if (match === null || port > 65_535 || (match[1] === undefined && bareHost === undefined)) {
     throw new UsageError(
-      `${source}: ${JSON.stringify(text)} is no ${bareHost === undefined ? "HOST:PORT" : "PORT or HOST:PORT"}`,
-      `write ${source}=127.0.0.1:2379, or ${source}=:2379 for all interfaces`,
+      `${source}: ${JSON.stringify(text)} is not a valid ${bareHost === undefined ? "HOST:PORT" : "PORT or HOST:PORT"}`,
+      `For example, use ${source}=127.0.0.1:2379, or ${source}=:2379 to listen on all interfaces.`,
     );
   }
   const given = match[1]?.replace(/^\[|\]$/g, "");
@@ -122,7 +134,7 @@ export function parseHostPort({ text, source }: RawValue, bareHost: string | und
   if (host !== "localhost" && isIP(host) === 0) {
     throw new UsageError(
       `${source}: ${JSON.stringify(host)} is neither an IP address nor localhost`,
-      `write ${source}=:${port} for all interfaces`,
+      `Use an IP address, or ${source}=:${port} to listen on all interfaces.`,
     );
   }
   return {
@@ -133,12 +145,15 @@ export function parseHostPort({ text, source }: RawValue, bareHost: string | und
   };
 }
 
-/** Whether the address stands for all interfaces, and so for none that a client could be told. */
+/** Returns whether the address means "all interfaces". Such an address cannot be advertised to clients. */
 export function isWildcard({ host }: ListenAddress): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
-/** "NAME=URL,NAME=URL": the URLs of each name, in order. A name may repeat. Throws UsageError. */
+/**
+ * Parses "NAME=URL,NAME=URL" into each member's peer URLs. A name is repeated to give it several URLs. Throws
+ * UsageError.
+ */
 export function parseInitialCluster(value: RawValue): Map<string, string[]> {
   const members = new Map<string, string[]>();
   for (const item of parseList(value)) {
@@ -146,7 +161,7 @@ export function parseInitialCluster(value: RawValue): Map<string, string[]> {
     if (equals <= 0) {
       throw new UsageError(
         `${value.source}: ${JSON.stringify(item)} has no member name`,
-        "write NAME=URL, comma-separated: default=http://localhost:2380",
+        "Use comma-separated NAME=URL pairs, for example default=http://localhost:2380.",
       );
     }
     const name = item.slice(0, equals);
@@ -154,11 +169,11 @@ export function parseInitialCluster(value: RawValue): Map<string, string[]> {
     members.set(name, [...(members.get(name) ?? []), ...urls]);
   }
   const urls = [...members.values()].flat().map(comparableUrl);
-  const twice = urls.find((url, i) => urls.indexOf(url) !== i);
-  if (twice !== undefined) {
+  const duplicate = urls.find((url, i) => urls.indexOf(url) !== i);
+  if (duplicate !== undefined) {
     throw new UsageError(
-      `${value.source}: initial cluster ${value.text} has duplicated url ${twice}`,
-      "each member has peer URLs of its own",
+      `${value.source}: initial cluster ${value.text} has duplicated url ${duplicate}`,
+      "Give each member its own peer URLs.",
     );
   }
   return members;
@@ -173,26 +188,26 @@ function parseUrl(url: string, source: string): UrlParts {
   const scheme = match?.[1];
   if (match === null || (scheme !== "http" && scheme !== "https")) {
     throw new UsageError(
-      `${source}: ${JSON.stringify(url)} is no URL of the form http://HOST:PORT`,
-      "write http:// or https://, a host, a colon and a port, and no path",
+      `${source}: ${JSON.stringify(url)} is not a URL of the form http://HOST:PORT`,
+      "Start the URL with http:// or https://, include a host and a port, and omit any path.",
     );
   }
   const host = (match[2] ?? "").replace(/^\[|\]$/g, "");
   if (match[3] === undefined || host === "") {
     throw new UsageError(
       `${source}: URL address does not have the form "host:port": ${url}`,
-      `write ${scheme}://${host === "" ? "127.0.0.1" : host}:2379`,
+      `For example, use ${scheme}://${host === "" ? "127.0.0.1" : host}:2379.`,
     );
   }
   const port = Number(match[3]);
   if (port > 65_535) {
-    throw new UsageError(`${source}: ${port} is no port (${url})`, "ports go from 0 to 65535");
+    throw new UsageError(`${source}: port ${port} is out of range (${url})`, "Use a port from 0 to 65535.");
   }
   return { scheme, host, port, url };
 }
 
-function refuseDuplicates(items: readonly string[], source: string): void {
-  const twice = items.find((item, i) => items.indexOf(item) !== i);
-  if (twice !== undefined)
-    throw new UsageError(`${source}: ${twice} is named twice`, "name each address once");
+function assertNoDuplicates(items: readonly string[], source: string): void {
+  const duplicate = items.find((item, i) => items.indexOf(item) !== i);
+  if (duplicate !== undefined)
+    throw new UsageError(`${source}: ${duplicate} is listed more than once`, "Remove the duplicate address.");
 }

@@ -1,34 +1,36 @@
+/** Parses flag values into booleans, integers, durations and lists, using the same notation as etcd. */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { FlagSpec } from "../flags/flag-spec.ts";
 
-/** One value of a flag as it was given, and where. */
+/** An unparsed flag value and where it came from. */
 export interface RawValue {
   readonly text: string;
-  /** For messages: "--name", "METASTORE_NAME", "name in FILE". */
+  /** The origin of the value, for messages: "--name", "METASTORE_NAME" or "name in FILE". */
   readonly source: string;
 }
 
 const trueWords = new Set(["true", "t", "1"]);
 const falseWords = new Set(["false", "f", "0"]);
 
-/** Go's strconv.ParseBool words, in any case. Throws UsageError. */
+/** Parses the values that Go's strconv.ParseBool accepts, ignoring case. Throws UsageError. */
 export function parseBoolean({ text, source }: RawValue): boolean {
   const word = text.toLowerCase();
   if (trueWords.has(word)) return true;
   if (falseWords.has(word)) return false;
   throw new UsageError(
     `${source}: ${JSON.stringify(text)} is neither true nor false`,
-    `write ${source}=true`,
+    `Use ${source}=true or ${source}=false.`,
   );
 }
 
-/** A whole number within `min` and `max`, both included. Throws UsageError. */
+/** Parses an integer from `min` to `max`, inclusive. Throws UsageError. */
 export function parseInteger({ text, source }: RawValue, { min, max }: { min: number; max: number }): number {
   const number = /^[+-]?\d{1,20}$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(number) || number < min || number > max) {
     throw new UsageError(
-      `${source}: ${JSON.stringify(text)} is not a whole number from ${min} to ${max}`,
-      `write it in plain digits, without a unit`,
+      `${source}: ${JSON.stringify(text)} is not an integer from ${min} to ${max}`,
+      "Use a number in this range, written in digits without a unit.",
     );
   }
   return number;
@@ -45,10 +47,13 @@ const unitMs: Record<string, number> = {
   h: 3600e3,
 };
 
-/** Go's time.ParseDuration without a sign, in milliseconds. Throws UsageError. */
+/**
+ * Parses a non-negative duration in the notation of Go's time.ParseDuration and returns milliseconds. Throws
+ * UsageError.
+ */
 export function parseDurationMs({ text, source }: RawValue): number {
   if (text === "0") return 0;
-  // Escaped: the program is read as Latin-1 (scripts/program.js).
+  // The micro signs are escaped because the bundled program is read as Latin-1 (see scripts/program.js).
   const parts = /^(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+$/.test(text)
     ? [...text.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|\u00b5s|\u03bcs|ms|s|m|h)/g)]
     : [];
@@ -56,17 +61,17 @@ export function parseDurationMs({ text, source }: RawValue): number {
     (sum, [, number, unit]) => sum + Number(number) * (unitMs[unit ?? ""] ?? 0),
     0,
   );
-  // Go's durations end at 2^63 nanoseconds.
+  // Go's durations are limited to 2^63 nanoseconds.
   if (parts.length === 0 || totalMs > 2 ** 63 / 1e6) {
     throw new UsageError(
-      `${source}: ${JSON.stringify(text)} is no duration`,
-      "write a number with a unit: 500ms, 5s, 10m, 1h30m",
+      `${source}: ${JSON.stringify(text)} is not a valid duration`,
+      "Use a number with a unit, for example 500ms, 5s, 10m or 1h30m.",
     );
   }
   return totalMs;
 }
 
-/** The non-empty items of a comma list, trimmed. */
+/** Splits a comma-separated list into trimmed, non-empty items. */
 export function parseList({ text }: RawValue): string[] {
   return text
     .split(",")
@@ -74,17 +79,20 @@ export function parseList({ text }: RawValue): string[] {
     .filter((item) => item !== "");
 }
 
-/** Throws UsageError when the value is not one of the flag's choices. */
+/** Returns the value if it is one of the flag's choices. Throws UsageError otherwise. */
 export function parseChoice({ text, source }: RawValue, flag: FlagSpec): string {
   const choices = flag.choices ?? [];
   if (choices.includes(text)) return text;
   throw new UsageError(
-    `${source}: ${JSON.stringify(text)} is not one of its values`,
-    `choose ${choices.join(" or ")}`,
+    `${source}: ${JSON.stringify(text)} is not a valid value`,
+    `Use one of: ${choices.join(", ")}.`,
   );
 }
 
-/** Whether a value means the flag's default, whatever its notation. Throws UsageError when it cannot be read. */
+/**
+ * Returns whether a value equals the flag's default in any notation. Throws UsageError for an invalid boolean
+ * or duration.
+ */
 export function isDefault(value: RawValue, flag: FlagSpec): boolean {
   const fallback: RawValue = { text: flag.default, source: value.source };
   switch (flag.type) {

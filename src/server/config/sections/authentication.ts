@@ -1,39 +1,45 @@
+/** Reads the flags for authentication tokens and passwords. */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 import { parseDurationMs, type RawValue } from "../parse/values.ts";
 
-/** How users show who they are. */
+/** Settings for authenticating users. */
 export interface AuthenticationConfig {
-  /** JSON Web Tokens; undefined: this server's own. */
+  /** Settings for JSON Web Tokens. Undefined if simple tokens are used. */
   readonly jwt: JwtConfig | undefined;
-  /** Own tokens that are not used for so long are no good any more. */
+  /** A simple token expires after it has been unused for this long. */
   readonly tokenTtlMs: number;
-  /** Of new password hashes: one more takes twice as long. */
+  /** bcrypt cost of new password hashes. Each increment doubles the hashing time. */
   readonly bcryptCost: number;
-  /** Characters of a new password. */
+  /** Minimum length of a new password, in characters. */
   readonly passwordLengthMin: number;
-  /** The common name of a client's certificate is a user's. */
+  /** Whether the common name of a client certificate is used as the user name. */
   readonly isCertificateUser: boolean;
 }
 
 export interface JwtConfig {
   readonly signMethod: string;
-  /** Paths. */
+  /** Path of the key that verifies tokens. */
   readonly publicKeyFile: string | undefined;
   readonly privateKeyFile: string | undefined;
   readonly ttlMs: number;
 }
 
 const TOKEN_TTL_SECONDS = 300;
-/** A hash with it takes some five seconds. */
+/** Highest allowed cost. One hash takes about five seconds at this cost. */
 const BCRYPT_COST_MAX = 16;
-/** bcrypt looks at no more bytes. */
+/** bcrypt ignores everything after the first 72 bytes of a password. */
 const PASSWORD_LENGTH_MAX = 72;
 const SIGN_METHOD = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
 const JWT_OPTIONS = ["pub-key", "priv-key", "sign-method", "ttl"];
-const jwtHint = "write --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m, or simple";
+const jwtHint =
+  "Use --auth-token=simple, or for example --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.";
 
-/** Flags --auth-token, --auth-token-ttl, --bcrypt-cost, --password-min-length and --client-cert-auth. Throws UsageError. */
+/**
+ * Reads --auth-token, --auth-token-ttl, --bcrypt-cost, --password-min-length and --client-cert-auth. Throws
+ * UsageError.
+ */
 export function authenticationOf(settings: Settings): AuthenticationConfig {
   const ttlSeconds = settings.integer("auth-token-ttl", { min: 0, max: 1_000_000_000 });
   return {
@@ -48,19 +54,20 @@ export function authenticationOf(settings: Settings): AuthenticationConfig {
 function jwtOf({ text, source }: RawValue): JwtConfig | undefined {
   const [kind, ...pairs] = text.split(",");
   if (kind === "simple" || text === "") return undefined;
-  const refuse = (reason: string): never => {
+  const reject = (reason: string): never => {
     throw new UsageError(`${source}: ${reason}`, jwtHint);
   };
-  if (kind !== "jwt") refuse(`there are no tokens of the kind ${JSON.stringify(kind)}`);
+  if (kind !== "jwt") reject(`unknown token type ${JSON.stringify(kind)}`);
   const options = new Map<string, string>();
   for (const pair of pairs) {
     const [name = "", value, ...rest] = pair.split("=");
     if (value === undefined || rest.length > 0 || options.has(name) || !JWT_OPTIONS.includes(name))
-      refuse(`${JSON.stringify(pair)} is no option of jwt, or is there twice`);
+      reject(`JWT option ${JSON.stringify(pair)} is unknown, malformed or repeated`);
     options.set(name, value as string);
   }
   const signMethod = options.get("sign-method") ?? "";
-  if (!SIGN_METHOD.test(signMethod)) refuse(`sign-method is ${JSON.stringify(signMethod)}`);
+  if (!SIGN_METHOD.test(signMethod))
+    reject(`missing or unsupported sign-method ${JSON.stringify(signMethod)}`);
   return {
     signMethod,
     publicKeyFile: options.get("pub-key"),

@@ -1,6 +1,8 @@
+/** Translates the Go cipher suite names that --cipher-suites takes into the OpenSSL names that Node needs. */
+
 import { UsageError } from "../../../lib/errors.ts";
 
-/** Go's names of TLS 1.2, and OpenSSL's. Only suites with forward secrecy, as Go itself takes them. */
+/** OpenSSL names of TLS 1.2 suites, by Go name. Only suites with forward secrecy are supported. */
 const suites = new Map([
   ["TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "ECDHE-ECDSA-AES128-GCM-SHA256"],
   ["TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "ECDHE-ECDSA-AES256-GCM-SHA384"],
@@ -16,21 +18,24 @@ const suites = new Map([
   ["TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA", "ECDHE-RSA-AES256-SHA"],
 ]);
 
-/** Those of TLS 1.3 are always on, in Go. */
-const always = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
+/** The TLS 1.3 suites, which are always enabled, as in Go. */
+const tls13Suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-/** The suites of --cipher-suites, the first one preferred, as Node wants them. Throws UsageError for others. */
+/**
+ * Returns the value for Node's `ciphers` option, in the given order of preference, or undefined if `names` is
+ * empty. Throws UsageError for an unsupported suite.
+ */
 export function opensslCiphers(names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
   const chosen = names
-    .filter((name) => !always.includes(name))
+    .filter((name) => !tls13Suites.includes(name))
     .map((name) => {
       const suite = suites.get(name);
       if (suite !== undefined) return suite;
       throw new UsageError(
         `--cipher-suites: unexpected TLS cipher suite ${JSON.stringify(name)}`,
-        `choose among ${[...suites.keys()].filter((each) => each.includes("GCM")).join(", ")}`,
+        `Supported suites include ${[...suites.keys()].filter((each) => each.includes("GCM")).join(", ")}.`,
       );
     });
-  return [...always, ...chosen].join(":");
+  return [...tls13Suites, ...chosen].join(":");
 }

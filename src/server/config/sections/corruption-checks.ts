@@ -1,20 +1,28 @@
+/**
+ * Reads the flags and feature gates that enable corruption checks, in which members compare hashes of their
+ * data.
+ */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 
-/** When members compare what they hold; the times are between two comparisons, 0: not at all. */
+/** When members compare hashes of their data. An interval of 0 disables that check. */
 export interface CorruptionChecks {
-  /** A member that starts compares itself with the others before it serves. */
+  /** Whether a starting member compares its hash with its peers' before it serves clients. */
   readonly isAtStart: boolean;
-  /** All that they hold now. */
+  /** Interval between checks of the full store. */
   readonly contentMs: number;
-  /** What the last compaction has left. */
+  /** Interval between checks of the hash computed by the latest compaction. */
   readonly compactionMs: number;
 }
 
-const servedGates = ["CompactHashCheck", "InitialCorruptCheck"];
-/** etcd's gates (etcd flags.md). All but the served ones switch what does not exist here, or is always so. */
+const supportedGates = ["CompactHashCheck", "InitialCorruptCheck"];
+/**
+ * All feature gates that etcd knows. Only `supportedGates` have an effect; the other features are absent or
+ * always on.
+ */
 const featureGates = [
-  ...servedGates,
+  ...supportedGates,
   "FastLeaseKeepAlive",
   "LeaseCheckpoint",
   "LeaseCheckpointPersist",
@@ -26,14 +34,17 @@ const featureGates = [
   "AllBeta",
 ];
 
-/** Throws UsageError for a gate that etcd does not know either. */
+/**
+ * Reads the corruption check settings. Throws UsageError for a feature gate that etcd does not know either.
+ */
 export function corruptionChecksOf(settings: Settings, warnings: string[]): CorruptionChecks {
   const gates = new Map(settings.list("feature-gates").map(readGate));
   for (const name of gates.keys()) {
-    if (!servedGates.includes(name)) warnings.push(`--feature-gates: ${name} switches nothing here`);
+    if (!supportedGates.includes(name)) warnings.push(`--feature-gates: ${name} has no effect in MetaStore`);
   }
   const compactionMs = settings.durationMs("compact-hash-check-time");
-  if (compactionMs === 0) throw new UsageError("--compact-hash-check-time has to be more than 0", "write 1m");
+  if (compactionMs === 0)
+    throw new UsageError("--compact-hash-check-time must be greater than 0", "Use a duration such as 1m.");
   return {
     isAtStart: gates.get("InitialCorruptCheck") === true,
     contentMs: settings.durationMs("corrupt-check-time"),
@@ -45,14 +56,14 @@ function readGate(text: string): [name: string, isOn: boolean] {
   const [, name = "", value = ""] = /^(\w+)=(true|false)$/.exec(text) ?? [];
   if (value === "") {
     throw new UsageError(
-      `--feature-gates: ${JSON.stringify(text)} is no gate`,
-      "write Name=true or Name=false",
+      `--feature-gates: ${JSON.stringify(text)} is malformed`,
+      "Use Name=true or Name=false.",
     );
   }
   if (!featureGates.includes(name)) {
     throw new UsageError(
       `--feature-gates: unrecognized feature gate: ${name}`,
-      `known are ${featureGates.join(", ")}`,
+      `Known feature gates: ${featureGates.join(", ")}.`,
     );
   }
   return [name, value === "true"];

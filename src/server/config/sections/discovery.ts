@@ -1,53 +1,67 @@
+/**
+ * Reads the flags for discovery, which lets the members of a new cluster find each other without
+ * --initial-cluster.
+ */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 
-/** Another cluster that serves etcd's API, where the members of a new one find each other. */
+/**
+ * Settings for the discovery service: an existing etcd-compatible cluster through which the members of a new
+ * cluster find each other.
+ */
 export interface Discovery {
-  /** Names the new cluster there. */
+  /** Identifies the new cluster in the discovery service. */
   readonly token: string;
   readonly endpoints: readonly string[];
-  /** Undefined: without TLS, but for endpoints that say https://. */
+  /** TLS settings for the discovery service. Undefined if the connection is plaintext. */
   readonly tls: DiscoveryTls | undefined;
   readonly user: { readonly name: string; readonly password: string } | undefined;
   readonly dialTimeoutMs: number;
   readonly requestTimeoutMs: number;
 }
 
-/** Paths of PEM files. */
+/** TLS settings for connecting to the discovery service. The files are in PEM format. */
 export interface DiscoveryTls {
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
   readonly keyFile: string | undefined;
-  readonly isAnyCertificateTaken: boolean;
+  readonly insecureSkipVerify: boolean;
 }
 
-/** SRV records that name the members of a new cluster. */
+/** Settings for finding the members of a new cluster in DNS SRV records. */
 export interface SrvDiscovery {
   readonly domain: string;
-  /** Behind the name of the service, for several clusters in a domain; "": none. */
+  /** Appended to the SRV service name to distinguish several clusters in one domain. Empty if unused. */
   readonly suffix: string;
 }
 
-/** Undefined without --discovery-srv. Throws UsageError where another flag names the members too. */
+/**
+ * Returns the DNS discovery settings, or undefined without --discovery-srv. Throws UsageError if another flag
+ * also defines the members.
+ */
 export function srvDiscoveryOf(settings: Settings): SrvDiscovery | undefined {
   const domain = settings.text("discovery-srv");
   if (domain === "") return undefined;
-  refuseOther(settings, "discovery-srv", ["initial-cluster", "cluster", "discovery-endpoints"]);
+  assertExclusive(settings, "discovery-srv", ["initial-cluster", "cluster", "discovery-endpoints"]);
   return { domain, suffix: settings.text("discovery-srv-name") };
 }
 
-/** What the flags say of it; undefined without --discovery-endpoints. Throws UsageError for flags that contradict each other. */
+/**
+ * Returns the discovery service settings, or undefined without --discovery-endpoints. Throws UsageError for
+ * conflicting flags.
+ */
 export function discoveryOf(settings: Settings): Discovery | undefined {
   const endpoints = settings.list("discovery-endpoints");
   const token = settings.text("discovery-token");
   if (endpoints.length === 0 && token === "") return undefined;
   if (endpoints.length === 0 || token === "") {
     throw new UsageError(
-      "--discovery-endpoints and --discovery-token belong together",
-      `add ${token === "" ? "--discovery-token, the same for all members" : "--discovery-endpoints"}`,
+      "--discovery-endpoints and --discovery-token must be set together",
+      `Add ${token === "" ? "--discovery-token, with the same value on all members" : "--discovery-endpoints"}.`,
     );
   }
-  refuseOther(settings, "discovery-endpoints", ["initial-cluster", "cluster"]);
+  assertExclusive(settings, "discovery-endpoints", ["initial-cluster", "cluster"]);
   const name = settings.text("discovery-user");
   return {
     ...{ token, endpoints },
@@ -72,17 +86,17 @@ function tlsOf(settings: Settings, endpoints: readonly string[]): DiscoveryTls |
   return isSecure ? tls : undefined;
 }
 
-/** As in etcd the password may stand behind the name: NAME:PASSWORD. */
+/** Returns the credentials. As in etcd, the password may follow the name as NAME:PASSWORD. */
 function userOf(name: string, password: string): { readonly name: string; readonly password: string } {
   const colon = password === "" ? name.indexOf(":") : -1;
   return colon === -1 ? { name, password } : { name: name.slice(0, colon), password: name.slice(colon + 1) };
 }
 
-function refuseOther(settings: Settings, flag: string, others: readonly string[]): void {
+function assertExclusive(settings: Settings, flag: string, others: readonly string[]): void {
   const other = others.find((name) => settings.isSet(name));
   if (other === undefined) return;
   throw new UsageError(
-    `${settings.raw(flag).source} and ${settings.raw(other).source} both say who the members are`,
-    "use one of them",
+    `${settings.raw(flag).source} and ${settings.raw(other).source} cannot be used together: both define the initial members`,
+    "Remove one of them.",
   );
 }

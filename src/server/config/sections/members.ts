@@ -1,28 +1,33 @@
+/**
+ * Reads the initial membership from etcd's flags (--name, --initial-cluster) or from MetaStore's short ones
+ * (--id, --cluster).
+ */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 import { comparableUrl, parseAdvertiseUrls, parseInitialCluster } from "../parse/urls.ts";
 
-/** One member as the flags name it. */
+/** A member as the flags describe it. */
 export interface InitialMember {
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
 
-/** The members that the flags name, this one among them (etcd flags.md sections 1 and 2; issue 3, point 4). */
+/** The initial membership according to the flags, including this member. */
 export interface InitialMembers {
   readonly self: InitialMember;
-  /** In the order of the flags; `self` is one of them. */
+  /** All members in the order in which the flags list them, including `self`. */
   readonly members: readonly InitialMember[];
   /**
-   * "new": all of them start together. "existing": this one was added to a cluster that the others form. Means
-   * nothing once the data directory holds a member.
+   * "new" bootstraps a cluster, and "existing" joins a cluster that this member has been added to. Ignored
+   * once the data directory holds a member.
    */
   readonly state: "new" | "existing";
-  /** Goes into the ids of a new cluster. */
+  /** Token from which the member and cluster ids of a new cluster are derived. */
   readonly token: string;
 }
 
-/** Throws UsageError for flags that contradict each other. */
+/** Reads the initial membership. Throws UsageError for conflicting flags. */
 export function initialMembersOf(settings: Settings): InitialMembers {
   const number = settings.isSet("id") ? settings.integer("id", { min: 1, max: 65_535 }) : undefined;
   const name = settings.isSet("name") || number === undefined ? settings.text("name") : String(number);
@@ -38,14 +43,15 @@ export function initialMembersOf(settings: Settings): InitialMembers {
 type Named = Pick<InitialMembers, "self" | "members">;
 
 /**
- * --cluster: the n-th URL is member n. Its name is n, unless it is this member and has a --name. Where the numbers do
- * not fit, since a member between is gone, --initial-advertise-peer-urls tells which URL is this member's.
+ * Reads --cluster, in which the n-th URL belongs to member n. Each member is named by its number, unless it
+ * is this member and has a --name. If --initial-advertise-peer-urls is set, it selects this member's URL
+ * instead of --id, which helps when a removal has left a gap in the numbers.
  */
 function membersByNumber(settings: Settings, name: string, number: number | undefined): Named {
   if (settings.isSet("initial-cluster")) {
     throw new UsageError(
-      `--cluster and ${settings.raw("initial-cluster").source} say the same thing twice`,
-      "use one of them",
+      `--cluster and ${settings.raw("initial-cluster").source} cannot be used together: both define the initial members`,
+      "Remove one of them.",
     );
   }
   const urls = parseAdvertiseUrls(settings.raw("cluster"));
@@ -53,8 +59,8 @@ function membersByNumber(settings: Settings, name: string, number: number | unde
   const own = urls[position];
   if (own === undefined) {
     throw new UsageError(
-      `--id=${position + 1} is not in --cluster, which has ${urls.length} ${urls.length === 1 ? "URL" : "URLs"}`,
-      "the n-th URL of --cluster is member n",
+      `--id=${position + 1} is out of range: --cluster has ${urls.length} ${urls.length === 1 ? "URL" : "URLs"}`,
+      "Set --id to the position of this member's URL in --cluster, counting from 1.",
     );
   }
   const self = { name, peerUrls: [own] };
@@ -69,14 +75,14 @@ function ownPosition(settings: Settings, urls: readonly string[], number: number
     const found = own === undefined || advertised.length > 1 ? -1 : indexOfUrl(urls, own);
     if (found !== -1) return found;
     throw new UsageError(
-      `--initial-advertise-peer-urls has ${advertised.join(",")} but missing from --cluster=${urls.join(",")}`,
-      "with --cluster a member has one peer URL, and it is in the list",
+      `--initial-advertise-peer-urls=${advertised.join(",")} does not match one URL of --cluster=${urls.join(",")}`,
+      "With --cluster, a member has exactly one peer URL, which must be in that list.",
     );
   }
   if (number === undefined && urls.length > 1) {
     throw new UsageError(
-      `--cluster names ${urls.length} members, and nothing says which one this is`,
-      "add --id=N: the n-th URL of --cluster is member n",
+      `--id is required because --cluster lists ${urls.length} members`,
+      "Add --id=N, where N is the position of this member's URL in --cluster, counting from 1.",
     );
   }
   return (number ?? 1) - 1;
@@ -90,8 +96,8 @@ function membersByName(settings: Settings, name: string): Named {
   const advertised = parseAdvertiseUrls(settings.raw("initial-advertise-peer-urls"));
   if (advertised.length === 0) {
     throw new UsageError(
-      "--initial-advertise-peer-urls names no URL",
-      "write --initial-advertise-peer-urls=http://THIS-HOST:2380",
+      "--initial-advertise-peer-urls is empty",
+      "Set --initial-advertise-peer-urls=http://THIS-HOST:2380.",
     );
   }
   if (!settings.isSet("initial-cluster")) {
@@ -103,7 +109,7 @@ function membersByName(settings: Settings, name: string): Named {
   if (own === undefined) {
     throw new UsageError(
       `couldn't find local name ${JSON.stringify(name)} in the initial cluster configuration`,
-      `add ${name}=${advertised[0] ?? "URL"} to --initial-cluster, or change --name`,
+      `Add ${name}=${advertised[0] ?? "URL"} to --initial-cluster, or change --name.`,
     );
   }
   const notAdvertised = own.filter((url) => indexOfUrl(advertised, url) === -1);
@@ -111,7 +117,7 @@ function membersByName(settings: Settings, name: string): Named {
     throw new UsageError(
       `--initial-cluster has ${notAdvertised.map((url) => `${name}=${url}`).join(",")} but missing from ` +
         `--initial-advertise-peer-urls=${advertised.join(",")}`,
-      "give both the same URLs",
+      "List the same peer URLs for this member in both flags.",
     );
   }
   const notInCluster = advertised.filter((url) => indexOfUrl(own, url) === -1);
@@ -119,10 +125,11 @@ function membersByName(settings: Settings, name: string): Named {
     throw new UsageError(
       `--initial-advertise-peer-urls has ${notInCluster.join(",")} but missing from ` +
         `--initial-cluster=${own.map((url) => `${name}=${url}`).join(",")}`,
-      "give both the same URLs",
+      "List the same peer URLs for this member in both flags.",
     );
   }
-  // The notation of --initial-cluster counts: it is what the others have too, and ids are made of it.
+  // Use the spelling from --initial-cluster. Member ids are derived from it, so all members must use the same
+  // text.
   const self = { name, peerUrls: own };
   const members = [...byName].map(([each, peerUrls]) => (each === name ? self : { name: each, peerUrls }));
   return { self, members };
@@ -133,14 +140,14 @@ function stateOf(settings: Settings): "new" | "existing" {
   if (!settings.boolean("join")) return state;
   if (!settings.isSet("cluster") && !settings.isSet("initial-cluster")) {
     throw new UsageError(
-      `${settings.raw("join").source} does not say which cluster to join`,
-      "add --cluster with the peer URLs of all members, this one too, and --id",
+      `${settings.raw("join").source} requires the members of the cluster to join`,
+      "Add --cluster with the peer URLs of all members, including this one, and --id.",
     );
   }
   if (settings.isSet("initial-cluster-state") && state === "new") {
     throw new UsageError(
       `${settings.raw("join").source} and ${settings.raw("initial-cluster-state").source}=new contradict each other`,
-      "leave out the one that is wrong",
+      "Remove --initial-cluster-state to join an existing cluster, or --join to create a new one.",
     );
   }
   return "existing";

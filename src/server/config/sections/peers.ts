@@ -1,3 +1,5 @@
+/** Reads the flags for peer listeners, peer TLS, elections and membership changes. */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 import {
@@ -9,23 +11,31 @@ import {
 import { type InitialMembers, initialMembersOf } from "./members.ts";
 import { type TlsConfig, tlsConfigOf } from "./tls.ts";
 
-/** The cluster as this member is told of it, and how it speaks with the others. */
+/** The initial membership, and the settings for communicating with peers. */
 export interface PeerConfig extends InitialMembers {
-  /** At least one: a member listens for others even when it is alone, since one may be added. */
+  /**
+   * Peer listen addresses. Never empty: even a single member listens, because a second member may be added.
+   */
   readonly listeners: readonly ListenAddress[];
-  /** For listening on https URLs and for dialling them. Undefined: this member has no certificate. */
+  /**
+   * TLS settings for accepting and dialling peer connections. Undefined if this member has no peer
+   * certificate.
+   */
   readonly tls: TlsConfig | undefined;
-  /** Refuse changes of members that would cost the quorum (--strict-reconfig-check). */
+  /** Whether to reject membership changes that would cause a loss of quorum (--strict-reconfig-check). */
   readonly isStrictReconfig: boolean;
   readonly learnersMax: number;
   readonly isPreVote: boolean;
-  /** Spare a member that starts most of its first election time-out (--initial-election-tick-advance). */
+  /** Whether a starting member skips most of its first election timeout (--initial-election-tick-advance). */
   readonly isElectionTickAdvanced: boolean;
-  /** Entries kept behind a snapshot for members that are a little behind. */
+  /**
+   * Number of log entries retained after a snapshot, so that slightly lagging followers can catch up from the
+   * log.
+   */
   readonly snapshotCatchUpEntries: number;
 }
 
-/** Throws UsageError for what contradicts itself. */
+/** Reads the peer settings. Throws UsageError for conflicting flags. */
 export function peerConfigOf(settings: Settings, warnings: string[]): PeerConfig {
   const initial = initialMembersOf(settings);
   const listeners = listenersOf(settings, initial, warnings);
@@ -44,14 +54,17 @@ export function peerConfigOf(settings: Settings, warnings: string[]): PeerConfig
   };
 }
 
-/** Without --listen-peer-urls a member listens where it says it is; without any flag that is etcd's default too. */
+/**
+ * Returns the peer listen addresses. Without --listen-peer-urls, they are derived from the advertised peer
+ * URLs.
+ */
 function listenersOf(settings: Settings, { self }: InitialMembers, warnings: string[]): ListenAddress[] {
   if (!settings.isSet("listen-peer-urls")) return parseAdvertisedListeners(self.peerUrls);
   const listeners = parseListenUrls(settings.raw("listen-peer-urls"));
   if (listeners.length === 0) {
     throw new UsageError(
-      "--listen-peer-urls names no URL",
-      "write --listen-peer-urls=http://localhost:2380; another member could not be added otherwise",
+      "--listen-peer-urls is empty",
+      "Set a URL such as --listen-peer-urls=http://localhost:2380. Even a single member needs one, so that members can be added later.",
     );
   }
   const isAdvertiseGiven = ["initial-advertise-peer-urls", "cluster", "initial-cluster"].some((name) =>
@@ -60,8 +73,7 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
   const listened = new Set(listeners.map(({ url }) => comparableUrl(url)));
   if (!isAdvertiseGiven && !self.peerUrls.some((url) => listened.has(comparableUrl(url)))) {
     warnings.push(
-      `other members are told to find this one at ${self.peerUrls.join(",")}, where it does not listen; ` +
-        "add --initial-advertise-peer-urls before a member is added",
+      `this member advertises the peer URL ${self.peerUrls.join(",")} but does not listen on it; set --initial-advertise-peer-urls before adding members`,
     );
   }
   return listeners;
@@ -80,13 +92,13 @@ function tlsOf(
       throw new UsageError(
         "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url " +
           `${secureListener.url} with HTTPS scheme`,
-        "add --peer-cert-file and --peer-key-file, or --peer-auto-tls, or listen on http://",
+        "Set --peer-cert-file and --peer-key-file, or use --peer-auto-tls, or listen on an http:// URL.",
       );
     }
     if (settings.text("peer-trusted-ca-file") !== "") {
       throw new UsageError(
-        "--peer-trusted-ca-file is given without a certificate of this member",
-        "add --peer-cert-file and --peer-key-file",
+        "--peer-trusted-ca-file is set, but this member has no peer certificate",
+        "Add --peer-cert-file and --peer-key-file.",
       );
     }
     return undefined;
@@ -95,8 +107,11 @@ function tlsOf(
     secureListener !== undefined ||
     members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith("https:")));
   if (!isSecure) {
-    warnings.push("a peer certificate is given but no peer URL has https: peer traffic is not encrypted");
+    warnings.push(
+      "a peer certificate is configured, but no peer URL uses https; peer traffic is not encrypted",
+    );
   }
-  // Also without an https URL of its own: others may move to one, and this member dials them.
+  // Keep the certificate even if no URL uses https yet. Peers may switch to https, and this member must then
+  // dial them.
   return tls;
 }

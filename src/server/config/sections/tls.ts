@@ -1,23 +1,31 @@
+/**
+ * Reads and validates the TLS flags for client and peer connections. The files themselves are loaded by
+ * `secrets/`.
+ */
+
 import type { SecureVersion } from "node:tls";
 import { UsageError } from "../../../lib/errors.ts";
 import type { TlsRules } from "../../../tls/index.ts";
 import type { Settings } from "../parse/settings.ts";
 import { opensslCiphers } from "./cipher-suites.ts";
 
-/** TLS towards clients, or between members, as the flags have it. */
+/** TLS settings for either client or peer connections. */
 export interface TlsConfig {
   readonly files: TlsFiles;
   readonly rules: TlsRules;
 }
 
-/** Paths of PEM files, each with the flag that has named it. */
+/** Paths of the TLS files. Each carries the name of its flag, for error messages. */
 export interface TlsFiles {
-  /** Undefined: the member makes a self-signed certificate (--auto-tls, --peer-auto-tls). */
+  /**
+   * This member's certificate and key. Undefined if it generates a self-signed certificate (--auto-tls,
+   * --peer-auto-tls).
+   */
   readonly pair: PairFiles | undefined;
-  /** Shown to those that are dialled, in place of `pair`. */
+  /** Certificate and key to present on outgoing connections instead of `pair`. */
   readonly diallingPair: PairFiles | undefined;
   readonly ca: NamedFile | undefined;
-  /** Revoked certificates: PEM or DER. */
+  /** Certificate revocation list, in PEM or DER format. */
   readonly crl: NamedFile | undefined;
 }
 
@@ -31,7 +39,7 @@ export interface PairFiles {
   readonly key: NamedFile;
 }
 
-/** The flags of each side; etcd's names follow no rule. */
+/** The flag names for each side, listed explicitly because etcd's names do not follow one pattern. */
 const flagsOf = {
   client: {
     ...{ cert: "cert-file", key: "key-file", auto: "auto-tls" },
@@ -48,7 +56,10 @@ const flagsOf = {
 
 type Flags = (typeof flagsOf)["client" | "peer"] & Partial<(typeof flagsOf)["peer"]>;
 
-/** Undefined: no certificate is given or to be made. Throws UsageError, naming the flags, for those that contradict each other. */
+/**
+ * Reads the TLS settings for one side. Returns undefined if no certificate is configured or generated. Throws
+ * UsageError for conflicting flags.
+ */
 export function tlsConfigOf(
   settings: Settings,
   side: "client" | "peer",
@@ -59,26 +70,24 @@ export function tlsConfigOf(
   const isAuto = settings.boolean(flags.auto);
   const rules = rulesOf(settings, flags);
   if (isAuto && pair === undefined) return selfSignedOf(settings, flags, rules);
-  if (isAuto) warnings.push(`--${flags.auto} is ignored: --${flags.cert} is given`);
+  if (isAuto) warnings.push(`--${flags.auto} is ignored because --${flags.cert} is set`);
   if (pair === undefined) {
     if (rules.isClientCertRequired) {
       warnings.push(
-        `nobody is asked for a certificate: there is no --${flags.cert}, and traffic is not encrypted`,
+        `client certificates are not checked and traffic is not encrypted, because --${flags.cert} is not set`,
       );
     }
     return undefined;
   }
-  const files = { pair, ...furtherFiles(settings, flags) };
-  if (!rules.isClientCertRequired) refuseIdle(settings, flags);
+  const files = { pair, ...optionalFiles(settings, flags) };
+  if (!rules.isClientCertRequired) assertNoCertificateRules(settings, flags);
   else if (files.ca === undefined) {
-    warnings.push(
-      `--${flags.auth} without --${flags.ca} lets in whoever has a certificate of any public authority`,
-    );
+    warnings.push(`--${flags.auth} without --${flags.ca} accepts any certificate issued by a public CA`);
   }
   return { files, rules };
 }
 
-function furtherFiles(settings: Settings, flags: Flags): Omit<TlsFiles, "pair"> {
+function optionalFiles(settings: Settings, flags: Flags): Omit<TlsFiles, "pair"> {
   const { diallingCert, diallingKey } = flags;
   return {
     diallingPair:
@@ -95,12 +104,12 @@ function rulesOf(settings: Settings, flags: Flags): TlsRules {
   const allowedHosts = settings.list(flags.allowedHosts);
   if (allowedNames.length > 0 && allowedHosts.length > 0) {
     throw new UsageError(
-      `--${flags.allowedNames} and --${flags.allowedHosts} exclude each other`,
-      "certificates are known by their common name or by their hosts: use one of the flags",
+      `--${flags.allowedNames} and --${flags.allowedHosts} cannot be used together`,
+      "Restrict certificates either by common name or by host name, and remove the other flag.",
     );
   }
   return {
-    // As in etcd, an authority alone is enough: it is given to be used.
+    // As in etcd, setting a trusted CA is enough to require client certificates.
     isClientCertRequired: settings.boolean(flags.auth) || settings.text(flags.ca) !== "",
     ...{ allowedNames, allowedHosts },
     isAnyNameTaken: flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
@@ -109,31 +118,37 @@ function rulesOf(settings: Settings, flags: Flags): TlsRules {
 }
 
 /**
- * A self-signed certificate proves nothing, and nobody could sign those of the others: etcd drops what would ask for them without a word,
- * and lets everybody in.
+ * Returns the settings for a self-signed certificate. No certificates can be verified in this mode, so flags
+ * that ask for verification are rejected. etcd silently ignores them and accepts every connection.
  */
 function selfSignedOf(settings: Settings, flags: Flags, rules: TlsRules): TlsConfig {
   const { auth, ca, crl, allowedNames, allowedHosts, diallingCert, diallingKey } = flags;
   const others = [ca, crl, allowedNames, allowedHosts, diallingCert, diallingKey];
-  const given = settings.boolean(auth) ? auth : givenOf(settings, others);
+  const given = settings.boolean(auth) ? auth : firstSetFlag(settings, others);
   if (given !== undefined) {
     throw new UsageError(
-      `--${given} has no effect beside --${flags.auto}, which lets everybody in`,
-      `leave one of them out, or give --${flags.cert} and --${flags.key}: metastore cert init makes them`,
+      `--${given} cannot be used with --${flags.auto}, which does not verify certificates`,
+      `Remove one of the two flags, or set --${flags.cert} and --${flags.key}. metastore cert init can generate these files.`,
     );
   }
   const files = { pair: undefined, diallingPair: undefined, ca: undefined, crl: undefined };
   return { files, rules: { ...rules, isSelfSigned: true } };
 }
 
-/** Rules for certificates that nobody is asked for. */
-function refuseIdle(settings: Settings, { ca, crl, allowedNames, allowedHosts }: Flags): void {
-  const idle = givenOf(settings, [crl, allowedNames, allowedHosts]);
-  if (idle === undefined) return;
-  throw new UsageError(`--${idle} has no effect: nobody is asked for a certificate`, `add --${ca}`);
+/**
+ * Throws UsageError if a flag restricts client certificates. Called when client certificates are not
+ * required.
+ */
+function assertNoCertificateRules(settings: Settings, { ca, crl, allowedNames, allowedHosts }: Flags): void {
+  const unusedFlag = firstSetFlag(settings, [crl, allowedNames, allowedHosts]);
+  if (unusedFlag === undefined) return;
+  throw new UsageError(
+    `--${unusedFlag} has no effect because client certificates are not required`,
+    `Add --${ca} to require and verify them.`,
+  );
 }
 
-function givenOf(settings: Settings, names: readonly (string | undefined)[]): string | undefined {
+function firstSetFlag(settings: Settings, names: readonly (string | undefined)[]): string | undefined {
   return names.find((name) => name !== undefined && settings.text(name) !== "");
 }
 
@@ -143,14 +158,14 @@ function protocolOf(settings: Settings): Pick<TlsRules, "versionMin" | "versionM
   if (versionMin > versionMax) {
     throw new UsageError(
       "--tls-min-version is greater than --tls-max-version",
-      "leave --tls-max-version out for the newest",
+      "Lower --tls-min-version, or remove --tls-max-version to allow the newest version.",
     );
   }
   const ciphers = opensslCiphers(settings.list("cipher-suites"));
   if (ciphers !== undefined && versionMin === "TLSv1.3") {
     throw new UsageError(
       "--cipher-suites cannot be configured when only TLS1.3 is enabled (--tls-min-version)",
-      "leave --cipher-suites out: TLS 1.3 has none that is weak",
+      "Remove --cipher-suites. It applies only to TLS 1.2.",
     );
   }
   return { versionMin, versionMax, ciphers };
@@ -163,7 +178,7 @@ function versionOf(settings: Settings, flag: string): SecureVersion | undefined 
   if (text === "TLS1.3") return "TLSv1.3";
   throw new UsageError(
     `${source}: unexpected TLS version ${JSON.stringify(text)} (must be one of: TLS1.2, TLS1.3)`,
-    `write --${flag}=TLS1.2`,
+    `For example, use --${flag}=TLS1.2.`,
   );
 }
 
@@ -172,8 +187,8 @@ function pairOf(settings: Settings, cert: string, key: string): PairFiles | unde
   if (files.cert !== undefined && files.key !== undefined) return { cert: files.cert, key: files.key };
   if (files.cert === undefined && files.key === undefined) return undefined;
   throw new UsageError(
-    `--${cert} and --${key} belong together`,
-    `add --${files.cert === undefined ? cert : key}`,
+    `--${cert} and --${key} must be set together`,
+    `Add --${files.cert === undefined ? cert : key}.`,
   );
 }
 

@@ -1,3 +1,5 @@
+/** Reads the flags that say where a member listens and which client URLs it advertises. */
+
 import { isIP } from "node:net";
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
@@ -11,26 +13,28 @@ import {
 } from "../parse/urls.ts";
 import { type PeerConfig, peerConfigOf } from "./peers.ts";
 
-/** Who this member is, who the others are, and where it listens. */
+/** This member's name, listen addresses, advertised URLs and peers. */
 export interface Topology {
   readonly name: string;
-  /** gRPC, with HTTP beside it unless `clientHttpListeners` has entries. */
+  /** Listeners for gRPC. They also serve HTTP unless `clientHttpListeners` is non-empty. */
   readonly clientListeners: readonly ListenAddress[];
-  /** HTTP alone (--listen-client-http-urls). */
+  /** Listeners that serve only HTTP (--listen-client-http-urls). */
   readonly clientHttpListeners: readonly ListenAddress[];
-  /** The plain key API (--port). */
+  /** Listener for the HTTP key API (--port). */
   readonly keyApiListener: ListenAddress | undefined;
   readonly metricsListeners: readonly ListenAddress[];
   readonly advertiseClientUrls: readonly string[];
-  /** False: advertiseClientUrls follow from the listeners, and a port 0 in them from what the system chooses. */
+  /**
+   * Whether --advertise-client-urls is set. If not, the URLs are derived from the listeners, with port 0
+   * replaced by the actual port.
+   */
   readonly isAdvertiseGiven: boolean;
-  /** The other members and the way to them. */
   readonly peers: PeerConfig;
 }
 
 const localhost = "127.0.0.1";
 
-/** Throws UsageError for what contradicts itself. */
+/** Reads the listen and advertise settings. Throws UsageError for conflicting flags. */
 export function topologyOf(settings: Settings, warnings: string[]): Topology {
   const peers = peerConfigOf(settings, warnings);
   const clientListeners = clientListenersOf(settings);
@@ -48,7 +52,10 @@ export function topologyOf(settings: Settings, warnings: string[]): Topology {
   };
 }
 
-/** The hosts that this member's own flags name. */
+/**
+ * Returns "localhost" and the host names in this member's listen and advertised URLs. IP addresses are
+ * omitted.
+ */
 export function memberHostsOf(topology: Topology): string[] {
   const { clientListeners, clientHttpListeners, keyApiListener, advertiseClientUrls, peers } = topology;
   const listening = [...clientListeners, ...clientHttpListeners, ...peers.listeners].map(({ host }) => host);
@@ -65,14 +72,14 @@ function clientListenersOf(settings: Settings): ListenAddress[] {
     const listeners = parseClientListenUrls(settings.raw("listen-client-urls"));
     if (listeners.length > 0) return listeners;
     throw new UsageError(
-      "--listen-client-urls names no URL",
-      "write --listen-client-urls=http://localhost:2379",
+      "--listen-client-urls is empty",
+      "Set a URL such as --listen-client-urls=http://localhost:2379.",
     );
   }
   if (settings.isSet("listen-client-urls")) {
     throw new UsageError(
-      `--grpc-addr and ${settings.raw("listen-client-urls").source} say the same thing twice`,
-      "use one of them",
+      `--grpc-addr and ${settings.raw("listen-client-urls").source} cannot be used together: both set the client listen address`,
+      "Remove one of them.",
     );
   }
   return [withClientTls(parseHostPort(settings.raw("grpc-addr"), undefined), settings)];
@@ -85,8 +92,9 @@ function withClientTls(address: ListenAddress, settings: Settings): ListenAddres
 }
 
 /**
- * etcd refuses --listen-client-urls without --advertise-client-urls. Here the listening URLs are advertised, which is
- * what everybody writes; only a wildcard has to be spelled out, since no client could connect to it.
+ * Returns the client URLs to advertise. Unlike etcd, which requires --advertise-client-urls with
+ * --listen-client-urls, MetaStore defaults to the listen URLs. The flag is required only if all of those are
+ * wildcard addresses, which clients cannot connect to.
  */
 function advertisedClientUrls(
   settings: Settings,
@@ -98,17 +106,20 @@ function advertisedClientUrls(
   if (listeners.some((address) => !isWildcard(address))) return clientUrlsOf(listeners);
   if (settings.isSet("grpc-addr")) {
     warnings.push(
-      "clients are told that this member is on localhost; add --advertise-client-urls when some run on other computers",
+      "this member advertises localhost as its client URL; set --advertise-client-urls if clients run on other hosts",
     );
     return clientUrlsOf(listeners);
   }
   throw new UsageError(
     "--advertise-client-urls is required when --listen-client-urls listens on all interfaces only",
-    "add --advertise-client-urls=http://THIS-HOST:2379",
+    "Add --advertise-client-urls=http://THIS-HOST:2379.",
   );
 }
 
-/** The URLs of those listeners that a client could be told; when all are wildcards, as if they were on localhost. */
+/**
+ * Returns the URLs of the listeners that are not wildcard addresses. If all are wildcards, returns localhost
+ * URLs with their ports.
+ */
 export function clientUrlsOf(listeners: readonly ListenAddress[]): string[] {
   const concrete = listeners.filter((address) => !isWildcard(address));
   if (concrete.length > 0) return concrete.map(urlOf);

@@ -1,18 +1,21 @@
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 
-/** Where traces of calls go, and of how many. */
+/** Settings for exporting request traces with OpenTelemetry. */
 export interface TracingConfig {
-  /** HOST:PORT of a collector that takes OTLP over gRPC. */
+  /** HOST:PORT of a collector that accepts OTLP over gRPC. */
   readonly address: string;
   readonly serviceName: string;
-  /** "": none. */
+  /** Identifies this member in traces. Empty if unset. */
   readonly instanceId: string;
-  /** Of calls that belong to no trace yet; those of one that is sampled are always told. */
+  /**
+   * Number of requests per million that start a new trace. Requests with a sampled parent span are always
+   * traced.
+   */
   readonly samplesPerMillion: number;
 }
 
-/** Undefined: calls are not traced. */
+/** Returns the tracing settings, or undefined if tracing is disabled. */
 export function tracingOf(settings: Settings): TracingConfig | undefined {
   if (!settings.boolean("enable-distributed-tracing")) return undefined;
   return {
@@ -27,7 +30,7 @@ function addressOf(text: string): string {
   const url = `http://${text}`;
   if (URL.canParse(url) && new URL(url).pathname === "/" && /^[^/@]+$/.test(text)) return text;
   throw new UsageError(
-    `--distributed-tracing-address: ${JSON.stringify(text)} is no address`,
-    "Write HOST:PORT, where a collector takes OTLP over gRPC: localhost:4317.",
+    `--distributed-tracing-address: ${JSON.stringify(text)} is not a valid HOST:PORT`,
+    "Use the address of a collector that accepts OTLP over gRPC, for example localhost:4317.",
   );
 }

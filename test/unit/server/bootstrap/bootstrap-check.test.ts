@@ -45,14 +45,14 @@ describe("A member without data that finds an old cluster", () => {
     ];
     const { cluster, context } = finding(looks);
     assert.equal((await cluster.decide()).kind, "bootstrap");
-    await cluster.outwait(context, undefined);
+    await cluster.waitForOldClusterToEnd(context, undefined);
     assert.equal(looks.length, 1);
   });
 
   it("can be stopped meanwhile", async () => {
     const { cluster, context } = finding([[old, old]]);
     await cluster.decide();
-    await assert.rejects(cluster.outwait(context, AbortSignal.abort()), { code: "stopped" });
+    await assert.rejects(cluster.waitForOldClusterToEnd(context, AbortSignal.abort()), { code: "stopped" });
   });
 
   it("is refused without a token of its own: nobody has said that a new cluster is meant", async () => {

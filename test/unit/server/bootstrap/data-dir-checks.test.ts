@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { refuseDirectoryOfOther, runsElsewhere } from "../../../../src/server/bootstrap/data-dir-checks.ts";
+import {
+  alreadyRunningError,
+  assertFlagsMatchDataDir,
+} from "../../../../src/server/bootstrap/data-dir-checks.ts";
 import type { InitialMember } from "../../../../src/server/config/sections/members.ts";
 
 const url = (host: number): string => `http://10.0.0.${host}:2380`;
@@ -14,7 +17,7 @@ const three = members(["m1", "m2", "m3"]);
 
 /** The directory of member 3 is started with these flags. */
 function start(self: InitialMember, known: readonly Member[] = three): void {
-  refuseDirectoryOfOther("/data", self, 3n, known);
+  assertFlagsMatchDataDir("/data", self, 3n, known);
 }
 
 const refused = (error: unknown): boolean => {
@@ -56,7 +59,7 @@ describe("The data directory of a member that starts again", () => {
   });
 
   it("is told by name where it is a copy", () => {
-    const { message, hint } = runsElsewhere("/data", three[2]!, url(3));
+    const { message, hint } = alreadyRunningError("/data", three[2]!, url(3));
     assert.match(message, /member m3 .* runs already, at http:\/\/10\.0\.0\.3:2380: \/data is a copy/);
     assert.match(hint ?? "", /metastore member add/);
   });

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
-import { markForgottenPast, refuseForgottenPast } from "../../../../src/server/bootstrap/data-loss-marker.ts";
+import {
+  checkDataLossMarker,
+  writeDataLossMarker,
+} from "../../../../src/server/bootstrap/data-loss-marker.ts";
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { StoppedWorld, self } from "../backup/stopped-fixture.ts";
 
@@ -10,12 +13,12 @@ describe("A member that was told that it lost its disk", () => {
     world = await new StoppedWorld().ofThree().write(1);
     storage = await world.open();
     await start(false);
-    await markForgottenPast(world.fs, storage.paths);
+    await writeDataLossMarker(world.fs, storage.paths);
   });
   afterEach(() => storage.close());
 
   const start = (isForced: boolean): Promise<void> =>
-    refuseForgottenPast(
+    checkDataLossMarker(
       world.fs,
       storage.paths,
       { id: self, name: "m1", peerUrls: ["http://10.0.0.1:2380"] },

@@ -23,7 +23,7 @@ describe("Settings", () => {
       ["max-wals", { text: "7", source: "--max-wals" }],
       ["discovery-user", { text: "name:password", source: "--discovery-user" }],
     ]);
-    const shown = new Settings(given).shown();
+    const shown = new Settings(given).toLogFields();
     assert.equal(shown["name"], "n");
     assert.equal(shown["snapshot-count"], 10_000);
     assert.equal(shown["pre-vote"], true);

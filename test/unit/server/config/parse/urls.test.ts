@@ -60,7 +60,11 @@ describe("URLs to listen on", () => {
 
   it("may name one port for clients with TLS and without, which is one address then", () => {
     const shape = (text: string) =>
-      parseClientListenUrls(raw(text)).map(({ url, isTls, isPlainToo }) => [url, isTls, isPlainToo]);
+      parseClientListenUrls(raw(text)).map(({ url, isTls, acceptsPlaintext }) => [
+        url,
+        isTls,
+        acceptsPlaintext,
+      ]);
     assert.deepEqual(shape("http://localhost:1,https://localhost:1,http://localhost:2"), [
       ["https://localhost:1", true, true],
       ["http://localhost:2", false, undefined],
