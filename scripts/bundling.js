@@ -11,14 +11,22 @@ export const common = {
 };
 
 /**
- * What packages load at their start for what nobody calls here: express to read bodies, gRPC to tell of its channels, oclif to find
- * the files of commands and to compare the version of Node, Ink to be looked into. A fifth of the program, and most of the library.
+ * Keeps code out of the bundles that our dependencies load only for features that MetaStore does not use. Loading
+ * an excluded module throws, as it would if the package were not installed, so that it cannot misbehave silently.
+ *
+ * - grpc-js loads @grpc/proto-loader for channelz and ORCA load reports.
+ * - oclif loads semver to warn about Node versions older than 18, and ignores a failure to load it.
+ * - oclif loads typescript to run commands from source, and falls back to the built files without it.
+ * - Ink imports its devtools.js if DEV=true, and prints a warning if React DevTools is not installed.
  */
-export const leftOut = {
-  name: "left-out",
+export const excludeUnusedModules = {
+  name: "exclude-unused-modules",
   setup(bundle) {
-    const filter = /^(body-parser|@grpc\/proto-loader|tinyglobby|semver|react-devtools-core|typescript|ws)$/;
-    bundle.onResolve({ filter }, ({ path }) => ({ path, namespace: "left-out" }));
-    bundle.onLoad({ filter: /.*/, namespace: "left-out" }, () => ({ contents: "module.exports = {}" }));
+    const filter = /^(@grpc\/proto-loader|semver|typescript)$/;
+    bundle.onResolve({ filter }, ({ path }) => ({ path, namespace: "excluded" }));
+    bundle.onLoad({ filter: /.*/, namespace: "excluded" }, ({ path }) => ({
+      contents: `throw new Error("${path} is not included in MetaStore's bundle"); module.exports = null;`,
+    }));
+    bundle.onResolve({ filter: /^\.\/devtools\.js$/ }, ({ path }) => ({ path, external: true }));
   },
 };

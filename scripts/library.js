@@ -6,7 +6,7 @@ import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
-import { common, leftOut } from "./bundling.js";
+import { common, excludeUnusedModules } from "./bundling.js";
 
 const repository = fileURLToPath(new URL("..", import.meta.url));
 
@@ -34,7 +34,7 @@ export async function buildLibrary(dist) {
   for (const types of readdirSync(dist))
     cpSync(join(dist, types), join(forRequire, types), { recursive: true });
   const options = { ...common, entryPoints: [join(repository, "src/index.ts")] };
-  await build({ ...options, outdir: dist, format: "esm", plugins: [leftOut, importedBuiltins] });
-  await build({ ...options, outdir: forRequire, format: "cjs", plugins: [leftOut] });
+  await build({ ...options, outdir: dist, format: "esm", plugins: [excludeUnusedModules, importedBuiltins] });
+  await build({ ...options, outdir: forRequire, format: "cjs", plugins: [excludeUnusedModules] });
   writeFileSync(join(forRequire, "package.json"), '{ "type": "commonjs" }\n');
 }

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { common, leftOut } from "./bundling.js";
+import { common, excludeUnusedModules } from "./bundling.js";
 
 const source = fileURLToPath(new URL("../src", import.meta.url));
 
@@ -41,7 +41,7 @@ export async function buildProgram(root) {
 const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
-    plugins: [inkApart, x509Apart, leftOut],
+    plugins: [inkApart, x509Apart, excludeUnusedModules],
     metafile: true,
   });
   finish(program);
@@ -58,7 +58,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     minifyWhitespace: true,
     // React's development build is slower and prints warnings into the screen.
     define: { "process.env.NODE_ENV": '"production"' },
-    plugins: [leftOut],
+    plugins: [excludeUnusedModules],
     metafile: true,
     banner: {
       js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',

@@ -30,7 +30,7 @@ import { checkArgument, checkOptions, checkText, oneOf } from "./validate.ts";
 
 export type PermissionType = keyof typeof permissionType;
 
-/** The keys from `key` to `rangeEnd`: `key` alone where that is encodeEmptyMessage, all that follow where it is a single zero byte. */
+/** The keys from `key` to `rangeEnd`: `key` alone where that is empty, all that follow where it is a single zero byte. */
 export interface GrantedPermission {
   readonly type: PermissionType;
   readonly key: Buffer;
