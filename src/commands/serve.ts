@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
 import { BaseCommand, stopRequested, tellSystemdReady } from "../cli/index.ts";
-import { leaveMarkingToHelpers, leaveMarkingToV8, limitHeapGrowth } from "../lib/gc-tuning.ts";
+import { disableMarkingTasks, limitHeapGrowth, restoreGcDefaults } from "../lib/gc-tuning.ts";
 import {
   ETCD_API_VERSION,
   loadConfig,
@@ -67,7 +67,7 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
       readFile: (path) => readFileSync(path, "utf8"),
       isTerminal: process.stderr.isTTY === true,
     });
-    leaveMarkingToHelpers(process.execArgv);
+    disableMarkingTasks(process.execArgv);
     // Log rotation must not end a member that has not opened its audit log yet.
     if (config.auditOutputs.length > 0) process.on("SIGHUP", () => {});
     const stopping = new AbortController();
@@ -95,7 +95,7 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
   }
 
   protected override async dispose(): Promise<void> {
-    leaveMarkingToV8(process.execArgv);
+    restoreGcDefaults(process.execArgv);
   }
 }
 

@@ -1,11 +1,16 @@
-/** A programmer error: the process must stop rather than act on a state that should be impossible. */
+/** Assertions for internal invariants. */
+
+/**
+ * A violated invariant, which indicates a bug. The process must stop instead of acting on an impossible
+ * state.
+ */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
 /**
- * Throws AssertionError when `condition` is false; never caught, it ends the process with exit code 70. A message that
- * has to be put together is given as a function, where it is on the way of every request.
+ * Throws an AssertionError if `condition` is false. The server never catches the error and exits with code
+ * 70. On hot paths, pass a message that needs formatting as a function, so that it is built only on failure.
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === "string" ? message : message());

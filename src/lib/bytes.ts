@@ -1,16 +1,16 @@
 /**
- * Byte strings: keys and values inside the server are JavaScript strings that hold one byte per character
- * (latin1). They compare in byte order with `<`, hash as Map keys, cost 16 bytes over their content, and copy
- * to and from buffers in one native call. The brand keeps them apart from ordinary text.
+ * Byte strings. Inside the server, keys and values are JavaScript strings with one byte per character
+ * (latin1). Such strings compare in byte order with `<`, work as Map keys, have 16 bytes of overhead, and are
+ * copied to and from buffers in one native call. A type brand distinguishes them from ordinary text.
  */
 declare const byteString: unique symbol;
 export type ByteString = string & { readonly [byteString]: true };
 
 export const EMPTY = "" as ByteString;
-/** The range end that means "every key from here on" (etcd RangeRequest.range_end = "\0"). */
+/** The range end that selects every key from the start key onwards (`range_end = "\0"` in etcd's API). */
 export const OPEN_END = "\0" as ByteString;
 
-/** The UTF-8 encoding of `text`. */
+/** Returns the UTF-8 encoding of `text`. */
 export function fromUtf8(text: string): ByteString {
   return Buffer.from(text, "utf8").toString("latin1") as ByteString;
 }
@@ -24,7 +24,10 @@ export function fromBytes(bytes: Uint8Array): ByteString {
   return asBuffer(bytes).toString("latin1") as ByteString;
 }
 
-/** The bytes from `start` to `end`. What Buffer.toString comes to in the end; Node's types leave it out. */
+/**
+ * Copies bytes [start, end) of a buffer. It calls the untyped method behind `Buffer.toString("latin1")`
+ * directly.
+ */
 export function sliceOf(buffer: Buffer, start: number, end: number): ByteString {
   return (buffer as Buffer & { latin1Slice(start: number, end: number): string }).latin1Slice(
     start,
@@ -32,7 +35,10 @@ export function sliceOf(buffer: Buffer, start: number, end: number): ByteString 
   ) as ByteString;
 }
 
-/** Writes `bytes` at `offset`, where there is room for them. What Buffer.write comes to in the end. */
+/**
+ * Writes `bytes` at `offset`; the buffer must be large enough. It calls the untyped method behind
+ * `Buffer.write` directly.
+ */
 export function writeInto(buffer: Buffer, bytes: ByteString, offset: number): void {
   (buffer as Buffer & { latin1Write(text: string, offset: number, length: number): number }).latin1Write(
     bytes,
@@ -45,24 +51,25 @@ export function toBytes(bytes: ByteString): Buffer {
   return Buffer.from(bytes, "latin1");
 }
 
-/** A Buffer over the same memory, without a copy. */
+/** Returns a Buffer that shares its memory with `bytes`. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** -1, 0 or 1 in byte order. */
+/** Compares two byte strings in byte order and returns -1, 0 or 1. */
 export function compare(left: ByteString, right: ByteString): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-/** The least key that comes after `key`. */
+/** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: ByteString): ByteString {
   return `${key}\0` as ByteString;
 }
 
 /**
- * The end of the range that holds every key starting with `prefix`: the last byte below 0xff incremented, what
- * follows dropped; OPEN_END when there is no such byte (etcd semantics, KV section 3.1).
+ * Returns the range end that selects every key starting with `prefix`, like etcd's
+ * `clientv3.GetPrefixRangeEnd`. The last byte below 0xff is incremented and later bytes are dropped. Returns
+ * OPEN_END if there is no such byte.
  */
 export function prefixEnd(prefix: ByteString): ByteString {
   for (let i = prefix.length - 1; i >= 0; i--) {
@@ -72,7 +79,10 @@ export function prefixEnd(prefix: ByteString): ByteString {
   return OPEN_END;
 }
 
-/** Whether `key` lies in the interval that (start, rangeEnd) names in etcd's notation. */
+/**
+ * Returns true if `key` is in the range [start, rangeEnd). As in etcd's API, an empty `rangeEnd` selects only
+ * `start`, and OPEN_END means no upper bound.
+ */
 export function inRange(key: ByteString, start: ByteString, rangeEnd: ByteString): boolean {
   if (rangeEnd === EMPTY) return key === start;
   if (key < start) return false;

@@ -1,7 +1,12 @@
+/**
+ * Suggests client URL flags for a new member. They appear in the `serve` commands that are printed after
+ * adding a member or restoring a backup.
+ */
+
 import { isIP } from "node:net";
 
-/** The part of a member that says where it is. */
-interface Place {
+/** The URLs of a member. */
+interface MemberUrls {
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
 }
@@ -10,16 +15,16 @@ const portMin = 2_379;
 const portStep = 10;
 
 /**
- * Where a member that is about to start can serve its clients: on the host where the other members find it, at a port that
- * none of `others` has there. On one computer a second member could not have the usual one.
+ * Returns a client URL for a new member. It uses the host of the member's first peer URL and a port that none
+ * of `others` uses on that host, because several members on one host cannot share the default port.
  */
-function freeClientUrl(peerUrls: readonly string[], others: readonly Place[]): URL {
+function freeClientUrl(peerUrls: readonly string[], others: readonly MemberUrls[]): URL {
   const { hostname } = new URL(peerUrls[0]!);
   const taken = new Set(
     [...peerUrls, ...others.flatMap((other) => [...other.peerUrls, ...other.clientUrls])]
       .filter((text) => URL.canParse(text))
       .map((text) => new URL(text))
-      .filter((url) => computerOf(url) === computerOf({ hostname }))
+      .filter((url) => canonicalHost(url) === canonicalHost({ hostname }))
       .map(({ port }) => Number(port)),
   );
   let port = portMin;
@@ -28,26 +33,29 @@ function freeClientUrl(peerUrls: readonly string[], others: readonly Place[]): U
   return new URL(`${isSecure ? "https" : "http"}://${hostname}:${port}`);
 }
 
-function computerOf({ hostname }: Pick<URL, "hostname">): string {
+function canonicalHost({ hostname }: Pick<URL, "hostname">): string {
   return ["localhost", "[::1]"].includes(hostname) ? "127.0.0.1" : hostname;
 }
 
-/** The flags of `serve` that say so, for a member that joins `others`. */
-export function clientFlags(peerUrls: readonly string[], others: readonly Place[]): string[] {
+/** Returns the client URL flags of `serve` for a member that joins `others`. */
+export function clientFlags(peerUrls: readonly string[], others: readonly MemberUrls[]): string[] {
   const { origin, protocol, hostname, port } = freeClientUrl(peerUrls, others);
   const isAddress = hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) !== 0;
-  // A server listens on addresses; a name is for those who look for it.
+  // A server can listen only on an address, so a host name is used only in the advertised URL.
   return isAddress
     ? [`--listen-client-urls ${origin}`]
     : [`--listen-client-urls ${protocol}//0.0.0.0:${port}`, `--advertise-client-urls ${origin}`];
 }
 
-/** The same for the member at `index` of several that begin together, each of which is to have a port of its own. */
-export function clientFlagsAmong(members: readonly Pick<Place, "peerUrls">[], index: number): string[] {
-  const places: Place[] = members.map(({ peerUrls }) => ({ peerUrls, clientUrls: [] }));
-  for (const [at, place] of places.entries()) {
+/**
+ * Returns the client URL flags for the member at `index` of several that start together. Members on the same
+ * host get different ports.
+ */
+export function clientFlagsAmong(members: readonly Pick<MemberUrls, "peerUrls">[], index: number): string[] {
+  const urls: MemberUrls[] = members.map(({ peerUrls }) => ({ peerUrls, clientUrls: [] }));
+  for (const [at, member] of urls.entries()) {
     if (at === index) break;
-    places[at] = { ...place, clientUrls: [freeClientUrl(place.peerUrls, places).origin] };
+    urls[at] = { ...member, clientUrls: [freeClientUrl(member.peerUrls, urls).origin] };
   }
-  return clientFlags(places[index]!.peerUrls, places);
+  return clientFlags(urls[index]!.peerUrls, urls);
 }

@@ -1,31 +1,45 @@
+/**
+ * The server's only source of time and timers. The simulator substitutes a virtual clock, so other server
+ * code must not read the system clock or set timers directly.
+ */
+
 import { performance } from "node:perf_hooks";
 
-/** Time as the server sees it. The simulator brings its own; nothing else reads clocks or sets timers. */
+/** A scheduled callback that can be cancelled. */
 export interface Timer {
   cancel(): void;
 }
 
 export interface Clock {
-  /** Monotonic milliseconds with a fraction; the zero point is arbitrary. */
+  /** Returns monotonic time in fractional milliseconds since an arbitrary origin. */
   nowMs(): number;
-  /** Wall-clock milliseconds since the Unix epoch: for people, never for decisions. */
+  /**
+   * Returns wall-clock time in milliseconds since the Unix epoch. It can jump, so use `nowMs()` to measure
+   * durations.
+   */
   wallMs(): number;
   /** Runs `fn` once, never before `delayMs` has passed by nowMs(). A pending timer does not keep the process alive. */
   after(delayMs: number, fn: () => void): Timer;
   /** Runs `fn` every `periodMs`, the first time after one period. */
   every(periodMs: number, fn: () => void): Timer;
-  /** Runs `fn` after the I/O events that are already waiting: the end of this turn of the loop. */
+  /**
+   * Runs `fn` at the end of the current event-loop iteration, after pending I/O events (like `setImmediate`).
+   */
   defer(fn: () => void): void;
 }
 
-/** Resolves when the I/O events that are already waiting have been served: work that takes long lets others in. */
+/**
+ * Resolves after pending I/O events have been handled. Long-running work awaits this so that it does not
+ * block requests.
+ */
 export function yieldToEventLoop(clock: Pick<Clock, "defer">): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));
 }
 
 /**
- * Runs `fn` after `delayMs` in which a peer should have said something, unless it is cancelled: what has come by then is read
- * first. A process that was held up for longer would take for silent whoever has answered meanwhile.
+ * Runs `fn` after `delayMs` unless it is cancelled, but handles pending I/O first. Use it for timeouts on
+ * input: if this process was paused for longer than the delay, a response that arrived in the meantime still
+ * cancels the timer.
  */
 export function afterIdleTimeout(
   clock: Pick<Clock, "after" | "defer">,
@@ -47,7 +61,9 @@ export function afterIdleTimeout(
 }
 
 const HOLD_PERIOD_MS = 1_000_000;
-/** Node runs a timer of more after a millisecond: some 25 days. */
+/**
+ * Longest delay that Node's timers support, in milliseconds (about 25 days). A longer timer fires after 1 ms.
+ */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 function startTimeout(fn: () => void, delayMs: number): NodeJS.Timeout {
@@ -79,13 +95,13 @@ export class SystemClock implements Clock {
   }
 
   every(periodMs: number, fn: () => void): Timer {
-    if (periodMs > TIMER_MS_MAX) return this.#seldom(periodMs, fn);
+    if (periodMs > TIMER_MS_MAX) return this.#everyLongPeriod(periodMs, fn);
     const handle = setInterval(fn, periodMs);
     handle.unref();
     return { cancel: () => clearInterval(handle) };
   }
 
-  #seldom(periodMs: number, fn: () => void): Timer {
+  #everyLongPeriod(periodMs: number, fn: () => void): Timer {
     let timer: Timer;
     const wait = (): void => {
       timer = this.after(periodMs, () => {
@@ -102,8 +118,8 @@ export class SystemClock implements Clock {
   }
 
   /**
-   * Keeps the process alive until it is cancelled. The timers above do not: a server that waits for one of them and
-   * for nothing else, while it starts, would end without a word.
+   * Keeps the process alive until the returned timer is cancelled. The clock's other timers do not, so a
+   * starting server that waits only for one of them would exit silently.
    */
   holdProcess(): Timer {
     const handle = setInterval(() => {}, HOLD_PERIOD_MS);

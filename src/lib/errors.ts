@@ -1,3 +1,5 @@
+/** The error classes that all modules share, and the table of errors that the server returns to clients. */
+
 /** gRPC status codes (grpc.io, "Status codes and their use in gRPC"). */
 export const grpcCode = {
   ok: 0,
@@ -21,18 +23,22 @@ export const grpcCode = {
 export type GrpcCode = (typeof grpcCode)[keyof typeof grpcCode];
 
 /**
- * A trailer of MetaStore's own, `not-applied` beside an error whose code leaves a doubt: the request has changed nothing. etcd
- * answers RESOURCE_EXHAUSTED and DATA_LOSS also to writes that it has applied.
+ * A MetaStore-specific gRPC trailer. The value `not-applied` states that the failed request changed nothing,
+ * for errors whose status code leaves that open. etcd returns RESOURCE_EXHAUSTED and DATA_LOSS even for
+ * writes that it has applied.
  */
 export const outcomeTrailer = { name: "metastore-outcome", notApplied: "not-applied" } as const;
 
-/** "PermissionDenied", as Go's gRPC writes it. */
+/** Returns the name of a status code as gRPC for Go prints it, such as "PermissionDenied". */
 export function codeNameOf(code: GrpcCode): string {
   const [name = ""] = Object.entries(grpcCode).find(([, each]) => each === code) ?? [];
   return name === "ok" ? "OK" : `${name.charAt(0).toUpperCase()}${name.slice(1)}`;
 }
 
-/** "request": the same answer on every member. "unavailable": this member cannot answer now. */
+/**
+ * The class of an error. A "request" error is the same on every member; "unavailable" means that this member
+ * cannot serve the request at the moment.
+ */
 export type ErrorKind = "request" | "unavailable";
 
 interface ErrorRow {
@@ -50,8 +56,8 @@ function unavailable(grpc: GrpcCode, text: string): ErrorRow {
 }
 
 /**
- * Every error a client can see, with etcd's code and exact text: etcd's clients tell errors apart by the text
- * (etcd rpctypes; errors.md section 1).
+ * Every error that the server returns to clients, with etcd's status code and exact text. etcd's clients
+ * identify errors by their text (see etcd's api/v3rpc/rpctypes/error.go).
  */
 export const errorTable = {
   emptyKey: request(grpcCode.invalidArgument, "etcdserver: key is not provided"),
@@ -59,7 +65,7 @@ export const errorTable = {
   valueProvided: request(grpcCode.invalidArgument, "etcdserver: value is provided"),
   leaseProvided: request(grpcCode.invalidArgument, "etcdserver: lease is provided"),
   tooManyOps: request(grpcCode.invalidArgument, "etcdserver: too many operations in txn request"),
-  // No error of etcd's, whose transactions have no such bound.
+  // Specific to MetaStore: etcd does not limit the number of keys that a transaction visits.
   txnKeysTooMany: request(
     grpcCode.invalidArgument,
     "etcdserver: txn request looks at too many keys, ask for smaller ranges",
@@ -78,7 +84,7 @@ export const errorTable = {
   memberExists: request(grpcCode.failedPrecondition, "etcdserver: member ID already exist"),
   peerUrlExists: request(grpcCode.failedPrecondition, "etcdserver: Peer URLs already exists"),
   memberUrlsInvalid: request(grpcCode.invalidArgument, "etcdserver: given member URLs are invalid"),
-  // These two are not etcd's, which takes any number and any alarm.
+  // The next two errors are specific to MetaStore: etcd accepts any number of URLs and any alarm type.
   memberUrlsTooMany: request(
     grpcCode.invalidArgument,
     "etcdserver: given member URLs are too many or too long",
@@ -90,18 +96,21 @@ export const errorTable = {
     "etcdserver: can only promote a learner member which is in sync with leader",
   ),
   learnerTooMany: request(grpcCode.failedPrecondition, "etcdserver: too many learner members in cluster"),
-  // The code is Unknown on the wire, as for tooManyRequests.
+  // etcd sends this error with the status code Unknown, like tooManyRequests.
   memberNotEnoughStarted: request(
     grpcCode.unknown,
     "etcdserver: re-configuration failed due to not enough started members",
   ),
   requestTooLarge: request(grpcCode.invalidArgument, "etcdserver: request is too large"),
-  /** Not etcd's, which would take the memory it needs, or end. */
+  /** Specific to MetaStore: etcd allocates whatever the response needs, or runs out of memory. */
   answerTooLarge: request(
     grpcCode.resourceExhausted,
     "etcdserver: the answer would be too large: ask for fewer keys at a time (limit), or without their values",
   ),
-  /** Only who waits for the answer gets it; the state is the same on every member. */
+  /**
+   * Specific to MetaStore. Only the waiting client sees this error; the transaction has the same effect on
+   * every member.
+   */
   answerLost: request(
     grpcCode.resourceExhausted,
     "etcdserver: the transaction was applied, but its answer is too large: read again, fewer keys at a time",
@@ -138,12 +147,12 @@ export const errorTable = {
   authTokenInvalid: request(grpcCode.unauthenticated, "etcdserver: invalid auth token"),
   authManagementInvalid: request(grpcCode.invalidArgument, "etcdserver: invalid auth management"),
   authRevisionOld: request(grpcCode.invalidArgument, "etcdserver: revision of auth store is old"),
-  // No error of etcd's, which takes any number.
+  // Specific to MetaStore: etcd does not limit the number of users, roles and permissions.
   authRecordsTooMany: request(
     grpcCode.resourceExhausted,
     "etcdserver: too many users, roles and permissions",
   ),
-  // The code is Unknown on the wire, by a quirk of etcd's server that its clients know (errors.md section 1).
+  // etcd's server sends this error with the status code Unknown, and its clients expect that.
   tooManyRequests: unavailable(grpcCode.unknown, "etcdserver: too many requests"),
   noLeader: unavailable(grpcCode.unavailable, "etcdserver: no leader"),
   leaderChanged: unavailable(grpcCode.unavailable, "etcdserver: leader changed"),
@@ -168,7 +177,7 @@ export const errorTable = {
     grpcCode.unavailable,
     "etcdserver: request timed out, waiting for the applied index took too long",
   ),
-  // Of ours: etcd lets the second change wait until it times out.
+  // Specific to MetaStore: etcd lets a second membership change wait until it times out.
   memberChangeUnderWay: unavailable(
     grpcCode.unavailable,
     "etcdserver: another membership change is under way, try again",
@@ -176,9 +185,10 @@ export const errorTable = {
   notPrimaryLessor: unavailable(grpcCode.unknown, "not a primary lessor"),
 } as const satisfies Record<string, ErrorRow>;
 
+/** The name of an error that the server can return, such as `"leaseNotFound"` or `"compacted"`. */
 export type ErrorName = keyof typeof errorTable;
 
-/** An error with a row in errorTable; `message` is the row's text. */
+/** An error from `errorTable`. Its message is the text in the table. */
 export class RequestError extends Error {
   override readonly name = "RequestError";
   readonly code: ErrorName;
@@ -197,7 +207,9 @@ export class RequestError extends Error {
   }
 }
 
-/** A gRPC status with a text of its own: unimplemented methods, transport limits. */
+/**
+ * A gRPC error whose text is not in `errorTable`, such as for an unimplemented method or a transport limit.
+ */
 export class StatusError extends Error {
   override readonly name = "StatusError";
   readonly grpc: GrpcCode;
@@ -208,18 +220,18 @@ export class StatusError extends Error {
   }
 }
 
-/** Bytes from outside that do not decode; the call or record they came in is refused. */
+/** Thrown if external input cannot be decoded. The request or record that contained it is rejected. */
 export class DecodeError extends Error {
   override readonly name = "DecodeError";
 }
 
 /**
- * The disk is wrong: a failed sync, a bad checksum, no space for the log. Fatal to the member: nothing is
- * acknowledged after it and the process ends with exit code 74.
+ * A storage error such as a failed sync, a bad checksum or a full disk under the WAL. It is fatal: the member
+ * acknowledges nothing more and exits with code 74.
  */
 export class StorageFailure extends Error {
   override readonly name = "StorageFailure";
-  /** What to do next, for the operator. */
+  /** What the operator should do next. */
   readonly hint: string;
 
   constructor(message: string, hint: string, options?: ErrorOptions) {
@@ -228,9 +240,14 @@ export class StorageFailure extends Error {
   }
 }
 
-/** The operator is wrong: flags, configuration, arguments. Exit code 2. */
+/**
+ * Thrown if a flag, setting or argument has an invalid value. The client library throws it for a malformed
+ * endpoint. The command-line tool reports it with exit code 2.
+ */
 export class UsageError extends Error {
+  /** Always `"UsageError"`. */
   override readonly name = "UsageError";
+  /** A suggestion for correcting the value. */
   readonly hint: string;
 
   constructor(message: string, hint: string) {
@@ -239,18 +256,20 @@ export class UsageError extends Error {
   }
 }
 
-/** The system's name of the error (ENOENT, EIO, ...), or undefined for other errors. */
+/** Returns the `code` of a system error (ENOENT, EIO, ...), or undefined for other errors. */
 export function errorCode(error: unknown): string | undefined {
   if (!(error instanceof Error) || !("code" in error)) return undefined;
   return typeof error.code === "string" ? error.code : undefined;
 }
 
-/** Whether the system refused for want of what others may give back: space on the disk, a quota, file descriptors. */
-export function isShortage(error: unknown): boolean {
+/**
+ * Returns true if the error is a lack of disk space, disk quota or file descriptors, which may be temporary.
+ */
+export function isResourceShortage(error: unknown): boolean {
   return isDiskFull(error) || ["EMFILE", "ENFILE"].includes(systemCode(error));
 }
 
-/** Whether the disk, or this user's part of it, has no room. */
+/** Returns true if the disk is full or the user's disk quota is exhausted. */
 export function isDiskFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(systemCode(error));
 }

@@ -1,44 +1,50 @@
+/** Tunes V8's garbage collector for a server process. Flags given on Node's command line take precedence. */
+
 import { setFlagsFromString } from "node:v8";
 
 const GROWTH_FLAG = "--heap-growing-percent";
 const TASK_FLAG = "--incremental-marking-task";
 
 /**
- * By how much the heap of a server may grow, in percent of what was alive when V8 marked it last, before V8 marks it
- * again. V8's own measure goes above 200: a member with 190 MB alive took 800.
+ * Maximum growth of the heap between two full garbage collections, as a percentage of the live size after the
+ * previous one. V8's default can exceed 200 %: a member with 190 MB of live data used 800 MB.
  */
 export const heapGrowthPercentMax = 50;
 
 /**
- * Leaves it to V8's helpers to mark the heap of this process: the tasks that V8 would add to the event loop do the same
- * work, on the thread that answers. `execArgv` (process.execArgv) may say otherwise: `node --incremental-marking-task ...`.
+ * Leaves garbage collection marking to V8's background threads. By default V8 also schedules marking tasks on
+ * the event loop, where they delay requests. Does nothing if `execArgv` (`process.execArgv`) sets
+ * --incremental-marking-task.
  */
-export function leaveMarkingToHelpers(execArgv: readonly string[]): void {
+export function disableMarkingTasks(execArgv: readonly string[]): void {
   if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(TASK_FLAG.replace("--", "--no-"));
 }
 
 /**
- * Holds the heap of this process to heapGrowthPercentMax, for the price of marking it more often. For a process that is
- * a server and nothing else: not for one that has a server within. `execArgv` (process.execArgv) may say otherwise:
- * `node --heap-growing-percent=200 ...`, or 0 for V8's own measure.
+ * Limits heap growth to `heapGrowthPercentMax`, at the cost of more frequent collections. Call this only in a
+ * dedicated server process, not in one that embeds a server. Does nothing if `execArgv` (`process.execArgv`)
+ * sets --heap-growing-percent, for which 0 selects V8's default.
  */
 export function limitHeapGrowth(execArgv: readonly string[]): void {
   if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=${heapGrowthPercentMax}`);
 }
 
 /**
- * Takes both back, for the end of a process: V8 keeps with the code that it has compiled which flags were set, and uses it again
- * only where they are the same (bin/code-cache.js).
+ * Restores V8's defaults for both flags before the process exits. V8 records its flags in the code cache, and
+ * reuses the cache only if they match (bin/code-cache.js).
  */
-export function leaveMarkingToV8(execArgv: readonly string[]): void {
+export function restoreGcDefaults(execArgv: readonly string[]): void {
   if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(TASK_FLAG);
   if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=0`);
 }
 
-/** V8 takes underscores for dashes, and `no` for `no-`. */
+/**
+ * Returns true if `execArgv` sets or negates `flag`. V8 accepts underscores for dashes, and the prefix `no`
+ * for `no-`.
+ */
 function isGiven(flag: string, execArgv: readonly string[]): boolean {
-  return execArgv.some((word) => {
-    const [name] = word.replaceAll("_", "-").split("=");
+  return execArgv.some((argument) => {
+    const [name] = argument.replaceAll("_", "-").split("=");
     return name === flag || name?.replace(/^--no-?/, "--") === flag;
   });
 }

@@ -1,7 +1,15 @@
-/** Printable ASCII without the percent sign; spaces at the ends of a header field do not survive the way. */
+/** Encodes the `grpc-message` trailer, which carries the text of a gRPC error. */
+
+/**
+ * Matches text that needs no encoding: printable ASCII without "%", and without leading or trailing spaces,
+ * which a header value would lose.
+ */
 const plain = /^(?! )[\x20-\x24\x26-\x7e]*(?<! )$/;
 
-/** gRPC over HTTP/2, "Status-Message": bytes of UTF-8 outside of printable ASCII, and the percent sign itself; spaces too. */
+/**
+ * Percent-encodes a status message as specified in "gRPC over HTTP2" (Status-Message). If any byte needs
+ * encoding, spaces are encoded too.
+ */
 export function percentEncoded(text: string): string {
   if (plain.test(text)) return text;
   let encoded = "";

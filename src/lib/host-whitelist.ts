@@ -15,10 +15,7 @@ export function validateHostHeader(
   const host = hostName(header ?? "");
   if (isAddressAllowed && (host === "" || isIP(host) !== 0)) return undefined;
   if (allowedHosts.some((allowed) => allowed === "*" || allowed.toLowerCase() === host)) return undefined;
-  return (
-    `the host ${JSON.stringify(host)} is not in --host-whitelist; requests for unlisted hosts are refused because of DNS ` +
-    `rebinding (CVE-2018-5702). If this member is known by that name, start it with --host-whitelist=${host || "NAME"}`
-  );
+  return `host ${JSON.stringify(host)} is not in --host-whitelist; requests for unlisted hosts are rejected to prevent DNS rebinding (CVE-2018-5702). If this member is known by that name, start it with --host-whitelist=${host || "NAME"}`;
 }
 
 /** Returns the host of a Host header in lower case, without the port, the brackets of IPv6 or a trailing dot. */

@@ -1,80 +1,115 @@
+/**
+ * Every limit that a client or an operator can reach, with its default and unit. If a comment names a flag,
+ * the flag overrides the value.
+ */
+
 import { assert } from "./assert.ts";
 
-/** The limits that users can meet: name, default and unit in one place. Flags change those marked "flag". */
+/** The default value of each limit. */
 export const limits = {
-  /** Largest encoded command (flag --max-request-bytes). */
+  /** Maximum size of an encoded command, in bytes (--max-request-bytes). */
   requestSizeBytesMax: 1_572_864,
-  /** The least that --max-request-bytes may be. */
+  /** Smallest allowed value of --max-request-bytes. */
   requestSizeBytesMin: 1_024,
-  /** What gRPC accepts beyond requestSizeBytesMax, so that the clearer error above it is the one seen. */
+  /**
+   * Bytes that the gRPC layer accepts above requestSizeBytesMax, so that a slightly oversized request gets
+   * etcd's clearer "request is too large" error.
+   */
   grpcOverheadBytes: 524_288,
-  /** Operations per list of a transaction (flag --max-txn-ops). */
+  /** Maximum number of comparisons in a transaction, and of operations in each branch (--max-txn-ops). */
   txnOpsMax: 128,
   /**
-   * Operations of a transaction and all that are nested in it, whatever etcd's rule leaves each of them; more where txnOpsMax is set
-   * higher. Each takes some 10 microseconds on every member.
+   * Maximum total number of operations in a transaction and its nested transactions, in addition to etcd's
+   * per-level rule. If txnOpsMax is set higher, that value applies. Each operation takes about 10
+   * microseconds on every member.
    */
   txnOpsNestedMax: 16_384,
-  /** Keys and values that one delete gives back (prev_kv), in bytes; and watchers of one revision: they get no more of them. */
+  /**
+   * Maximum size of the previous key-value pairs (prev_kv) in one delete response, or in the watch events of
+   * one revision, in bytes.
+   */
   previousBytesMax: 33_554_432,
-  /** Levels of nested transactions: all that txnOpsMax allows, 128 with an operation each and an empty one within. etcd has no such limit. */
+  /**
+   * Maximum nesting depth of a transaction. It is the most that txnOpsMax allows: 128 levels with one
+   * operation each, and an empty innermost level. etcd has no such limit.
+   */
   txnDepthMax: 129,
   /**
-   * Keys that one transaction may look at, those of its compares, ranges, counts and deletes together, nested ones and both
-   * branches included: some tens of milliseconds of work, on every member.
+   * Maximum number of keys that one transaction may visit in its comparisons, ranges, counts and deletes,
+   * including both branches and nested transactions. This many keys take tens of milliseconds on every
+   * member.
    */
   txnKeysMax: 1_000_000,
   /** Maximum number of client connections of one gRPC proxy. The limit is lower if the process has too few file descriptors. */
   proxyConnectionsMax: 16_384,
-  /** Peer URLs of one member, and characters of one of them. */
+  /** Maximum number of peer URLs of one member, and maximum length of each URL. */
   peerUrlsMax: 32,
   peerUrlCharactersMax: 512,
-  /** Longest lease, in seconds. */
+  /** Maximum TTL of a lease, in seconds. */
   leaseTtlSecondsMax: 9_000_000_000,
   /**
-   * What a lease has left at least, in seconds, after a restart or a change of leader (its TTL, where that is less): so long
-   * may clients take to come back.
+   * Minimum remaining time of a lease after a restart or a leader change, in seconds, which gives clients
+   * time to reconnect. A lease with a shorter TTL gets its TTL.
    */
-  leaseLeftSecondsMin: 5,
-  /** Leases that one command fixes or floats; fewer where that command would exceed --max-request-bytes. */
+  leaseRemainingSecondsMin: 5,
+  /**
+   * Maximum number of leases that one command makes fixed or floating. Fewer are included if the command
+   * would exceed --max-request-bytes.
+   */
   leasesPerCommandMax: 5_000,
-  /** Leases revoked in one scan of the expiry heap. */
+  /** Maximum number of leases revoked in one scan of the expiry heap. */
   leaseRevokesPerScanMax: 500,
-  /** Users, roles, the roles of users and the permissions of roles, together: each change of them looks at many. */
+  /**
+   * Maximum total number of users, roles, role grants and permissions. Each change to them visits many of
+   * these records.
+   */
   authRecordsMax: 100_000,
   /** Maximum number of cached tokens, and of cached password comparisons. Any other is checked again. */
-  tokensKnownMax: 100_000,
+  tokensCachedMax: 100_000,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
   /** Maximum size of the audit lines that wait for an output that accepts no data, in bytes. Further lines are dropped. */
   auditBufferBytesMax: 4_194_304,
-  /** Default storage quota, if it fits in memory (flag --quota-backend-bytes). */
+  /** Default storage quota in bytes, used if it fits in memory (--quota-backend-bytes). */
   quotaBytes: 2_147_483_648,
-  /** What an engine on disk keeps in memory by default, and at least (flag --storage-cache-bytes). */
+  /** Default and minimum cache size of the disk engine, in bytes (--storage-cache-bytes). */
   storageCacheBytes: 268_435_456,
   storageCacheBytesMin: 8_388_608,
-  /** A snapshot ends where less than this would be free on its disk: the log needs it. Two segments. */
+  /**
+   * Free disk space that a snapshot must leave for the WAL, in bytes (two segments). A snapshot that would
+   * leave less is aborted.
+   */
   snapshotSpareBytes: 33_554_432,
-  /** Committed entries waiting to be applied before proposals are refused. */
+  /** Maximum number of committed entries that are not applied yet. Further proposals are rejected. */
   applyLagEntriesMax: 5_000,
-  /** Proposals waiting for their answer before more are refused. */
+  /** Maximum number of proposals that are waiting for their result. Further proposals are rejected. */
   proposalsInFlightMax: 50_000,
-  /** Bytes of proposals not yet applied before more are refused. */
+  /**
+   * Maximum total size of the proposals that are not applied yet, in bytes. Further proposals are rejected.
+   */
   proposalBytesInFlightMax: 268_435_456,
   /**
-   * Commands that are applied already, in bytes: so much of them the log keeps in memory for members that are a little behind,
-   * and with so much behind the last snapshot the next is due, however few entries that is.
+   * Maximum size of the applied entries that stay in memory for followers that lag slightly, in bytes. A
+   * snapshot is also due once the log has grown by this much since the last snapshot, regardless of the
+   * number of entries.
    */
   appliedLogBytesMax: 134_217_728,
-  /** Watch responses queued to one stream before its watchers fall back to reading history. */
+  /**
+   * Maximum number of responses queued on one watch stream. Beyond it, the stream's watchers fall back to
+   * reading history.
+   */
   watchQueueResponsesMax: 128,
-  /** Bytes queued to one watch stream before the same happens. */
+  /**
+   * Maximum size of the responses queued on one watch stream, in bytes. Beyond it, the stream's watchers fall
+   * back to reading history.
+   */
   watchQueueBytesMax: 8_388_608,
-  /** Distinct revisions in one catch-up response of a watcher. */
+  /** Maximum number of distinct revisions in one response to a watcher that is catching up. */
   watchBatchRevisionsMax: 1_000,
   /**
-   * Events of one revision for one watcher, in bytes as they are in memory: about half a million deletions of short keys. They
-   * make one response; a watcher that would need a larger one is cancelled, and told so.
+   * Maximum in-memory size of the events of one revision for one watcher, in bytes (about half a million
+   * deletions of short keys). These events must fit in one response, so a watcher that exceeds the limit is
+   * cancelled with a reason.
    */
   watchRevisionBytesMax: 134_217_728,
   /**
@@ -82,130 +117,201 @@ export const limits = {
    * memory (server/api/stream-limit.ts).
    */
   streamsMin: 4_096,
-  /** Watchers on one stream. */
+  /** Maximum number of watchers on one stream. */
   watchersPerStreamMax: 100_000,
-  /** One message of a backup on its way to a client (Maintenance.Snapshot), as in etcd. */
+  /** Size of each message of a backup stream (Maintenance.Snapshot), in bytes. It is the same as etcd's. */
   backupMessageBytes: 32_768,
-  /** Backups that one member streams at a time. */
+  /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
   /**
-   * A backup keeps compaction from freeing anything while the state is read. After waiting so long for its client, in
-   * milliseconds, the rest is written to a file first, if so much, and room for a snapshot, stays free on the disk.
+   * Maximum total time that a backup waits for a slow client before the remainder is spilled to a file, in
+   * milliseconds. While a backup reads the state, compaction cannot free anything.
    */
   backupHoldMsMax: 1_000,
-  backupFreeBytesMin: 268_435_456,
-  /** A client that takes nothing of its backup for this long loses it, in milliseconds. */
+  /** Free disk space that must remain after a backup is spilled to a file, in addition to the space for a snapshot, in bytes. */ backupFreeBytesMin: 268_435_456,
+  /** A backup is aborted if its client reads nothing for this long, in milliseconds. */
   backupStallMsMax: 60_000,
-  /** Highest revision that a restore may begin with: as many are left above it. */
+  /**
+   * Highest revision that a restored cluster may start at (2^52). It leaves as many safe integers for later
+   * revisions.
+   */
   restoredRevisionMax: 4_503_599_627_370_496,
-  /** Metadata (headers) of one gRPC or HTTP request. */
+  /** Maximum size of the headers (metadata) of one gRPC or HTTP request, in bytes. */
   headerBytesMax: 65_536,
   /**
-   * File descriptors that clients' connections leave to the log, snapshots, the engine and other members; of a process that
-   * may have fewer than twice as many, half.
+   * Number of file descriptors that client connections must leave for the WAL, snapshots, the engine and
+   * peers. If the process may open fewer than twice this number, half of its limit is reserved.
    */
   descriptorsReserved: 1_024,
   /** Maximum number of connections to the metrics URLs, counted apart from clients. At the limit, a new connection replaces the oldest. */
   metricsConnectionsMax: 256,
-  /** How long a new connection may take to show which protocol it speaks, TLS handshake included, each. */
+  /**
+   * Time limit for the TLS handshake of a new connection, and again for detecting its protocol, in
+   * milliseconds.
+   */
   protocolSniffMsMax: 10_000,
-  /** A connection waits so long for a member that starts. Its client has given up by then; a write in it must not be done hours later. */
+  /**
+   * Maximum time that a connection waits for a member to finish starting, in milliseconds. The client has
+   * given up by then, and a write that it sent must not be applied hours later.
+   */
   startWaitMsMax: 10_000,
-  /** An HTTP/2 connection from which nothing was read for this long must answer a ping. */
-  connectionSilenceMsMax: 60_000,
-  /** One HTTP/2 connection keeps a turn of the event loop so long, in milliseconds, before the others are served. */
-  http2TurnMsMax: 0.25,
-  /** The same for all that send more than a few frames at a time, together. */
-  http2TurnsMsMax: 4,
-  /** Requests of one HTTP/2 connection that are not gRPC, at a time. */
+  /**
+   * Maximum interval between liveness checks of HTTP/2 connections, in milliseconds. The checks ping idle
+   * connections and close stalled ones.
+   */
+  livenessCheckIntervalMsMax: 60_000,
+  /**
+   * Maximum time that one HTTP/2 connection may use in one event-loop iteration before other connections are
+   * served, in milliseconds.
+   */
+  http2TimeSliceMsMax: 0.25,
+  /**
+   * Maximum total time per event-loop iteration for all HTTP/2 connections that send more than a few frames
+   * at a time, in milliseconds.
+   */
+  http2TimeSliceTotalMsMax: 4,
+  /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
   http2PlainRequestsMax: 100,
   /**
-   * The end of an answer that is not gRPC's waits so long for that of its request, in milliseconds: up to there a request
-   * may turn out malformed, which is told by a reset. A client that waits for the answer before it goes on gets it then.
+   * Maximum time that the end of a non-gRPC response is held back until the request has ended, in
+   * milliseconds. Until its end, a request can still prove malformed, which is reported by resetting the
+   * stream. The limit unblocks a client that waits for the response before it finishes the request.
    */
-  http2AnswerHeldMsMax: 250,
-  /** DATA frames with less than 64 bytes each, one after the other, of gRPC messages that go on: sound clients send one where a window ends. */
-  http2CrumbsMax: 8_192,
-  /** Answers to control frames that an HTTP/2 peer does not read, in bytes, before nothing more is read of it. */
+  http2ResponseHoldMsMax: 250,
+  /**
+   * Maximum number of consecutive DATA frames below 64 bytes within unfinished gRPC messages. A well-behaved
+   * client sends such a frame only at the end of a flow-control window.
+   */
+  http2TinyFramesMax: 8_192,
+  /**
+   * Maximum size of the replies to control frames that an HTTP/2 client has not read, in bytes. Beyond it,
+   * the server stops reading from the connection.
+   */
   http2ControlBytesMax: 4_194_304,
-  /** Answers of one HTTP/2 connection that wait for their peer, in bytes, before its further calls wait too. */
+  /**
+   * Maximum size of the unsent responses on one HTTP/2 connection, in bytes. Beyond it, further calls on the
+   * connection wait.
+   */
   http2QueuedBytesMax: 67_108_864,
-  /** Bytes of one HTTP/2 connection kept for messages that have not arrived whole. */
-  http2KeptBytesMax: 67_108_864,
-  /** The same for all connections together, in bytes. Whoever has most of it loses it first. */
+  /** Maximum size of the partially received messages on one HTTP/2 connection, in bytes. */
+  http2PartialMessageBytesMax: 67_108_864,
+  /**
+   * Maximum size of the partially received messages on all connections, in bytes. Beyond it, the largest
+   * consumer is dropped first.
+   */
   unfinishedRequestBytesMax: 134_217_728,
-  /** What compressed requests may take when they are opened, for all connections together, in bytes: more of them wait. */
-  openedRequestBytesMax: 33_554_432,
   /**
-   * What reads bring into memory from disk before it is known how large their answers are, for all clients together, in bytes,
-   * those of one key and those of lists each: more of them wait.
+   * Maximum memory for decompressed requests on all connections, in bytes. Further compressed requests wait.
    */
-  loadedAnswerBytesMax: 134_217_728,
+  decompressedRequestBytesMax: 33_554_432,
   /**
-   * Answers that no client has read yet, of all connections together, in bytes. Large ones wait beyond it, and whoever takes
-   * nothing of what waits for him loses his connection, the one with most first; so does who takes little, when others have
-   * waited for long.
+   * Maximum memory that reads may load from disk before the sizes of their responses are known, in bytes.
+   * Further reads wait. Single-key reads and range reads each have a budget of this size, shared by all
+   * clients.
    */
-  unreadAnswerBytesMax: 134_217_728,
-  /** An HTTP/2 peer that takes nothing of what waits for it for this long loses its connection, in milliseconds. */
+  loadedResponseBytesMax: 134_217_728,
+  /**
+   * Maximum size of the responses that clients have not read yet, on all connections, in bytes. Beyond it,
+   * large responses wait and the connections of clients that read nothing are closed, largest backlog first.
+   * Clients that read slowly are disconnected too once others have waited for a long time.
+   */
+  unreadResponseBytesMax: 134_217_728,
+  /**
+   * An HTTP/2 connection is closed if it has unsent data and the client reads nothing for this long, in
+   * milliseconds.
+   */
   http2StallMsMax: 300_000,
-  /** Writes that are on their way to the log when the grace of a stop is over still have so long, in milliseconds. */
+  /**
+   * Extra time after the shutdown grace period for writes that are already being appended to the log, in
+   * milliseconds.
+   */
   stopWritesMsMax: 3_000,
   /**
-   * Answers that are whole when the grace of a stop is over still have so long to reach their clients, in milliseconds: they
-   * may tell of writes that were applied.
+   * Extra time after the shutdown grace period for complete responses to reach their clients, in
+   * milliseconds. These responses may acknowledge writes that were applied.
    */
-  stopAnswersMsMax: 5_000,
-  /** Keep-alive requests of one stream that wait for their answer before more are read. */
+  stopResponsesMsMax: 5_000,
+  /**
+   * Maximum number of pending keep-alive requests on one stream. Beyond it, the server stops reading from the
+   * stream.
+   */
   keepAlivesInFlightPerStreamMax: 1_000,
-  /** Unanswered keep-alive requests of all streams together. Above this, each stream reads one request at a time. */
+  /**
+   * Maximum number of pending keep-alive requests on all streams. Beyond it, each stream reads one request at
+   * a time.
+   */
   keepAlivesInFlightMax: 10_000,
-  /** Versions of client libraries that the metrics tell apart, for unary calls and for streams each. */
+  /**
+   * Maximum number of distinct client versions in metric labels, counted separately for unary calls and for
+   * streams.
+   */
   clientVersionsMax: 32,
   /**
-   * What the command of a plain HTTP write holds beyond the value and the key in each place: tags, lengths, the
-   * revisions of its conditions. A body may have what this and the keys leave of requestSizeBytesMax.
+   * Bytes that the command of a plain HTTP write needs in addition to its value and keys, for tags, lengths
+   * and the revisions in its conditions. The body may use what this overhead and the keys leave of
+   * requestSizeBytesMax.
    */
   httpWriteOverheadBytes: 128,
   /**
-   * Bodies of HTTP requests that have not arrived whole, of all connections together, in bytes. Beyond it the one that has been
-   * coming longest is refused, of those that hold more than others.
+   * Maximum size of the partially received HTTP request bodies on all connections, in bytes. Beyond it, the
+   * oldest of the larger requests is rejected.
    */
   httpUnfinishedBytesMax: 134_217_728,
   /**
-   * Whole answers to HTTP requests that their clients have not taken, of all connections together, in bytes. Beyond it the connection
-   * is closed that has been reading longest, of those that hold more than others.
+   * Maximum size of the complete HTTP responses that clients have not read, on all connections, in bytes.
+   * Beyond it, the connection with the oldest of the larger responses is closed.
    */
   httpUnreadBytesMax: 134_217_728,
-  /** Of what the JSON gateway answers to a read: nothing else happens while it is written as JSON. */
-  httpGatewayAnswerBytesMax: 4 << 20,
-  /** Keys and other messages in it: each takes some 10 microseconds. */
-  httpGatewayAnswerMessagesMax: 10_000,
-  /** Entries of all lists in one message that the JSON gateway is asked for: a body has room for a million empty ones. */
+  /**
+   * Maximum size of the response to a read through the JSON gateway, in bytes. Encoding it as JSON blocks the
+   * event loop.
+   */
+  httpGatewayResponseBytesMax: 4 << 20,
+  /**
+   * Maximum number of key-value pairs and other messages in a JSON gateway response. Each takes about 10
+   * microseconds to encode.
+   */
+  httpGatewayResponseMessagesMax: 10_000,
+  /**
+   * Maximum total number of list entries in one JSON gateway request. Without it, a body could hold a million
+   * empty entries.
+   */
   httpGatewayRequestEntriesMax: 30_000,
-  /** Texts, numbers, lists and so on in it, whether they mean anything or not: each takes half a microsecond. */
+  /**
+   * Maximum number of JSON values in one JSON gateway request, including those of unknown fields. Each takes
+   * about half a microsecond to parse.
+   */
   httpGatewayRequestValuesMax: 150_000,
-  /** Keys in one plain HTTP listing, whatever limit is asked for. */
+  /** Maximum number of keys in one plain HTTP listing, regardless of the requested limit. */
   httpListKeysMax: 1_000,
-  /** Requests of one HTTP connection that were sent ahead of their answers. */
+  /** Maximum number of pipelined requests on one HTTP connection. */
   httpPipelinedRequestsMax: 64,
   /** Time for the headers of one HTTP request to arrive, in milliseconds. */
   httpHeadersTimeoutMs: 10_000,
   /** Time for one whole HTTP request to arrive, body included, in milliseconds. */
   httpRequestTimeoutMs: 60_000,
-  /** An HTTP connection between two requests is closed after this, in milliseconds. */
+  /** An HTTP connection that is idle between two requests is closed after this time, in milliseconds. */
   httpKeepAliveTimeoutMs: 75_000,
-  /** An HTTP connection on which nothing moves is closed after this, in milliseconds (readers that stall). */
+  /**
+   * An HTTP connection with no traffic in either direction, such as that of a stalled reader, is closed after
+   * this time, in milliseconds.
+   */
   httpSocketIdleTimeoutMs: 120_000,
 } as const;
 
 assert(
   limits.httpWriteOverheadBytes < limits.requestSizeBytesMin,
-  "every HTTP write has room for a key and a value",
+  "the smallest request size limit must exceed the overhead of an HTTP write",
 );
 assert(
   limits.requestSizeBytesMax < limits.proposalBytesInFlightMax,
-  "one command must fit in the proposal window",
+  "the request size limit must be below the limit on proposal bytes in flight",
 );
-assert(limits.httpHeadersTimeoutMs <= limits.httpRequestTimeoutMs, "headers are a part of the request");
-assert(limits.watchQueueBytesMax > limits.requestSizeBytesMax, "one event must fit in a watch queue");
+assert(
+  limits.httpHeadersTimeoutMs <= limits.httpRequestTimeoutMs,
+  "the HTTP header timeout must not exceed the request timeout",
+);
+assert(
+  limits.watchQueueBytesMax > limits.requestSizeBytesMax,
+  "a watch queue must be able to hold the largest event",
+);

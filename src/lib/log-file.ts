@@ -1,3 +1,5 @@
+/** The output file of the audit log. */
+
 import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Clock, Timer } from "./clock.ts";
@@ -10,9 +12,9 @@ const standardStreams = new Map([
 ]);
 
 export interface LogFileObserver {
-  /** A write failed. The line stays in the buffer and is retried. */
+  /** Called when a write fails. The line stays in the buffer and is retried. */
   writeFailed(error: Error): void;
-  /** Lines were discarded, because the buffer was full or the file was closed. */
+  /** Called when lines are discarded because the buffer is full or the file is closed. */
   dropped(lineCount: number): void;
 }
 
@@ -26,7 +28,7 @@ export class LogFile {
   readonly #output: string;
   readonly #clock: Clock;
   readonly #observer: LogFileObserver;
-  /** Undefined after `close`. */
+  /** The file descriptor, or undefined after `close`. */
   #fd: number | undefined;
   #pending: Buffer[] = [];
   #pendingBytes = 0;

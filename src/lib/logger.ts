@@ -1,8 +1,16 @@
-/** The logger the core sees. The server binds it to pino (server/logging/logger.ts); tests pass `silentLogger` or a recorder. */
+/**
+ * The logging interface that all modules use. The server implements it with pino (server/logging/logger.ts);
+ * tests pass `silentLogger` or a recorder.
+ */
+
+/** Structured fields of a log line. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Log {
-  /** False: debug lines go nowhere, so that their texts need not be made. Absent: it is not known. */
+  /**
+   * False if debug lines are discarded, so that callers can skip building them. Undefined if the level is not
+   * known.
+   */
   readonly isDebugEnabled?: boolean;
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;

@@ -1,10 +1,16 @@
-/** Randomness that a seed repeats (elections, jitter, tests). Not for secrets: those come from lib/secure-random.ts. */
+/**
+ * A seeded pseudo-random number generator for election timeouts, jitter and tests. For secrets, use
+ * lib/secure-random.ts.
+ */
 export interface Prng {
-  /** An integer in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number;
 }
 
-/** splitmix32: one addition and two multiplications a draw; good enough for jitter and test choices. */
+/**
+ * Creates a splitmix32 generator. A draw costs one addition and two multiplications, and the quality is
+ * sufficient for jitter and tests.
+ */
 export function createPrng(seed: number): Prng {
   let state = seed >>> 0;
   const next = (): number => {

@@ -1,11 +1,13 @@
+/** Cryptographically secure random values. */
+
 import { randomBytes } from "node:crypto";
 
-/** As many bytes that nobody outside the process can guess. */
+/** Returns `count` cryptographically secure random bytes. */
 export function secretBytes(count: number): Buffer {
   return randomBytes(count);
 }
 
-/** A number of 32 bits that nobody outside the process can guess. */
+/** Returns a cryptographically secure random unsigned 32-bit integer. */
 export function secretUint32(): number {
   return randomBytes(4).readUInt32LE(0);
 }

@@ -1,3 +1,8 @@
+/**
+ * Checks the certificate chain of a connection against the current CA file and certificate revocation list
+ * (CRL). DESIGN.md explains why OpenSSL does not do this.
+ */
+
 import { X509Certificate } from "node:crypto";
 import { type DetailedPeerCertificate, rootCertificates } from "node:tls";
 import { certificatesIn } from "./pem.ts";

@@ -1,8 +1,10 @@
+/** Outgoing TLS connections from the server, such as those to peers. */
+
 import { isIP } from "node:net";
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { trustAnchorOptions } from "../lib/trust-anchors.ts";
-import { protocolOf, type TlsSource } from "./source.ts";
-import { admitConnection, objectionToHost } from "./verify-peer.ts";
+import { protocolOptions, type TlsSource } from "./source.ts";
+import { admitConnection, validateServerIdentity } from "./verify-peer.ts";
 
 /**
  * Opens a TLS connection with the source's current material. If the server's certificate is rejected, the socket is destroyed with
@@ -15,7 +17,7 @@ export function connectTls(source: TlsSource | undefined, options: ConnectionOpt
   const common = {
     ...options,
     servername: isIP(host) === 0 ? host : "",
-    checkServerIdentity: objectionToHost,
+    checkServerIdentity: validateServerIdentity,
   };
   if (source === undefined) return connect({ ...common, minVersion: "TLSv1.2" });
   const { material, rules } = source;
@@ -27,7 +29,7 @@ export function connectTls(source: TlsSource | undefined, options: ConnectionOpt
     key,
     rejectUnauthorized,
     ...trustAnchorOptions(material.ca),
-    ...protocolOf(rules),
+    ...protocolOptions(rules),
   });
   if (!rejectUnauthorized) return socket;
   return socket.once("secureConnect", () => {

@@ -1,3 +1,5 @@
+/** Creates CA, member and client certificates, for the `cert` commands and for self-signed TLS. */
+
 import { createPrivateKey, KeyObject, subtle, type webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 
@@ -10,14 +12,14 @@ export interface CertifiedKey {
 export interface CertificateRequest {
   /** The subject's common name. */
   readonly name: string;
-  /** IP addresses and host names that it is made out to. */
+  /** IP addresses and host names for the Subject Alternative Name extension. */
   readonly hosts: readonly string[];
   readonly startWallMs: number;
   readonly endWallMs: number;
-  /** May sign others. */
-  readonly isAuthority?: boolean;
-  /** Who signs it; undefined: itself. */
-  readonly authority?: CertifiedKey;
+  /** If true, creates a CA certificate, which can sign other certificates. */
+  readonly isCa?: boolean;
+  /** The CA that signs the certificate. If undefined, the certificate is self-signed. */
+  readonly issuer?: CertifiedKey;
 }
 
 /**
@@ -25,17 +27,20 @@ export interface CertificateRequest {
  *
  * @throws Error if the CA's key is neither RSA nor ECDSA.
  */
-export async function makeCertificate(request: CertificateRequest): Promise<CertifiedKey> {
+export async function generateCertificate(request: CertificateRequest): Promise<CertifiedKey> {
   const x509 = await import("./x509.ts");
-  const { authority } = request;
+  const { issuer: authority } = request;
   const keys = await subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, true, ["sign", "verify"]);
   const subject = new x509.Name([{ CN: [{ utf8String: request.name }] }]);
-  const issuer = authority === undefined ? undefined : new x509.X509Certificate(authority.cert);
+  const issuerCertificate = authority === undefined ? undefined : new x509.X509Certificate(authority.cert);
   const keyId = await x509.SubjectKeyIdentifierExtension.create(keys.publicKey);
-  const issuerKeyId = issuer === undefined ? keyId : issuer.getExtension(x509.SubjectKeyIdentifierExtension);
+  const issuerKeyId =
+    issuerCertificate === undefined
+      ? keyId
+      : issuerCertificate.getExtension(x509.SubjectKeyIdentifierExtension);
   const certificate = await x509.X509CertificateGenerator.create({
     subject,
-    issuer: issuer?.subjectName ?? subject,
+    issuer: issuerCertificate?.subjectName ?? subject,
     notBefore: new Date(request.startWallMs),
     notAfter: new Date(request.endWallMs),
     publicKey: keys.publicKey,
@@ -51,15 +56,15 @@ export async function makeCertificate(request: CertificateRequest): Promise<Cert
 }
 
 /** Returns the extensions that say what the certificate may be used for, and for which hosts. */
-async function usageExtensions({ hosts, isAuthority = false }: CertificateRequest) {
+async function usageExtensions({ hosts, isCa = false }: CertificateRequest) {
   const x509 = await import("./x509.ts");
   const { digitalSignature, keyCertSign, cRLSign } = x509.KeyUsageFlags;
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
   const names = hosts.map(alternativeName);
   return [
-    new x509.BasicConstraintsExtension(isAuthority, undefined, true),
-    new x509.KeyUsagesExtension(digitalSignature | (isAuthority ? keyCertSign | cRLSign : 0), true),
-    ...(isAuthority ? [] : [new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth])]),
+    new x509.BasicConstraintsExtension(isCa, undefined, true),
+    new x509.KeyUsagesExtension(digitalSignature | (isCa ? keyCertSign | cRLSign : 0), true),
+    ...(isCa ? [] : [new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth])]),
     ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
   ];
 }

@@ -3,12 +3,14 @@ import type { Server } from "node:tls";
 import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
 
 /**
- * Has a TLS server that does not listen yet begin one handshake in each turn of the event loop, in the order in which
- * the clients' first bytes came. A handshake takes a millisecond or more: of a thousand clients that come back at once, the
- * last would keep the heartbeats waiting for longer than an election timeout. Who sends nothing within `silenceMsMax` is
- * cut off; handshakeTimeout counts from the first bytes.
+ * Makes a TLS server start only one handshake per event-loop iteration, in the order in which the clients'
+ * first bytes arrived. Call this before the server listens.
+ *
+ * A handshake takes a millisecond or more, so a thousand clients that reconnect together would otherwise
+ * delay Raft heartbeats for longer than an election timeout. A connection that sends nothing for
+ * `idleTimeoutMs` is closed. Node's `handshakeTimeout` starts only after the first bytes have arrived.
  */
-export function queueHandshakes<S extends Server>(server: S, clock: Clock, silenceMsMax: number): S {
+export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleTimeoutMs: number): S {
   const begin = server.listeners("connection");
   server.removeAllListeners("connection");
   const waiting: Socket[] = [];
@@ -21,11 +23,11 @@ export function queueHandshakes<S extends Server>(server: S, clock: Clock, silen
   };
 
   server.on("connection", (socket: Socket) => {
-    const silence = afterIdleTimeout(clock, silenceMsMax, () => socket.destroy());
-    socket.on("error", () => {}); // 'close' follows
-    socket.once("close", () => silence.cancel());
+    const idleTimer = afterIdleTimeout(clock, idleTimeoutMs, () => socket.destroy());
+    socket.on("error", () => {}); // A "close" event follows.
+    socket.once("close", () => idleTimer.cancel());
     socket.once("readable", () => {
-      silence.cancel();
+      idleTimer.cancel();
       if (waiting.push(socket) === 1) clock.defer(beginNext);
     });
   });

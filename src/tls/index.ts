@@ -1,10 +1,13 @@
-/** TLS for both ends: what listeners and dialers are told, who may stay, and certificates of our own. */
+/**
+ * TLS for listeners and outgoing connections: socket options, certificate verification and revocation, and
+ * certificate generation.
+ */
 
 export { connectTls } from "./client-options.ts";
-export { type CertificateRequest, type CertifiedKey, makeCertificate } from "./generate-certificate.ts";
+export { type CertificateRequest, type CertifiedKey, generateCertificate } from "./generate-certificate.ts";
 export { closeRejectedConnections } from "./open-connections.ts";
 export { certificatesIn } from "./pem.ts";
 export { readRevocationList } from "./revocation-list.ts";
-export { abortHandshakes, listeningOptions, secure } from "./server-options.ts";
+export { abortHandshakes, listeningOptions, secureServer } from "./server-options.ts";
 export type { KeyPair, TlsMaterial, TlsRules, TlsSource, Trust } from "./source.ts";
-export { admitConnection, certificateOf, objectionToHost, verifiedCommonName } from "./verify-peer.ts";
+export { admitConnection, certificateOf, validateServerIdentity, verifiedCommonName } from "./verify-peer.ts";

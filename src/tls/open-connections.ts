@@ -1,3 +1,8 @@
+/**
+ * Tracks open TLS connections, so that they can be closed when a new CA file or CRL no longer accepts their
+ * certificates.
+ */
+
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../lib/clock.ts";

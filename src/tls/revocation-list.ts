@@ -1,3 +1,5 @@
+/** Parses certificate revocation lists (RFC 5280, section 5). */
+
 const PEM_PATTERN = /-----BEGIN X509 CRL-----([\s\S]*?)-----END X509 CRL-----/g;
 
 /** The library's default limits are for untrusted input, and reject a CRL with a few thousand entries. */
@@ -18,7 +20,7 @@ export async function readRevocationList(file: Buffer): Promise<ReadonlySet<stri
   const entries = (blocks.length === 0 ? [file] : blocks).flatMap(
     (der) => new X509Crl(new Uint8Array(der), PARSE_OPTIONS).entries,
   );
-  // Node writes whole bytes, except for zero.
+  // Node formats a serial number as whole bytes, except that zero is "0".
   return new Set(
     entries.map(({ serialNumber }) => (serialNumber === "00" ? "0" : serialNumber.toUpperCase())),
   );

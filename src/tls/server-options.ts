@@ -1,68 +1,82 @@
+/**
+ * Configures TLS servers: reloads their certificates, verifies client certificates, and logs rejected
+ * connections as etcd does.
+ */
+
 import { constants } from "node:crypto";
 import type { Server as NetServer, Socket } from "node:net";
 import type { SecureContext, SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
 import type { Log, LogFields } from "../lib/logger.ts";
 import { queueHandshakes } from "./handshake-queue.ts";
-import { protocolOf, type TlsSource, type Trust } from "./source.ts";
+import { protocolOptions, type TlsSource, type Trust } from "./source.ts";
 import { admitConnection } from "./verify-peer.ts";
 
-/** What a TLS or HTTPS server is made with, before `secure` takes it over. */
+/** Returns the options for creating a TLS or HTTPS server. Pass the server to `secureServer` afterwards. */
 export function listeningOptions(source: TlsSource, handshakeMsMax: number): TlsOptions {
   return {
     ...contextOptions(source),
     handshakeTimeout: handshakeMsMax,
     requestCert: source.rules.isClientCertRequired,
-    // `secure` judges: Node would close the connection without saying why.
+    // `secureServer` verifies client certificates, because Node would close the connection without reporting
+    // the reason.
     rejectUnauthorized: false,
   };
 }
 
 function contextOptions({ material, rules }: TlsSource): SecureContextOptions {
   const { cert, key, ca } = material;
-  const { secureOptions = 0, ...protocol } = protocolOf(rules);
+  const { secureOptions = 0, ...protocol } = protocolOptions(rules);
   // A resumed session does not include the client's intermediate certificates, and one of those may be revoked.
   const noTickets = rules.isClientCertRequired ? constants.SSL_OP_NO_TICKET : 0;
   return { cert, key, ca, ...protocol, secureOptions: secureOptions | noTickets };
 }
 
-/** Clients that Node runs say no word about a certificate that they do not trust. The first words are those of etcd's log. */
-const LEFT =
-  "remote error: tls: bad certificate, or the other side left during the handshake for another reason";
+/**
+ * Log text for a connection that is reset during the handshake. A Node client that distrusts the server's
+ * certificate disconnects without an alert. The text begins like etcd's message for that case.
+ */
+const CLIENT_DISCONNECTED =
+  "remote error: tls: bad certificate, or the client disconnected during the handshake for another reason";
 
 /** For each server, the connections whose handshake has not completed, with the material at the time they were accepted. */
 const handshakesByServer = new WeakMap<NetServer, Map<Socket, Trust>>();
 
 export interface SecureOptions {
   readonly source: TlsSource;
-  /** For the log. */
+  /** The kind of listener, used in log messages. */
   readonly endpoint: "client" | "peer";
   readonly handshakeMsMax: number;
-  /** Tells whose certificate is not taken why, and closes the connection; undefined: it is only closed. */
-  readonly sayGoodbye?: (socket: TLSSocket, reason: string) => void;
+  /**
+   * Sends the reason to a client whose certificate was rejected, and closes the connection. By default, the
+   * connection is closed silently.
+   */
+  readonly sendRejection?: (socket: TLSSocket, reason: string) => void;
   readonly clock: Clock;
   readonly log: Log;
 }
 
 /**
- * Has a server that does not listen yet take its certificates from `source` for each new connection, begin one handshake at a time
- * (tls/handshake-queue.ts), and hand on only those connections that may stay. The others are closed and logged.
+ * Makes a server use the current certificates of `source` for each new connection, start one handshake at a
+ * time (handshake-queue.ts), and emit "secureConnection" only for accepted connections. Rejected connections
+ * are logged and closed. Call this before the server listens.
  */
-export function secure<S extends Server>(server: S, options: SecureOptions): S {
-  const { source, endpoint, sayGoodbye = (socket) => socket.destroy(), clock, log } = options;
+export function secureServer<S extends Server>(server: S, options: SecureOptions): S {
+  const { source, endpoint, sendRejection = (socket) => socket.destroy(), clock, log } = options;
   let { material } = source;
   allowPartialChains(server, material);
   const handshakes = new Map<Socket, Trust>();
   handshakesByServer.set(server, handshakes);
   server.prependListener("connection", (socket: Socket) => {
-    // Node remembers it from now on, also when the other side has left.
+    // Reading the address makes Node cache it, so that it can still be logged after the client has
+    // disconnected.
     void socket.remoteAddress;
     if (source.material === material) return;
     material = source.material;
     server.setSecureContext(contextOptions(source));
     allowPartialChains(server, material);
   });
-  const note = (socket: TLSSocket, reason: string): void =>
+  const logRejection = (socket: TLSSocket, reason: string): void =>
     log.warn(`rejected connection on ${endpoint} endpoint`, { ...fieldsOf(socket), error: reason });
   const accept = server.listeners("secureConnection");
   server.removeAllListeners("secureConnection");
@@ -71,19 +85,20 @@ export function secure<S extends Server>(server: S, options: SecureOptions): S {
     const handshakeTrust = handshakes.get(tcpSocket) ?? {};
     handshakes.delete(tcpSocket);
     const { isClientCertRequired } = source.rules;
-    const objection = isClientCertRequired ? admitConnection(socket, source, handshakeTrust) : undefined;
-    if (objection === undefined) {
+    const rejection = isClientCertRequired ? admitConnection(socket, source, handshakeTrust) : undefined;
+    if (rejection === undefined) {
       for (const listener of accept) listener.call(server, socket);
       return;
     }
-    note(socket, objection);
+    logRejection(socket, rejection);
     socket.on("error", () => {});
-    sayGoodbye(socket, objection);
+    sendRejection(socket, rejection);
   });
-  // An HTTPS server would answer in plain text, and wait for the end of the handshake to do so.
+  // The default listener of an HTTPS server would try to send an HTTP error response, which waits for the
+  // handshake to complete.
   server.removeAllListeners("tlsClientError");
   server.on("tlsClientError", (error, socket) => {
-    note(socket, reasonOf(error));
+    logRejection(socket, reasonOf(error));
     socket.destroy();
   });
   // A listener that is added after the queue runs when the connection is accepted, not when its handshake begins.
@@ -106,9 +121,12 @@ function allowPartialChains(server: Server, { ca }: Trust): void {
   )._sharedCreds.context.setAllowPartialTrustChain();
 }
 
-/** OpenSSL's reason, without the place in its sources, and worded as in etcd's log where that is often looked for. */
+/**
+ * Returns the log text for a handshake error: OpenSSL's reason without its source location, in etcd's wording
+ * for the common cases.
+ */
 function reasonOf({ code, reason, message }: NodeJS.ErrnoException & { readonly reason?: string }): string {
-  if (code === "ECONNRESET") return LEFT;
+  if (code === "ECONNRESET") return CLIENT_DISCONNECTED;
   if (reason === undefined) return message;
   if (/^(http request|wrong version number)$/.test(reason)) {
     return "tls: first record does not look like a TLS handshake";
@@ -117,10 +135,13 @@ function reasonOf({ code, reason, message }: NodeJS.ErrnoException & { readonly 
   return alert === undefined ? `tls: ${reason}` : `remote error: tls: ${alert}`;
 }
 
-/** `_parent`: the connection below; only its address outlives it. */
+/**
+ * A server-side TLS socket. `_parent` is the underlying TCP socket, which keeps the remote address after the
+ * connection has closed.
+ */
 type AcceptedSocket = TLSSocket & { readonly servername?: string | false | null; readonly _parent?: Socket };
 
-/** As etcd names them. */
+/** Returns the log fields that describe a connection, with the same names as in etcd's log. */
 function fieldsOf(socket: AcceptedSocket): LogFields {
   const { remoteAddress = "", remotePort } = socket._parent ?? socket;
   const { servername } = socket;

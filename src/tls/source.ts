@@ -1,15 +1,20 @@
+/**
+ * The TLS configuration that listeners and outgoing connections share: reloadable certificates (the
+ * material), and rules that are fixed at startup.
+ */
+
 import { constants } from "node:crypto";
 import type { SecureContextOptions, SecureVersion } from "node:tls";
 
-/** A certificate with those that lead to its authority, and its key, in PEM. */
+/** A certificate followed by its intermediates, and its private key, in PEM. */
 export interface KeyPair {
   readonly cert: Buffer | string;
   readonly key: Buffer | string;
 }
 
-/** What may change while the process runs. */
+/** The certificates, keys and CRL, which can be reloaded while the process runs. */
 export interface TlsMaterial extends KeyPair, Trust {
-  /** Shown to servers that are dialled; undefined: the same as to those that come. */
+  /** The client certificate for outgoing connections. If undefined, the server certificate is used. */
   readonly dialling?: KeyPair | undefined;
 }
 
@@ -27,25 +32,32 @@ export interface TrustSource {
   readonly material: Trust;
 }
 
-/** What does not change before the next start. */
+/** The TLS settings that change only with a restart. */
 export interface TlsRules {
-  /** Whoever connects must show a certificate that the authority has signed. */
+  /** If true, every client must present a certificate signed by a trusted CA. */
   readonly isClientCertRequired: boolean;
-  /** The certificate must have one of these as its common name; empty: any. */
+  /** Common names of which the certificate must have one. If empty, any name is allowed. */
   readonly allowedNames?: readonly string[];
-  /** The certificate must be made out to one of these hosts or addresses; empty: to any. */
+  /**
+   * Host names or IP addresses for one of which the certificate must be valid. If empty, any host is allowed.
+   */
   readonly allowedHosts?: readonly string[];
   readonly versionMin?: SecureVersion;
   readonly versionMax?: SecureVersion;
-  /** In OpenSSL's words; undefined: those that HTTP/2 allows (RFC 9113, appendix A). */
+  /** Cipher suites in OpenSSL's notation. The default is a set that HTTP/2 allows (RFC 9113, appendix A). */
   readonly ciphers?: string | undefined;
-  /** A certificate of the authority is enough for a member, whoever it is made out to (--peer-skip-client-san-verification). */
-  readonly isAnyNameTaken?: boolean;
-  /** Certificates are self-signed: nobody can tell whose they are, and traffic is only encrypted. */
+  /**
+   * If true, any certificate signed by the CA identifies a member, regardless of its Subject Alternative
+   * Names (--peer-skip-client-san-verification).
+   */
+  readonly isSanCheckSkipped?: boolean;
+  /**
+   * If true, certificates are self-signed and are not verified. Traffic is encrypted but not authenticated.
+   */
   readonly isSelfSigned?: boolean;
 }
 
-/** With forward secrecy and authenticated encryption, the quicker ones first. */
+/** Default cipher suites, fastest first. All have forward secrecy and authenticated encryption. */
 const CIPHERS = [
   ...["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"],
   ...["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].flatMap((cipher) => [
@@ -54,8 +66,8 @@ const CIPHERS = [
   ]),
 ].join(":");
 
-/** How either side of a connection speaks. */
-export function protocolOf({ versionMin, versionMax, ciphers }: TlsRules): SecureContextOptions {
+/** Returns the protocol versions, cipher suites and OpenSSL options for either side of a connection. */
+export function protocolOptions({ versionMin, versionMax, ciphers }: TlsRules): SecureContextOptions {
   return {
     minVersion: versionMin ?? "TLSv1.2",
     maxVersion: versionMax ?? "TLSv1.3",
@@ -65,7 +77,10 @@ export function protocolOf({ versionMin, versionMax, ciphers }: TlsRules): Secur
   };
 }
 
-/** Where listeners and dialers get what they need for TLS: asked anew for each connection. */
+/**
+ * Supplies the TLS configuration to listeners and outgoing connections. `material` is read again for each new
+ * connection.
+ */
 export interface TlsSource {
   readonly rules: TlsRules;
   readonly material: TlsMaterial;

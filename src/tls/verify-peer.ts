@@ -1,3 +1,8 @@
+/**
+ * Verifies the other side's certificate after a TLS handshake, and records it as the identity of the
+ * connection.
+ */
+
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import {
@@ -12,8 +17,10 @@ import type { Trust, TrustSource } from "./source.ts";
 
 const untrusted = "x509: certificate signed by unknown authority";
 
-/** OpenSSL's verdicts in the words of etcd's log; others stay as they are. */
-const verdicts = new Map([
+/**
+ * Maps OpenSSL's verification error codes to the wording of etcd's log. Other codes are reported unchanged.
+ */
+const verificationErrors = new Map([
   ["DEPTH_ZERO_SELF_SIGNED_CERT", untrusted],
   ["SELF_SIGNED_CERT_IN_CHAIN", untrusted],
   ["UNABLE_TO_GET_ISSUER_CERT", untrusted],
@@ -41,9 +48,9 @@ export function admitConnection(
   const certificate = socket.getPeerCertificate(true);
   if (certificate.raw === undefined) return "tls: client didn't provide a certificate";
   if (!socket.authorized) {
-    // Node has the code here, whatever its types say.
+    // Node stores the error code here, although its type declarations say Error.
     const code = String(socket.authorizationError);
-    return `tls: failed to verify certificate: ${verdicts.get(code) ?? code}`;
+    return `tls: failed to verify certificate: ${verificationErrors.get(code) ?? code}`;
   }
   const { rules, material } = source;
   if (!isAllowed(certificate, rules)) return "client certificate authentication failed";
@@ -61,14 +68,17 @@ function isAllowed(
   { allowedNames = [], allowedHosts = [] }: TrustSource["rules"],
 ): boolean {
   if (allowedNames.length > 0 && !allowedNames.includes(commonNameIn(certificate) ?? "")) return false;
-  return allowedHosts.length === 0 || isMadeOutTo(certificate, allowedHosts);
+  return allowedHosts.length === 0 || isValidForAnyHost(certificate, allowedHosts);
 }
 
-/** Why the certificate is not that of `host`, an address or a name; undefined: it is. */
-export function objectionToHost(host: string, certificate: PeerCertificate): Error | undefined {
+/**
+ * Returns an error if the certificate is not valid for `host` (a name or an IP address), and undefined
+ * otherwise.
+ */
+export function validateServerIdentity(host: string, certificate: PeerCertificate): Error | undefined {
   const error = checkServerIdentity(host, certificate);
   if (error === undefined || isIP(host) !== 6) return error;
-  // Node 22.23 finds no IPv6 address in any certificate.
+  // In Node 22.23, `checkServerIdentity` never matches an IPv6 address.
   return new X509Certificate(certificate.raw).checkIP(host) === undefined ? error : undefined;
 }
 
@@ -83,14 +93,20 @@ export function verifiedCommonName(socket: object): string | undefined {
   return certificate === undefined ? undefined : commonNameIn(certificate);
 }
 
-/** The last one, as Go reads a subject that has several: Node gives a list of them. */
+/**
+ * Returns the subject's common name. If there are several, Node reports a list; the last one is used, as in
+ * Go.
+ */
 function commonNameIn({ subject }: PeerCertificate): string | undefined {
   const name: string | readonly string[] | undefined = subject?.CN;
   return typeof name === "string" ? name : name?.at(-1);
 }
 
-/** The common name is no host: only what the certificate lists as such. */
-function isMadeOutTo({ raw }: DetailedPeerCertificate, hosts: readonly string[]): boolean {
+/**
+ * Returns true if the certificate's Subject Alternative Names match one of `hosts`. The common name is
+ * ignored.
+ */
+function isValidForAnyHost({ raw }: DetailedPeerCertificate, hosts: readonly string[]): boolean {
   const certificate = new X509Certificate(raw);
   return hosts.some((host) =>
     isIP(host) === 0

@@ -117,7 +117,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
       });
 
       it("takes a message as large as it is told to, also beyond what a connection may usually keep", async () => {
-        const messageBytesMax = limits.http2KeptBytesMax + 1_048_576;
+        const messageBytesMax = limits.http2PartialMessageBytesMax + 1_048_576;
         const size: MethodHandler = { kind: "unary", handle: ({ length }) => Buffer.from(String(length)) };
         const { client } = await start({ "/t.T/Size": size }, { messageBytesMax });
         const told = await call(client, "/t.T/Size", Buffer.alloc(messageBytesMax));

@@ -9,7 +9,7 @@ import { isIP } from "node:net";
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import { type CertifiedKey, certificatesIn, makeCertificate } from "../../tls/index.ts";
+import { type CertifiedKey, certificatesIn, generateCertificate } from "../../tls/index.ts";
 
 const DAY_MS = 86_400_000;
 const CA_VALIDITY_DAYS = 3_650;
@@ -98,11 +98,11 @@ export async function makeCertificates(
     ca: Issued<IssuedCa>,
   ): Promise<Issued<IssuedCertificate>> => {
     const endWallMs = Math.min(Date.now() + days * DAY_MS, ca.place.endsWallMs);
-    const pair = await makeCertificate({
+    const pair = await generateCertificate({
       ...owner,
       startWallMs: Date.now() - BACKDATED_MS,
       endWallMs,
-      authority: ca.pair,
+      issuer: ca.pair,
     });
     return { pair, place: { ...owner, ...pathsOf(folder, file), endsWallMs: endWallMs } };
   };
@@ -130,7 +130,7 @@ async function openCa(folder: string, file: string, name: string): Promise<Issue
     startWallMs: Date.now() - BACKDATED_MS,
     endWallMs: Date.now() + CA_VALIDITY_DAYS * DAY_MS,
   };
-  const pair = found ?? (await makeCertificate({ name, hosts: [], isAuthority: true, ...validity }));
+  const pair = found ?? (await generateCertificate({ name, hosts: [], isCa: true, ...validity }));
   return {
     pair,
     place: { name, hosts: [], ...paths, endsWallMs: expiryOf(pair.cert), isNew: found === undefined },

@@ -13,7 +13,7 @@ import { silentLogger } from "../../lib/logger.ts";
 import {
   closeRejectedConnections,
   listeningOptions,
-  secure,
+  secureServer,
   type TlsMaterial,
   type TlsRules,
 } from "../../tls/index.ts";
@@ -113,7 +113,7 @@ export class ProxyListener {
       { ...listeningOptions(source, handshakeMsMax), ALPNProtocols: ["h2", "http/1.1"] },
       (socket) => (socket.alpnProtocol === "h2" ? this.#http2 : this.#http).emit("connection", socket),
     );
-    return secure(server, {
+    return secureServer(server, {
       source,
       endpoint: "client",
       handshakeMsMax,

@@ -1,3 +1,5 @@
+/** A stand-in for `Promise.withResolvers()`, which Node 20 does not have. */
+
 /** A promise together with the functions that resolve and reject it. */
 export interface Deferred<T> {
   readonly promise: Promise<T>;

@@ -1,3 +1,5 @@
+/** Delivers the result of a request to one listener at a lower cost than a promise. */
+
 import { assert } from "../assert.ts";
 
 /** Receives the outcome of a `Pending`. Exactly one of the two methods is called, once. */
@@ -34,7 +36,7 @@ export class Pending<T> implements PromiseLike<T> {
 
   /** Registers the listener. Only one listener is allowed, and `then()` and `promise()` each register one. */
   listen(listener: PendingListener<T>): void {
-    assert(this.#listener === undefined, "a pending value has one listener");
+    assert(this.#listener === undefined, "a Pending can have only one listener");
     this.#listener = listener;
     if (this.#isSettled) this.#notify(listener);
   }
@@ -58,7 +60,7 @@ export class Pending<T> implements PromiseLike<T> {
     return new Promise((resolve, reject) => this.listen({ onValue: resolve, onError: reject }));
   }
 
-  // biome-ignore lint/suspicious/noThenProperty: it is to be awaited like a promise.
+  // biome-ignore lint/suspicious/noThenProperty: a Pending is meant to be awaited like a promise.
   then<R = T, S = never>(
     onValue?: ((value: T) => R | PromiseLike<R>) | null,
     onError?: ((error: unknown) => S | PromiseLike<S>) | null,

@@ -1,3 +1,8 @@
+/**
+ * Throttles background work, such as writing a snapshot, by pausing in proportion to the time that the work
+ * took.
+ */
+
 import type { Clock } from "../clock.ts";
 
 /** Controls how background work pauses so that it leaves CPU and disk time for requests. */

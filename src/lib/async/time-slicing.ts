@@ -1,3 +1,5 @@
+/** Runs long computations in time slices, so that they do not block the event loop. */
+
 import type { MaybePromise } from "./maybe-promise.ts";
 
 /**

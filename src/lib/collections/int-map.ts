@@ -1,17 +1,23 @@
 const CAPACITY_MIN = 8;
-/** What one wave of requests needs is kept for the next. */
-const CAPACITY_KEPT = 1_024;
-/** 2^32 divided by the golden ratio (Knuth 6.4). */
-const SPREAD = 0x9e37_79b1;
-/** No key. */
+/**
+ * A table does not shrink while its capacity is at most this, so that each burst of requests can reuse it.
+ */
+const SHRINK_CAPACITY_MIN = 1_024;
+/** Multiplier for Fibonacci hashing: 2^32 divided by the golden ratio (Knuth, TAOCP section 6.4). */
+const HASH_MULTIPLIER = 0x9e37_79b1;
+/** Marks an empty slot. */
 const FREE = 0;
 
 /**
- * A map of positive integers for what comes and goes with every request or connection. Not a Map: that makes itself a
- * new table every few changes and links the table before to it, and once one such table is old, V8 takes all that
- * follow, with all that was ever in them, for alive until its next collection of the whole heap.
+ * A hash map with positive integer keys, for entries that are added and removed with every request or
+ * connection.
  *
- * Open addressing with linear probing; what is deleted leaves no trace behind (Knuth 6.4, algorithm R).
+ * A built-in Map is unsuitable for this. It allocates a new table every few changes and links the previous
+ * table to it. Once one table has reached V8's old generation, all later tables and their former entries stay
+ * alive until the next full garbage collection.
+ *
+ * This map uses open addressing with linear probing, and deletes without tombstones (Knuth, TAOCP section
+ * 6.4, algorithm R).
  */
 export class IntMap<Value> {
   #keys: number[] = [];
@@ -20,7 +26,10 @@ export class IntMap<Value> {
   #size = 0;
   readonly #secret: number;
 
-  /** `secret`: where strangers choose the keys, a number that they cannot guess, or they choose those that meet. */
+  /**
+   * @param secret - A random hash seed. Required if untrusted input chooses the keys, to prevent deliberate
+   *   collisions.
+   */
   constructor(secret = 0) {
     this.#secret = secret;
     this.#allocate(CAPACITY_MIN);
@@ -34,7 +43,7 @@ export class IntMap<Value> {
     return this.#values[this.#find(key)];
   }
 
-  /** `key`: at least 1. */
+  /** Sets the value of `key`, which must be at least 1. */
   set(key: number, value: Value): void {
     const at = this.#find(key);
     if (this.#keys[at] === FREE) {
@@ -49,7 +58,7 @@ export class IntMap<Value> {
     this.#values[at] = value;
   }
 
-  /** Takes it out; false when there was none. */
+  /** Removes `key`. Returns false if it was not present. */
   delete(key: number): boolean {
     const keys = this.#keys;
     const values = this.#values;
@@ -58,7 +67,7 @@ export class IntMap<Value> {
     if (keys[hole] === FREE) return false;
     for (let at = (hole + 1) & mask; keys[at] !== FREE; at = (at + 1) & mask) {
       const home = this.#homeOf(keys[at] as number);
-      // Found from its home on, it must not come to stand before it.
+      // An entry must not move to a slot before its home slot, where lookups start.
       if (((at - home) & mask) < ((at - hole) & mask)) continue;
       keys[hole] = keys[at] as number;
       values[hole] = values[at];
@@ -67,7 +76,7 @@ export class IntMap<Value> {
     keys[hole] = FREE;
     values[hole] = undefined;
     this.#size--;
-    if (keys.length > CAPACITY_KEPT && 16 * this.#size < keys.length) this.#resize(keys.length / 4);
+    if (keys.length > SHRINK_CAPACITY_MIN && 16 * this.#size < keys.length) this.#resize(keys.length / 4);
     return true;
   }
 
@@ -75,12 +84,12 @@ export class IntMap<Value> {
     this.#allocate(CAPACITY_MIN);
   }
 
-  /** Of this moment, in any order. */
+  /** Returns a copy of the values, in no particular order. */
   values(): Value[] {
     return this.#values.filter((_value, at) => this.#keys[at] !== FREE) as Value[];
   }
 
-  /** Of this moment, in ascending order of their keys. */
+  /** Returns a copy of the entries in ascending key order. */
   entries(): [key: number, value: Value][] {
     const found: [number, Value][] = [];
     for (const [at, key] of this.#keys.entries()) {
@@ -89,7 +98,7 @@ export class IntMap<Value> {
     return found.sort(([left], [right]) => left - right);
   }
 
-  /** The place of the key, or the free one where it would be put. */
+  /** Returns the slot that holds `key`, or the empty slot where it would be inserted. */
   #find(key: number): number {
     const keys = this.#keys;
     const mask = keys.length - 1;
@@ -99,8 +108,8 @@ export class IntMap<Value> {
   }
 
   #homeOf(key: number): number {
-    const mixed = Math.imul(key ^ this.#secret, SPREAD);
-    return Math.imul(mixed ^ (mixed >>> 15), SPREAD) >>> this.#shift;
+    const mixed = Math.imul(key ^ this.#secret, HASH_MULTIPLIER);
+    return Math.imul(mixed ^ (mixed >>> 15), HASH_MULTIPLIER) >>> this.#shift;
   }
 
   #resize(capacity: number): void {

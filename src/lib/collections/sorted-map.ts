@@ -1,10 +1,18 @@
+/**
+ * An in-memory B+tree with byte-string keys. It supports ordered iteration and counts the keys in a range in
+ * logarithmic time.
+ */
+
 import type { ByteString } from "../bytes.ts";
 
 const LEAF_ENTRIES_MAX = 64;
 const INNER_CHILDREN_MAX = 64;
-/** A node that shrinks below this is merged or evened out with a neighbour, so that no node ever runs empty. */
+/** A node with fewer entries is merged or rebalanced with a sibling, so that no node becomes empty. */
 const NODE_ENTRIES_MIN = 16;
-/** Two neighbours merge when both fit in this: a merged node has room before it splits again. */
+/**
+ * Two siblings are merged if they have at most this many entries together. The margin keeps the merged node
+ * from splitting again soon.
+ */
 const MERGED_NODE_ENTRIES_MAX = 48;
 
 class Leaf<V> {
@@ -19,7 +27,7 @@ class Leaf<V> {
   }
 }
 
-/** children[i] holds the keys k with separators[i-1] <= k < separators[i]; sizes[i] is how many. */
+/** An inner node. `children[i]` holds the `sizes[i]` keys k with `separators[i-1] <= k < separators[i]`. */
 class Inner<V> {
   separators: ByteString[];
   children: Node<V>[];
@@ -34,26 +42,26 @@ class Inner<V> {
 
 type Node<V> = Leaf<V> | Inner<V>;
 
-/** A node, its first key, and how many entries are in and below it. */
+/** A node with its smallest key and the number of entries in its subtree. */
 interface Subtree<V> {
   readonly node: Node<V>;
   readonly first: ByteString;
   readonly size: number;
 }
 
-/** Walks entries in ascending key order. Valid until the map changes. */
+/** Iterates over entries in ascending key order. A change to the map invalidates the cursor. */
 export class SortedMapCursor<V> {
   #leaf: Leaf<V> | undefined;
   #index: number;
 
-  /** Made by SortedMap.seek. */
+  /** Use `SortedMap.seek` to create a cursor. */
   constructor(leaf: Leaf<V>, index: number) {
     this.#leaf = leaf;
     this.#index = index;
     this.#settle();
   }
 
-  /** Whether the cursor stands past the last entry; key and value may be read only while it does not. */
+  /** True if the cursor has moved beyond the last entry. `key` and `value` must not be read then. */
   get isDone(): boolean {
     return this.#leaf === undefined;
   }
@@ -80,19 +88,19 @@ export class SortedMapCursor<V> {
 }
 
 /**
- * A map in byte order of its keys: a B+tree that also counts, so that the number of keys in a range costs two
- * descents. Get, set, delete, seek and rank are O(log n).
+ * A map sorted by the byte order of its keys. It is a B+tree that stores subtree sizes, so counting the keys
+ * in a range takes two descents. Get, set, delete, seek and rank are O(log n).
  */
 export class SortedMap<V> {
   #root: Node<V> = new Leaf<V>([], [], undefined);
-  /** Levels of inner nodes above the leaves. */
+  /** Number of levels of inner nodes above the leaves. */
   #height = 0;
   #size = 0;
-  /** The way of the last descent, root first: reused, so that a descent allocates nothing. */
+  /** The path of the last descent, root first. The arrays are reused so that a descent allocates nothing. */
   readonly #pathNodes: Inner<V>[] = [];
   readonly #pathIndexes: number[] = [];
 
-  /** The map of leaves in ascending order, linked to each other, none of them empty; made by SortedMapBuilder. */
+  /** Builds a map from non-empty, linked leaves in ascending order. Used by SortedMapBuilder. */
   static ofLeaves<V>(leaves: readonly Leaf<V>[]): SortedMap<V> {
     const map = new SortedMap<V>();
     let level = leaves.map((node): Subtree<V> => {
@@ -101,7 +109,7 @@ export class SortedMap<V> {
     });
     while (level.length > 1) {
       const below = level;
-      level = evenly(below.length, MERGED_NODE_ENTRIES_MAX).map(([from, to]) => {
+      level = splitEvenly(below.length, MERGED_NODE_ENTRIES_MAX).map(([from, to]) => {
         const children = below.slice(from, to);
         const separators = children.slice(1).map(({ first }) => first);
         const sizes = children.map(({ size }) => size);
@@ -129,7 +137,7 @@ export class SortedMap<V> {
     return leaf.keys[index] === key ? leaf.values[index] : undefined;
   }
 
-  /** Sets the value of `key`. True when the key is new. */
+  /** Sets the value of `key`. Returns true if the key is new. */
   set(key: ByteString, value: V): boolean {
     const leaf = this.#descend(key);
     const index = lowerBound(leaf.keys, key);
@@ -145,7 +153,7 @@ export class SortedMap<V> {
     return true;
   }
 
-  /** Removes `key`. False when there is no such key. */
+  /** Removes `key`. Returns false if it was not present. */
   delete(key: ByteString): boolean {
     const leaf = this.#descend(key);
     const index = lowerBound(leaf.keys, key);
@@ -166,13 +174,13 @@ export class SortedMap<V> {
     this.#pathIndexes.length = 0;
   }
 
-  /** A cursor on the first entry with a key at or after `key`. */
+  /** Returns a cursor on the first entry whose key is greater than or equal to `key`. */
   seek(key: ByteString): SortedMapCursor<V> {
     const leaf = this.#leafOf(key);
     return new SortedMapCursor(leaf, lowerBound(leaf.keys, key));
   }
 
-  /** How many keys come before `key`. */
+  /** Returns the number of keys that are less than `key`. */
   rank(key: ByteString): number {
     let node = this.#root;
     let rank = 0;
@@ -194,7 +202,7 @@ export class SortedMap<V> {
     return node as Leaf<V>;
   }
 
-  /** Like #leafOf, and keeps the way. */
+  /** Returns the leaf for `key` and records the path to it. */
   #descend(key: ByteString): Leaf<V> {
     let node = this.#root;
     for (let depth = 0; depth < this.#height; depth++) {
@@ -216,7 +224,8 @@ export class SortedMap<V> {
   }
 
   #splitLeaf(leaf: Leaf<V>, insertedAt: number): void {
-    // Keys that arrive in order would leave every leaf half empty: split at the end then.
+    // Keys inserted in ascending order would leave every leaf half empty, so an append splits the leaf at its
+    // end.
     const isAppend = leaf.next === undefined && insertedAt === LEAF_ENTRIES_MAX;
     const at = isAppend ? insertedAt : leaf.keys.length >> 1;
     const right = new Leaf<V>(leaf.keys.slice(at), leaf.values.slice(at), leaf.next);
@@ -226,7 +235,7 @@ export class SortedMap<V> {
     this.#insertSibling(leaf, right, right.keys[0] as ByteString, right.keys.length);
   }
 
-  /** Hangs `right` beside `left` in the tree, splitting inner nodes as far up as needed. */
+  /** Inserts `right` as the next sibling of `left`, and splits inner nodes upwards as needed. */
   #insertSibling(left: Node<V>, right: Node<V>, separator: ByteString, rightSize: number): void {
     for (let depth = this.#height - 1; depth >= 0; depth--) {
       const parent = this.#pathNodes[depth] as Inner<V>;
@@ -251,7 +260,10 @@ export class SortedMap<V> {
     this.#height++;
   }
 
-  /** After a removal: gives the too small nodes on the way of the last descent company, leaf first. */
+  /**
+   * Merges or rebalances the undersized nodes on the path of the last descent after a removal, starting at
+   * the leaf.
+   */
   #rebalance(): void {
     for (let depth = this.#height - 1; depth >= 0; depth--) {
       const parent = this.#pathNodes[depth] as Inner<V>;
@@ -269,10 +281,10 @@ export class SortedMap<V> {
   }
 }
 
-/** Makes a map of entries that come in ascending order, each key once, without a search for any of them. */
+/** Bulk-loads a map from entries with distinct keys in ascending order, without searching the tree. */
 export class SortedMapBuilder<V> {
   readonly #leaves: Leaf<V>[] = [];
-  /** What comes into the next leaf, which gets arrays of just the size. */
+  /** Entries for the next leaf. They are copied into arrays of the exact size when the leaf is complete. */
   readonly #keys: ByteString[] = [];
   readonly #values: V[] = [];
   #count = 0;
@@ -284,7 +296,7 @@ export class SortedMapBuilder<V> {
     this.#count++;
   }
 
-  /** The map of all that was added. To be called once. */
+  /** Returns the map of all added entries. Call this only once. */
   finish(): SortedMap<V> {
     if (this.#count > 0) this.#endLeaf();
     const [beforeLast, last] = this.#leaves.slice(-2);
@@ -302,8 +314,11 @@ export class SortedMapBuilder<V> {
   }
 }
 
-/** The bounds of the fewest pieces of `count` entries that hold at most `most` each, nearly equal in size. */
-function evenly(count: number, most: number): [from: number, to: number][] {
+/**
+ * Splits `count` entries into the fewest nearly equal groups of at most `most` entries, and returns their
+ * bounds.
+ */
+function splitEvenly(count: number, most: number): [from: number, to: number][] {
   const pieces = Math.ceil(count / most);
   return Array.from({ length: pieces }, (_, i) => [
     Math.floor((i * count) / pieces),
@@ -311,7 +326,10 @@ function evenly(count: number, most: number): [from: number, to: number][] {
   ]);
 }
 
-/** Merges two neighbour leaves when they fit together (true), or else shares their entries evenly (false). */
+/**
+ * Merges two sibling leaves if they fit in one, and otherwise redistributes their entries evenly. Returns
+ * true if they were merged.
+ */
 function rebalanceLeaves<V>(parent: Inner<V>, index: number): boolean {
   const left = parent.children[index] as Leaf<V>;
   const right = parent.children[index + 1] as Leaf<V>;
@@ -329,7 +347,7 @@ function rebalanceLeaves<V>(parent: Inner<V>, index: number): boolean {
   return false;
 }
 
-/** Gives half of what two neighbours have to each. */
+/** Redistributes the entries of two sibling leaves evenly. */
 function shareEvenly<V>(left: Leaf<V>, right: Leaf<V>): void {
   const keys = left.keys.concat(right.keys);
   const values = left.values.concat(right.values);
@@ -340,7 +358,10 @@ function shareEvenly<V>(left: Leaf<V>, right: Leaf<V>): void {
   right.values = values.slice(half);
 }
 
-/** The same for two neighbour inner nodes. */
+/**
+ * Merges two sibling inner nodes if they fit in one, and otherwise redistributes their children evenly.
+ * Returns true if they were merged.
+ */
 function rebalanceInners<V>(parent: Inner<V>, index: number): boolean {
   const left = parent.children[index] as Inner<V>;
   const right = parent.children[index + 1] as Inner<V>;
@@ -367,7 +388,7 @@ function rebalanceInners<V>(parent: Inner<V>, index: number): boolean {
   return false;
 }
 
-/** Takes the child at `index`, whose entries have moved into the one before it, out of its parent. */
+/** Removes the child at `index` from its parent, after its entries have been merged into its left sibling. */
 function dropChild<V>(parent: Inner<V>, index: number): void {
   parent.sizes[index - 1] = (parent.sizes[index - 1] as number) + (parent.sizes[index] as number);
   removeAt(parent.separators, index - 1);
@@ -375,7 +396,7 @@ function dropChild<V>(parent: Inner<V>, index: number): void {
   removeAt(parent.sizes, index);
 }
 
-/** The first index whose key is at or after `key`. */
+/** Returns the index of the first key that is greater than or equal to `key`. */
 function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = keys.length;
@@ -387,7 +408,7 @@ function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   return low;
 }
 
-/** The first index whose key is after `key`. */
+/** Returns the index of the first key that is greater than `key`. */
 function upperBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = keys.length;

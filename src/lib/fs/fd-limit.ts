@@ -1,18 +1,21 @@
 import { processLimitsText } from "./fs.ts";
 
-/** How many descriptors (files, sockets) this process may have at a time. */
+/** Returns the maximum number of file descriptors (files and sockets) that this process may have open. */
 export function descriptorsMax(): number {
   return softLimitIn(processLimitsText()) ?? reportedLimit();
 }
 
-/** The soft limit in the text of Linux's /proc/self/limits. */
+/** Parses the soft limit on open files from the contents of Linux's /proc/self/limits. */
 export function softLimitIn(limitsText: string): number | undefined {
   const found = /^Max open files\s+(\d+|unlimited)/m.exec(limitsText)?.[1];
   if (found === undefined) return undefined;
   return found === "unlimited" ? Number.POSITIVE_INFINITY : Number(found);
 }
 
-/** Node's report costs some milliseconds: it is for where there is no file to read. Windows has no such limit. */
+/**
+ * Reads the limit from Node's diagnostic report, which takes several milliseconds, on systems without /proc.
+ * Returns Infinity on Windows, which has no such limit.
+ */
 function reportedLimit(): number {
   const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: number | string } } };
   const soft = report.userLimits?.open_files?.soft;

@@ -1,11 +1,19 @@
+/**
+ * Keeps a few file descriptors in reserve, so that storage can open files even if connections have exhausted
+ * the process's limit.
+ */
+
 import { close, closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode } from "../errors.ts";
 
-/** The log, a snapshot being written, one being read and one being removed, with a directory each. */
+/**
+ * Size of the reserve: one descriptor each for the WAL and for snapshots being written, read and removed,
+ * plus one for the directory of each.
+ */
 const RESERVED_MAX = 8;
-/** Without any left, others must close theirs: so long it is waited for that. */
+/** Delay before the next attempt if the reserve is empty too, in milliseconds. */
 const WAIT_MS = 50;
 const WAITS_MAX = 200;
 const REFILL_MS = 1_000;
@@ -14,13 +22,17 @@ const reserved: number[] = [];
 let refilling: NodeJS.Timeout | undefined;
 
 /**
- * Does what takes a file descriptor, though connections may have taken them all: some are held in reserve, and one is let
- * go for that. `now` does the same as `later` without a turn of the event loop, in which a connection could take it.
+ * Runs an operation that needs a file descriptor. If the process has none left, releases one from the reserve
+ * and retries.
+ *
+ * @param runAsync - The operation in its normal, asynchronous form.
+ * @param runSync - The same operation in synchronous form, so that no new connection can take the released
+ *   descriptor first.
  */
-export async function withDescriptor<T>(later: () => Promise<T>, now: () => T): Promise<T> {
+export async function withDescriptor<T>(runAsync: () => Promise<T>, runSync: () => T): Promise<T> {
   if (reserved.length < RESERVED_MAX && refilling === undefined) refill();
   try {
-    return await later();
+    return await runAsync();
   } catch (error) {
     if (!isExhausted(error)) throw error;
   }
@@ -28,18 +40,21 @@ export async function withDescriptor<T>(later: () => Promise<T>, now: () => T): 
     const spare = reserved.pop();
     if (spare !== undefined) closeSync(spare);
     try {
-      return now();
+      return runSync();
     } catch (error) {
       if (!isExhausted(error) || waits >= WAITS_MAX) throw error;
     } finally {
-      // It may have been needed for the moment only.
+      // The operation may have closed its descriptor already.
       refill();
     }
     if (reserved.length === 0) await sleep(WAIT_MS);
   }
 }
 
-/** Closes a descriptor; where some of the reserve were let go it becomes one of them, before a connection can take it. */
+/**
+ * Closes a descriptor. If the reserve is not full, refills it synchronously, before a new connection can take
+ * the descriptor.
+ */
 export function closeDescriptor(descriptor: number): Promise<void> {
   if (refilling === undefined) {
     return new Promise((resolve, reject) => {
@@ -58,7 +73,7 @@ function isExhausted(error: unknown): boolean {
   return code === "EMFILE" || code === "ENFILE";
 }
 
-/** Takes back what it can; the rest is tried again later. */
+/** Refills the reserve as far as possible, and schedules another attempt if it is still not full. */
 function refill(): void {
   clearTimeout(refilling);
   refilling = undefined;

@@ -22,7 +22,7 @@ const POLLS_MAX = 200;
 const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
 const UNKNOWN_START = "0";
 
-/** The lock belongs to a live process. */
+/** Thrown if a live process holds the lock. */
 export class DirectoryLocked extends Error {
   override readonly name = "DirectoryLocked";
   readonly pid: number;

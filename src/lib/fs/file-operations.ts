@@ -2,16 +2,16 @@ import { dirname } from "node:path";
 import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
 import type { Fs, FsFile } from "./fs.ts";
 
-/** Compositions of the operations of Fs. */
+/** Higher-level file operations built on the `Fs` interface. */
 
 const ZERO_CHUNK_BYTES = 1 << 18;
 const zeros = Buffer.alloc(ZERO_CHUNK_BYTES);
-/** So much of a file is freed at once. */
+/** Bytes that `freeInSteps` truncates in one step. */
 const FREED_BYTES_MAX = 4 * 1024 * 1024;
-/** Rest after each step, in times of what it took. */
-const FREE_REST_FACTOR = 4;
+/** Length of the pause after each step of `freeInSteps`, as a multiple of the step's duration. */
+const FREE_PAUSE_FACTOR = 4;
 
-/** FsFile.write as a promise. */
+/** Calls `FsFile.write` and returns a promise. */
 export function writeFully(file: FsFile, buffers: readonly Uint8Array[], position: number): Promise<void> {
   return new Promise((resolve, reject) => {
     file.write(buffers, position, (error) => (error === undefined ? resolve() : reject(error)));
@@ -19,8 +19,8 @@ export function writeFully(file: FsFile, buffers: readonly Uint8Array[], positio
 }
 
 /**
- * Writes zeros over bytes [start, end), 256 KiB at a time: real blocks, so that later writes change no metadata,
- * and no burst that would stall the syncs of other files.
+ * Writes zeros over bytes [start, end). This allocates real blocks, so that later writes change no file
+ * metadata. It writes 256 KiB at a time, because a larger burst would stall the syncs of other files.
  */
 export async function writeZeros(file: FsFile, start: number, end: number): Promise<void> {
   let at = start;
@@ -31,12 +31,12 @@ export async function writeZeros(file: FsFile, start: number, end: number): Prom
   }
 }
 
-/** Whether bytes [start, end) are all zero. */
+/** Returns true if bytes [start, end) are all zero. */
 export function isZero(bytes: Uint8Array, start: number, end: number): boolean {
   return lastNonZero(bytes, start, end) < start;
 }
 
-/** The position of the last byte of [start, end) that is not zero; start - 1 when there is none. */
+/** Returns the position of the last non-zero byte in [start, end), or `start - 1` if there is none. */
 export function lastNonZero(bytes: Uint8Array, start: number, end: number): number {
   let stop = end;
   while (stop - start >= ZERO_CHUNK_BYTES) {
@@ -48,7 +48,7 @@ export function lastNonZero(bytes: Uint8Array, start: number, end: number): numb
   return stop - 1;
 }
 
-/** The whole file. */
+/** Reads a whole file. */
 export async function readWhole(fs: Fs, path: string): Promise<Buffer> {
   const file = await fs.open(path, { access: "read" });
   try {
@@ -60,24 +60,27 @@ export async function readWhole(fs: Fs, path: string): Promise<Buffer> {
   }
 }
 
-/** Puts a small file in place whole or not at all, durably: temporary name, sync, rename, directory sync. */
+/**
+ * Creates or replaces a small file atomically and durably: writes a temporary file, syncs it, renames it and
+ * syncs the directory.
+ */
 export async function writeAtomically(fs: Fs, path: string, bytes: Uint8Array): Promise<void> {
-  const draft = `${path}.tmp`;
-  await fs.removeTree(draft);
-  const file = await fs.open(draft, { access: "create" });
+  const temporary = `${path}.tmp`;
+  await fs.removeTree(temporary);
+  const file = await fs.open(temporary, { access: "create" });
   try {
     await writeFully(file, [bytes], 0);
     await file.sync();
   } finally {
     await file.close();
   }
-  await fs.rename(draft, path);
+  await fs.rename(temporary, path);
   await fs.syncDirectory(dirname(path));
 }
 
 /**
- * Takes a file out of use, durably: resolves with its new name, under which what a crash leaves of it is a draft like any
- * other. freeInSteps() is to follow.
+ * Durably renames an obsolete file to a temporary name and returns that name, to be passed to `freeInSteps`.
+ * After a crash, the remains are cleaned up like any other temporary file.
  */
 export async function retire(fs: Fs, path: string): Promise<string> {
   const retired = `${path}.tmp`;
@@ -87,22 +90,24 @@ export async function retire(fs: Fs, path: string): Promise<string> {
 }
 
 /**
- * Removes a file that nothing needs any more, a few blocks at a time, with rests between them. A file system that tells
- * its disk what it frees (mounted with "discard") lets other syncs wait meanwhile: 100 MiB at once keep the log waiting for
- * 160 ms, and step after step 300 ms with hardly a write. Without `pace` it goes on step after step.
+ * Deletes an obsolete file by truncating it a few MiB at a time. With a `throttle`, it pauses between the
+ * steps.
+ *
+ * A file system mounted with "discard" blocks other syncs while it frees blocks. Freeing 100 MiB in one call
+ * stalled the WAL for 160 ms, and doing so in steps without pauses let almost no writes through for 300 ms.
  *
  * A file that has another hard link is only unlinked, because truncating it would destroy the other copy.
  */
-export async function freeInSteps(fs: Fs, path: string, pace?: Throttle): Promise<void> {
+export async function freeInSteps(fs: Fs, path: string, throttle?: Throttle): Promise<void> {
   const file = await fs.open(path, { access: "write" });
   try {
     for (let bytes = await file.size(); bytes > FREED_BYTES_MAX; ) {
       if ((await fs.stat(path))?.linkCount !== 1) break;
-      const fromMs = pace?.clock.nowMs() ?? 0;
+      const fromMs = throttle?.clock.nowMs() ?? 0;
       bytes -= FREED_BYTES_MAX;
       await file.truncate(bytes);
       await file.sync();
-      if (pace !== undefined) await pauseAfterWork(pace, fromMs, FREE_REST_FACTOR);
+      if (throttle !== undefined) await pauseAfterWork(throttle, fromMs, FREE_PAUSE_FACTOR);
     }
   } finally {
     await file.close();

@@ -1,3 +1,8 @@
+/**
+ * The file system interface that storage uses, and its implementation on `node:fs`. Tests substitute a disk
+ * that can lose power (test/simulation/environment/disk.ts).
+ */
+
 import * as nodeFs from "node:fs";
 import { dirname } from "node:path";
 import { errorCode } from "../errors.ts";
@@ -8,26 +13,28 @@ export { errorCode } from "../errors.ts";
 export { DirectoryLocked } from "./file-lock.ts";
 
 /**
- * The file system as storage sees it; tests bring one that loses power (test/simulation/environment/disk.ts). All rejections are
- * errors with a `code` such as ENOENT or ENOSPC (see errorCode). Durability is never implied: contents need
- * `durable` or sync(), names need syncDirectory() of their directory.
+ * File system operations. They reject with errors that have a `code` such as ENOENT or ENOSPC (see
+ * `errorCode`).
+ *
+ * Nothing is durable implicitly. File contents need the `durable` option or `sync()`, and directory entries
+ * need `syncDirectory()`.
  */
 export interface Fs {
   open(path: string, options: OpenOptions): Promise<FsFile>;
-  /** Undefined when there is nothing at `path`. */
+  /** Returns the file's metadata, or undefined if `path` does not exist. */
   stat(path: string): Promise<FileStat | undefined>;
-  /** The names in a directory, sorted. */
+  /** Returns the sorted names of a directory's entries. */
   readDirectory(path: string): Promise<string[]>;
-  /** Creates the directory and those above it, mode 0700; no error when it exists. */
+  /** Creates a directory and its missing parents with mode 0700. Succeeds if the directory exists. */
   createDirectory(path: string): Promise<void>;
-  /** Replaces what is at `to`. */
+  /** Renames a file or directory, replacing any existing file at `to`. */
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
-  /** Removes a file or a directory with all in it; no error when there is none. */
+  /** Removes a file, or a directory with its contents. Succeeds if `path` does not exist. */
   removeTree(path: string): Promise<void>;
-  /** Takes away what group and others may do. */
+  /** Removes all permissions of the group and of other users. */
   restrictMode(path: string): Promise<void>;
-  /** What is free on the file system of `path` for this user. */
+  /** Returns the bytes available to this user on the file system that contains `path`. */
   freeBytes(path: string): Promise<number>;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): Promise<void>;
@@ -36,12 +43,18 @@ export interface Fs {
    * process holds the lock. A stale or copied lock is removed.
    */
   lock(path: string): Promise<FsLock>;
-  /** Rejects with DirectoryLocked when a live process holds the lock. Takes nothing: another may, as soon as it has looked. */
+  /**
+   * Rejects with DirectoryLocked if a live process holds the lock. It does not take the lock, so another
+   * process can take it immediately afterwards.
+   */
   assertUnlocked(path: string): Promise<void>;
 }
 
 export interface OpenOptions {
-  /** "create": the file must not exist; mode 0600. "write": it must exist. */
+  /**
+   * With "create", the file must not exist and is created with mode 0600. With "read" and "write", it must
+   * exist.
+   */
   readonly access: "read" | "write" | "create";
   /** Each write is durable when it completes: by O_DSYNC, or by a sync after the write if that flag is not sufficient. */
   readonly durable?: boolean;
@@ -49,11 +62,14 @@ export interface OpenOptions {
 
 export interface FsFile {
   /**
-   * Writes all bytes of the buffers, one after the other, from `position`. `done` is called exactly once, never
-   * before write() returns. The buffers must not change until then.
+   * Writes the buffers consecutively, starting at `position`. `done` is called exactly once, and never before
+   * `write()` returns. The buffers must not change until then.
    */
   write(buffers: readonly Uint8Array[], position: number, done: (error: Error | undefined) => void): void;
-  /** Fills `target` from `position`; returns how many bytes there were, fewer only at the end of the file. */
+  /**
+   * Fills `target` from `position` and returns the number of bytes read, which is smaller only at the end of
+   * the file.
+   */
   read(target: Uint8Array, position: number): Promise<number>;
   size(): Promise<number>;
   truncate(sizeBytes: number): Promise<void>;
@@ -77,7 +93,7 @@ export interface FsLock {
   release(): Promise<void>;
 }
 
-/** Largest single read or write; Linux stops at 2 GiB less a page. */
+/** Maximum size of a single read or write call, in bytes. Linux transfers at most 2 GiB minus one page. */
 const TRANSFER_BYTES_MAX = 0x4000_0000;
 
 /** The real file system. */
@@ -120,15 +136,18 @@ export class NodeFs implements Fs {
     return names.sort();
   }
 
-  /** One level at a time: what Node has for all of them never ends where a file system takes no directory and says ENOENT, as /proc. */
+  /**
+   * Creates one level at a time. Node's recursive `mkdir` loops forever on a file system such as /proc, which
+   * rejects new directories with ENOENT.
+   */
   async createDirectory(path: string): Promise<void> {
-    const isThere = async (directory: string): Promise<boolean> =>
+    const isDirectory = async (directory: string): Promise<boolean> =>
       (await this.stat(directory))?.kind === "directory";
     const make = async (): Promise<void> => {
       try {
         await nodeFs.promises.mkdir(path, { mode: 0o700 });
       } catch (error) {
-        if (!(await isThere(path))) throw error;
+        if (!(await isDirectory(path))) throw error;
       }
     };
     try {
@@ -136,8 +155,8 @@ export class NodeFs implements Fs {
     } catch (error) {
       if (errorCode(error) !== "ENOENT") throw error;
       const parent = dirname(path);
-      if (!(await isThere(parent))) await this.createDirectory(parent);
-      // Also where it was there already: somebody else may have made it just now.
+      if (!(await isDirectory(parent))) await this.createDirectory(parent);
+      // Retry even if the parent exists, because another process may have created it just now.
       await make();
     }
   }
@@ -165,7 +184,7 @@ export class NodeFs implements Fs {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // Windows cannot open directories; its file systems make names durable by themselves.
+    // Windows cannot open directories, and its file systems make directory entries durable without a sync.
     if (process.platform === "win32") return;
     const directory = new NodeFile(await openDescriptor(path, nodeFs.constants.O_RDONLY), false);
     try {
@@ -186,11 +205,11 @@ export class NodeFs implements Fs {
 
 function openDescriptor(path: string, flags: number): Promise<number> {
   const mode = 0o600;
-  const later = (): Promise<number> =>
+  const openAsync = (): Promise<number> =>
     new Promise((resolve, reject) => {
       nodeFs.open(path, flags, mode, (error, opened) => (error ? reject(error) : resolve(opened)));
     });
-  return withDescriptor(later, () => nodeFs.openSync(path, flags, mode));
+  return withDescriptor(openAsync, () => nodeFs.openSync(path, flags, mode));
 }
 
 class NodeFile implements FsFile {
@@ -212,7 +231,7 @@ class NodeFile implements FsFile {
     this.#writeFrom(buffers, 0, 0, position, finish);
   }
 
-  /** Writes from byte `skip` of buffer `first`; the kernel may take only part of a write. */
+  /** Writes the buffers starting at byte `skip` of buffer `first`, and continues after a partial write. */
   #writeFrom(
     buffers: readonly Uint8Array[],
     first: number,
@@ -279,7 +298,7 @@ class NodeFile implements FsFile {
     });
   }
 
-  /** As sync(), with what the file system knows of it besides: of a directory, its names. */
+  /** Like `sync()`, but also makes all metadata durable (fsync), including the entries of a directory. */
   syncAll(): Promise<void> {
     return new Promise((resolve, reject) => {
       nodeFs.fsync(this.#fd, (error) => (error ? reject(error) : resolve()));
@@ -297,13 +316,13 @@ export async function copyOrLink(from: string, to: string, isImmutable: boolean)
   await (isImmutable ? nodeFs.promises.symlink(from, to).catch(copy) : copy());
 }
 
-/** What this process may still write to the file system that `path` is on. */
+/** Returns the bytes available to this process on the file system that contains `path`. */
 export async function freeBytesAt(path: string): Promise<number> {
   const { bavail, bsize } = await nodeFs.promises.statfs(path);
   return bavail * bsize;
 }
 
-/** Linux's table of the limits of this process; "" on another system. */
+/** Returns the contents of Linux's /proc/self/limits, or "" on other systems. */
 export function processLimitsText(): string {
   try {
     return nodeFs.readFileSync("/proc/self/limits", "latin1");

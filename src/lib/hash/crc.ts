@@ -1,12 +1,15 @@
+/** A table-driven 32-bit CRC for any polynomial. crc32.ts and crc32c.ts are built on it. */
+
 /**
- * The checksum of bytes [start, end). `initial` is the checksum of what came before, so that a stream can be
- * checked piece by piece: crc(b, crc(a)) is the checksum of a followed by b. Unsigned 32 bits.
+ * Returns the checksum of bytes [start, end) as an unsigned 32-bit integer. `initial` is the checksum of the
+ * preceding data, so `crc(b, crc(a))` is the checksum of `a` followed by `b`.
  */
 export type Crc = (bytes: Uint8Array, initial?: number, start?: number, end?: number) => number;
 
 /**
- * The 32-bit CRC of a reflected polynomial, begun and ended with its bits turned over; eight bytes a step from eight
- * tables: about half the time of the plain table on the sizes of log entries (performance.md section 4).
+ * Creates a CRC function for a reflected polynomial, with the initial and final values inverted. It processes
+ * eight bytes per step (slicing-by-8), which takes about half the time of a single table for inputs the size
+ * of log entries.
  */
 export function createCrc(polynomial: number): Crc {
   const [t0, t1, t2, t3, t4, t5, t6, t7] = createTables(polynomial);
@@ -43,7 +46,10 @@ type Tables = readonly [
   Int32Array,
 ];
 
-/** Table k holds, for each byte, its effect on the checksum once k further zero bytes have passed. */
+/**
+ * Builds the lookup tables. Table k holds the effect of each byte value on the checksum after k further zero
+ * bytes.
+ */
 function createTables(polynomial: number): Tables {
   const next = (): Int32Array => new Int32Array(256);
   const tables: Tables = [next(), next(), next(), next(), next(), next(), next(), next()];

@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 
-/** A SHA-256 over a stream of pieces. */
+/** An incremental SHA-256 computation. */
 export interface Digest {
   update(bytes: Uint8Array): void;
-  /** The 32 bytes; nothing can be added afterwards. */
+  /** Returns the 32-byte digest. No data can be added afterwards. */
   finish(): Uint8Array;
 }
 
-/** Bytes of a digest. */
+/** Size of a SHA-256 digest, in bytes. */
 export const digestBytes = 32;
 
 export function createDigest(): Digest {

@@ -1,7 +1,7 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { Clock } from "../clock.ts";
 
-/** Delays of the event loop in seconds, beyond the resolution of the measurement. */
+/** Quantiles of the event-loop delay, in seconds, excluding the sampling interval. */
 export interface LagQuantiles {
   readonly p50: number;
   readonly p99: number;
@@ -13,8 +13,8 @@ const resolutionMs = 10;
 const windowMs = 30_000;
 
 /**
- * Watches how late the event loop runs. Readings cover a window that starts anew at the first reading after 30 s,
- * so that several scrapers do not take each other's maxima away.
+ * Measures event-loop lag. The histogram is reset by the first read after 30 s and not by every read, so that
+ * one scraper does not hide a maximum from another.
  */
 export class EventLoopLag {
   readonly #clock: Clock;
@@ -46,8 +46,11 @@ export class EventLoopLag {
   }
 }
 
-/** Node records the distance between two ticks of its timer; what exceeds the asked distance is lag. */
-function lagSeconds(distanceNs: number): number {
-  const lag = distanceNs / 1e9 - resolutionMs / 1e3;
+/**
+ * Converts a sample to lag in seconds. Node records the interval between two ticks of its timer, so the lag
+ * is the excess over the requested interval.
+ */
+function lagSeconds(intervalNs: number): number {
+  const lag = intervalNs / 1e9 - resolutionMs / 1e3;
   return Number.isFinite(lag) && lag > 0 ? lag : 0;
 }

@@ -1,8 +1,10 @@
+/** A Prometheus histogram that is cheap enough to update on every request. */
+
 import { Histogram } from "prom-client";
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** One series of a histogram; an observation costs a few steps through an array. */
+/** One time series of a histogram. An observation costs only a short scan of the bucket bounds. */
 export interface HistogramCell {
   observe(value: number): void;
 }
@@ -13,7 +15,10 @@ interface Value {
   readonly value: number;
 }
 
-/** One series: counts in an array, since prom-client's own observation hashes its labels each time. */
+/**
+ * Stores the bucket counts of one series in an array. prom-client's `observe` would hash the labels on every
+ * call.
+ */
 class Cell implements HistogramCell {
   readonly labels: Labels;
   readonly counts: number[];
@@ -35,7 +40,7 @@ class Cell implements HistogramCell {
   }
 }
 
-/** A histogram family of a prom-client registry that is counted in plain arrays and rendered at the scrape. */
+/** A prom-client histogram that counts in plain arrays and converts them to samples when it is scraped. */
 export class CountedHistogram extends Histogram<string> {
   readonly #bounds: readonly number[];
   readonly #cells: Cell[] = [];
@@ -45,14 +50,14 @@ export class CountedHistogram extends Histogram<string> {
     this.#bounds = configuration.buckets;
   }
 
-  /** A new series, exposed with zeros from now on. */
+  /** Adds a series, which is exposed from now on with all counts at zero. */
   addCell(labels: Labels): HistogramCell {
     const cell = new Cell(labels, this.#bounds);
     this.#cells.push(cell);
     return cell;
   }
 
-  /** What the registry asks for at a scrape, and get() is made of. */
+  /** Returns the samples. prom-client calls this method for a scrape and from `get()`. */
   async getForPromString() {
     const { name, help } = this as unknown as { readonly name: string; readonly help: string };
     const values = this.#cells.flatMap((cell) => this.#valuesOf(name, cell));

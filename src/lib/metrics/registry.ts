@@ -1,3 +1,5 @@
+/** Prometheus metrics on top of prom-client, arranged so that hot paths only increment plain numbers. */
+
 import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
 import { assert } from "../assert.ts";
 import { CountedHistogram, type HistogramCell, type Labels } from "./histogram.ts";
@@ -16,25 +18,31 @@ export interface MetricFamily {
   readonly labelNames?: readonly string[];
 }
 
-/** One series of a counter: the hot path adds to `value` and pays nothing else; the scrape reads it. */
+/** One time series of a counter. Callers add to `value` directly, and a scrape reads it. */
 export interface CounterCell {
   value: number;
 }
 
 export interface CounterFamily {
-  /** The series with these labels; made with value 0 on first use. Keep it where the hot path is. */
+  /**
+   * Returns the series with these labels, creating it with the value 0 on first use. Hot paths should cache
+   * the result.
+   */
   cell(labels?: Labels): CounterCell;
 }
 
 export interface HistogramFamily {
-  /** The series with these labels, exposed with zeros from now on. Keep it where the hot path is. */
+  /**
+   * Returns the series with these labels, creating it with zero counts on first use. Hot paths should cache
+   * the result.
+   */
   cell(labels?: Labels): HistogramCell;
 }
 
-/** The value now, or one sample per label set. */
+/** Returns the current value of a metric, or one sample per label set. */
 export type Pull = () => number | readonly Sample[];
 
-/** `count` bounds, each `factor` times the one before. */
+/** Returns `count` bucket bounds that begin at `start` and grow by `factor`. */
 export function exponentialBuckets(start: number, factor: number, count: number): number[] {
   return Array.from({ length: count }, (_, i) => Number((start * factor ** i).toPrecision(12)));
 }
@@ -42,8 +50,8 @@ export function exponentialBuckets(start: number, factor: number, count: number)
 const noLabels: Labels = Object.freeze({});
 
 /**
- * The metrics of one member: a thin layer over a prom-client registry of its own. Labels are exposed in
- * alphabetical order, as Go's client library does (etcd http.md section 5).
+ * The metrics of one member, in a prom-client registry of its own. Labels are exposed in alphabetical order,
+ * as in the Prometheus client for Go that etcd uses.
  */
 export class MetricsRegistry {
   readonly #registry = new Registry();
@@ -53,7 +61,7 @@ export class MetricsRegistry {
     return this.#registry.contentType;
   }
 
-  /** A counter that the code counts up. */
+  /** Registers a counter that callers increment. */
   counter(family: MetricFamily): CounterFamily {
     const cells = new Map<string, { labels: Labels; cell: CounterCell }>();
     const cell = (labels: Labels = noLabels): CounterCell => {
@@ -72,7 +80,7 @@ export class MetricsRegistry {
     return { cell };
   }
 
-  /** A counter whose values are asked for at each scrape. */
+  /** Registers a counter whose values are read from `pull` on each scrape. */
   pulledCounter(family: MetricFamily, pull: Pull): void {
     new Counter({
       ...common(family),
@@ -84,7 +92,7 @@ export class MetricsRegistry {
     });
   }
 
-  /** A gauge whose values are asked for at each scrape. */
+  /** Registers a gauge whose values are read from `pull` on each scrape. */
   pulledGauge(family: MetricFamily, pull: Pull): void {
     new Gauge({
       ...common(family),
@@ -116,19 +124,23 @@ export class MetricsRegistry {
     };
   }
 
-  /** Adds process_* and nodejs_*, what Node itself can tell, and etcd's os_fd_*. go_* names are not imitated. */
+  /**
+   * Registers Node's process_* and nodejs_* metrics and etcd's os_fd_* metrics. etcd's go_* metrics are not
+   * emulated.
+   */
   collectProcessMetrics(): void {
     collectDefaultMetrics({ register: this.#registry });
-    // Their values are NaN right after a scrape, spelt as no exposition may; EventLoopLag takes their place.
+    // Directly after a scrape these gauges are NaN, in a spelling that the exposition format does not allow.
+    // EventLoopLag replaces them.
     for (const name of this.names()) {
       if (name.startsWith("nodejs_eventloop_lag_")) this.#registry.removeSingleMetric(name);
     }
-    this.#repeat("os_fd_used", "File descriptors in use.", "process_open_fds");
-    this.#repeat("os_fd_limit", "File descriptors that the process may have.", "process_max_fds");
+    this.#alias("os_fd_used", "Number of open file descriptors.", "process_open_fds");
+    this.#alias("os_fd_limit", "Maximum number of open file descriptors.", "process_max_fds");
   }
 
-  /** Exposes a gauge under a second name, where the system has the first one. */
-  #repeat(name: string, help: string, original: string): void {
+  /** Exposes the gauge `original` under a second name, if it exists on this platform. */
+  #alias(name: string, help: string, original: string): void {
     const metric = this.#registry.getSingleMetric(original);
     if (metric === undefined) return;
     new Gauge({
@@ -142,7 +154,7 @@ export class MetricsRegistry {
     });
   }
 
-  /** Names of all families, sorted. */
+  /** Returns the sorted names of all metric families. */
   names(): string[] {
     return this.#registry
       .getMetricsAsArray()
@@ -150,7 +162,7 @@ export class MetricsRegistry {
       .sort();
   }
 
-  /** The text exposition format (Prometheus 0.0.4). */
+  /** Renders all metrics in the Prometheus text exposition format 0.0.4. */
   render(): Promise<string> {
     return this.#registry.metrics();
   }

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import { isShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
+import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Log } from "../../lib/logger.ts";
 import {
@@ -135,7 +135,7 @@ async function removeOthers(
   try {
     await snapshots.removeOthers(snapshotRecord);
   } catch (error) {
-    if (!isShortage(error)) throw error;
+    if (!isResourceShortage(error)) throw error;
     log.warn("older snapshots stay for now", { reason: String(error) });
   }
 }

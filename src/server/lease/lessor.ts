@@ -439,7 +439,7 @@ export class Lessor implements LeaseDirectory {
   /** When a lease ends that nobody has renewed since the promotion. */
   #firstDueMs({ ttlSeconds, deadlineMs }: Lease, leader: LeaderClock): number {
     if (deadlineMs === undefined) return leader.promotedAtMs + ttlSeconds * 1000;
-    const leastMs = Math.min(ttlSeconds, limits.leaseLeftSecondsMin) * 1000;
+    const leastMs = Math.min(ttlSeconds, limits.leaseRemainingSecondsMin) * 1000;
     return Math.max(toMonotonicMs(leader, deadlineMs), leader.promotedAtMs + leastMs);
   }
 

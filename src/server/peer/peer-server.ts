@@ -8,7 +8,7 @@ import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Log } from "../../lib/logger.ts";
-import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../tls/index.ts";
+import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import { encodeMembers } from "./admission/members-json.ts";
 import { PeerRoom } from "./connection-limiter.ts";
@@ -133,7 +133,14 @@ export class PeerServer {
       if (source === undefined) throw new Error("a TLS listener for peers needs a certificate and a key");
       const handshakeMsMax = limits.headersTimeoutMs;
       const tlsServer = createTlsServer({ ...options, ...listeningOptions(source, handshakeMsMax) });
-      server = secure(tlsServer, { source, endpoint: "peer", handshakeMsMax, sayGoodbye, clock, log });
+      server = secureServer(tlsServer, {
+        source,
+        endpoint: "peer",
+        handshakeMsMax,
+        sendRejection,
+        clock,
+        log,
+      });
     }
     server.on("connection", (socket: Socket) => this.#room.add(socket));
     this.#attach(server);
@@ -255,7 +262,7 @@ export class PeerServer {
 }
 
 /** Node ends a handshake without a word. A member that is refused has etcd's in its log, and what is wrong. */
-function sayGoodbye(socket: Duplex, reason: string): void {
+function sendRejection(socket: Duplex, reason: string): void {
   // What is unread when a connection closes takes the answer with it.
   socket.resume();
   sendRaw(socket, textAnswer(403, `remote error: tls: bad certificate (${reason})`));

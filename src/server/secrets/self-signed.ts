@@ -4,7 +4,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { readWhole, writeFully } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Log } from "../../lib/logger.ts";
-import { makeCertificate } from "../../tls/index.ts";
+import { generateCertificate } from "../../tls/index.ts";
 import type { PairFiles } from "../config/index.ts";
 
 const DAY_MS = 86_400_000;
@@ -34,7 +34,7 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFi
   const startWallMs = clock.wallMs();
   if (await isGoodAt(startWallMs + LEFT_MS_MIN, fs, pair)) return pair;
   const endWallMs = startWallMs + years * YEAR_MS;
-  const made = await makeCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
+  const made = await generateCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
   await fs.createDirectory(folder);
   await replace(fs, pair.key.path, made.key);
   await replace(fs, pair.cert.path, made.cert);

@@ -557,7 +557,7 @@ export const nodeMutants: readonly Mutant[] = [
     number: 188,
     rule: "a snapshot for which the disk has no room is left for later",
     file: "snapshots/snapshotter.ts",
-    from: "if (!isShortage(error)) throw error;\n      this.#entriesSince",
+    from: "if (!isResourceShortage(error)) throw error;\n      this.#entriesSince",
     to: "if (error !== undefined) throw error;\n      this.#entriesSince",
   },
   {

@@ -21,7 +21,7 @@ export class SessionLiveness {
   watch(session: ServerHttp2Session): void {
     this.#bytesRead.set(session, -1);
     session.once("close", () => this.#bytesRead.delete(session));
-    this.#sweep ??= this.#clock.every(limits.connectionSilenceMsMax, () => this.#checkAll());
+    this.#sweep ??= this.#clock.every(limits.livenessCheckIntervalMsMax, () => this.#checkAll());
   }
 
   stop(): void {

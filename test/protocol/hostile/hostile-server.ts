@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { leaveMarkingToHelpers, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
+import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";
@@ -28,7 +28,7 @@ export interface ServerNumbers {
 const HASTE = 10;
 
 // As `metastore serve` does.
-leaveMarkingToHelpers(process.execArgv);
+disableMarkingTasks(process.execArgv);
 limitHeapGrowth(process.execArgv);
 
 const tlsFile = (name: string): Buffer =>

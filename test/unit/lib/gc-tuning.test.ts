@@ -4,12 +4,12 @@ import { syncBuiltinESMExports } from "node:module";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import v8 from "node:v8";
-import { leaveMarkingToHelpers } from "../../../src/lib/gc-tuning.ts";
+import { disableMarkingTasks } from "../../../src/lib/gc-tuning.ts";
 
 const run = promisify(execFile);
 const churn = fileURLToPath(new URL("heap-marking-churn.ts", import.meta.url));
 
-describe("leaveMarkingToHelpers", () => {
+describe("disableMarkingTasks", () => {
   it("turns V8's marking tasks off", () => {
     assert.deepEqual(flagsGiven(["--import", "tsx", "--incremental-marking-task-delay-ms=1"]), [
       "--no-incremental-marking-task",
@@ -54,7 +54,7 @@ function flagsGiven(execArgv: readonly string[]): string[] {
   v8.setFlagsFromString = (flag) => given.push(flag);
   syncBuiltinESMExports();
   try {
-    leaveMarkingToHelpers(execArgv);
+    disableMarkingTasks(execArgv);
   } finally {
     v8.setFlagsFromString = setFlagsFromString;
     syncBuiltinESMExports();

@@ -1,12 +1,12 @@
 /** Keeps some objects, makes others that grow old and go, and prints how large the heap was at most, in bytes. */
-import { leaveMarkingToHelpers, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
+import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 
 const KEPT = 300_000;
 const GOING = 60_000;
 const MADE = 2_000_000;
 const PER_TURN = 30_000;
 
-leaveMarkingToHelpers(process.execArgv);
+disableMarkingTasks(process.execArgv);
 limitHeapGrowth(process.execArgv);
 /** Exported, so that it stays alive to the end. */
 export const kept = Array.from({ length: KEPT }, (_, i) => ({ i, text: `k${i}` }));

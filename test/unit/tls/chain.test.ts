@@ -29,7 +29,7 @@ describe("validateChain", () => {
   });
 
   it("rejects a reported issuer that has the right name but did not sign the certificate", async () => {
-    const namesake = await certificate("intermediate", { authority: root, isAuthority: true });
+    const namesake = await certificate("intermediate", { issuer: root, isCa: true });
     assert.match(validateChain(reported(leaf, namesake, root), { ca: caFile(root) }) ?? "", /no valid chain/);
   });
 
@@ -45,8 +45,8 @@ describe("validateChain", () => {
   });
 
   it("rejects a revoked intermediate that has the same name as its root", async () => {
-    const rollover = await certificate("root", { authority: root, isAuthority: true, hosts: [] });
-    const chain = reported(await certificate("leaf", { authority: rollover }), rollover);
+    const rollover = await certificate("root", { issuer: root, isCa: true, hosts: [] });
+    const chain = reported(await certificate("leaf", { issuer: rollover }), rollover);
     assert.equal(validateChain(chain, { ca: caFile(root) }), undefined);
     assert.match(validateChain(chain, { ca: caFile(root), revoked: serialsOf(rollover) }) ?? "", /revoked/);
   });
@@ -61,7 +61,7 @@ describe("validateChain", () => {
   it("follows a chain of at most 10 certificates", async () => {
     const chain: [CertifiedKey, ...CertifiedKey[]] = [intermediate];
     while (chain.length < 11) {
-      chain.unshift(await certificate(`level ${chain.length}`, { authority: chain[0], isAuthority: true }));
+      chain.unshift(await certificate(`level ${chain.length}`, { issuer: chain[0], isCa: true }));
     }
     const [first, second = first, ...rest] = chain;
     assert.equal(validateChain(reported(second, ...rest), { ca: caFile(root) }), undefined);

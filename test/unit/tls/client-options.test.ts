@@ -7,8 +7,8 @@ import { connectTls, type TlsMaterial, type TlsRules } from "../../../src/tls/in
 import { authority, caFile, certificate, listenOnLoopback, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const ca = await authority("CA");
-const served = await certificate("server", { authority: ca });
-const own = { ...(await certificate("own", { authority: ca })), ca: Buffer.from(ca.cert) };
+const served = await certificate("server", { issuer: ca });
+const own = { ...(await certificate("own", { issuer: ca })), ca: Buffer.from(ca.cert) };
 
 describe("A dialler with TLS", () => {
   let server: Server;
@@ -37,7 +37,7 @@ describe("A dialler with TLS", () => {
 
   it("shows its certificate, or the one that it has for those that it dials", async () => {
     assert.equal(await dial(), "own");
-    assert.equal(await dial({}, { dialling: await certificate("other", { authority: ca }) }), "other");
+    assert.equal(await dial({}, { dialling: await certificate("other", { issuer: ca }) }), "other");
   });
 
   it("speaks only with servers whose certificate is the authority's, allowed and not revoked", async () => {

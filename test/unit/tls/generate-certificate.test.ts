@@ -39,7 +39,7 @@ describe("A certificate that we make", () => {
     const ca = await authority("MetaStore");
     const paths = [
       file("ca.pem", ca.cert),
-      file("n1.pem", (await certificate("n1", { authority: ca })).cert),
+      file("n1.pem", (await certificate("n1", { issuer: ca })).cert),
     ] as const;
     assert.match(openssl("verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", ...paths), /OK/);
     assert.match(openssl("verify", "-x509_strict", "-purpose", "sslclient", "-CAfile", ...paths), /OK/);
@@ -53,7 +53,7 @@ describe("A certificate that we make", () => {
     const subject = ["-subj", "/O=Old/OU=IT/CN=Old CA", "-keyout", key, "-out", cert];
     openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", ...subject);
     const old = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
-    const path = file("n2.pem", (await certificate("n2", { authority: old })).cert);
+    const path = file("n2.pem", (await certificate("n2", { issuer: old })).cert);
     assert.match(openssl("verify", "-CAfile", cert, path), /OK/);
   });
 
@@ -62,6 +62,6 @@ describe("A certificate that we make", () => {
     const [key, cert] = [join(folder, "ed.key"), join(folder, "ed.pem")];
     openssl("req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-keyout", key, "-out", cert);
     const odd = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
-    await assert.rejects(certificate("n3", { authority: odd }), /neither RSA nor ECDSA/);
+    await assert.rejects(certificate("n3", { issuer: odd }), /neither RSA nor ECDSA/);
   });
 });

@@ -8,15 +8,15 @@ import {
   closeRejectedConnections,
   connectTls,
   listeningOptions,
-  secure,
+  secureServer,
   type TlsMaterial,
   type Trust,
 } from "../../../src/tls/index.ts";
 import { authority, caFile, certificate, listenOnLoopback, serialsOf } from "./tls-fixture.ts";
 
 const [oldCa, newCa] = [await authority("old"), await authority("new")];
-const oldPair = await certificate("old member", { authority: oldCa });
-const newPair = await certificate("new member", { authority: newCa });
+const oldPair = await certificate("old member", { issuer: oldCa });
+const newPair = await certificate("new member", { issuer: newCa });
 const clock = new SystemClock();
 
 function sourceOf(pair: CertifiedKey) {
@@ -39,7 +39,7 @@ describe("closeRejectedConnections", () => {
         const server = createServer(listeningOptions(source, 10_000), (socket) =>
           socket.on("error", () => {}).pipe(socket),
         );
-        secure(server, { source, endpoint: "peer", handshakeMsMax: 10_000, clock, log: silentLogger });
+        secureServer(server, { source, endpoint: "peer", handshakeMsMax: 10_000, clock, log: silentLogger });
         const socket = connectTls(dialling, { host: "127.0.0.1", port: await listenOnLoopback(server) });
         try {
           assert.equal(await echoes(socket), true);

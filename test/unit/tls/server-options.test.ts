@@ -9,7 +9,7 @@ import { type LogFields, silentLogger } from "../../../src/lib/logger.ts";
 import {
   type CertifiedKey,
   listeningOptions,
-  secure,
+  secureServer,
   type TlsMaterial,
   type TlsRules,
   type TlsSource,
@@ -18,8 +18,8 @@ import {
 import { authority, caFile, canRenegotiate, certificate, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const ca = await authority("CA");
-const pair = await certificate("server", { authority: ca });
-const member = await certificate("n1", { authority: ca, hosts: ["a.example", "10.0.0.1"] });
+const pair = await certificate("server", { issuer: ca });
+const member = await certificate("n1", { issuer: ca, hosts: ["a.example", "10.0.0.1"] });
 
 describe("A listener with TLS", () => {
   const open: Server[] = [];
@@ -48,7 +48,7 @@ describe("A listener with TLS", () => {
       refusals.push(fields);
     };
     const log = { ...silentLogger, warn };
-    secure(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });
+    secureServer(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });
     open.push(server.listen(0, "127.0.0.1"));
     await once(server, "listening");
     return { source, port: (server.address() as AddressInfo).port };
@@ -63,8 +63,8 @@ describe("A listener with TLS", () => {
 
   it("closes all others, and says in the log whom and why, as etcd does", async () => {
     const { port } = await listen();
-    const stranger = await certificate("stranger", { authority: await authority("CA") });
-    const late = await certificate("late", { authority: ca, startWallMs: 0, endWallMs: 1_000 });
+    const stranger = await certificate("stranger", { issuer: await authority("CA") });
+    const late = await certificate("late", { issuer: ca, startWallMs: 0, endWallMs: 1_000 });
     for (const [shown, reason] of [
       [undefined, "tls: client didn't provide a certificate"],
       [stranger, "tls: failed to verify certificate: x509: certificate signed by unknown authority"],
@@ -115,8 +115,8 @@ describe("A listener with TLS", () => {
   });
 
   it("refuses revoked certificates, also where it is one between the client's and the authority", async () => {
-    const between = await certificate("between", { authority: ca, isAuthority: true });
-    const leaf = await certificate("leaf", { authority: between });
+    const between = await certificate("between", { issuer: ca, isCa: true });
+    const leaf = await certificate("leaf", { issuer: between });
     const chained = { cert: leaf.cert + between.cert, key: leaf.key };
     const { port, source } = await listen();
     assert.equal(await said(port, chained), "hello leaf");
@@ -133,7 +133,7 @@ describe("A listener with TLS", () => {
     const { root, intermediate, leaf } = await threeLevels();
     const { port, source } = await listen({}, { ca: caFile(intermediate) });
     assert.equal(await said(port, leaf), "hello leaf");
-    assert.equal(await said(port, await certificate("sibling", { authority: root })), "");
+    assert.equal(await said(port, await certificate("sibling", { issuer: root })), "");
     source.material = { ...source.material, ca: caFile(ca, intermediate), revoked: serialsOf(member) };
     assert.equal(await said(port, leaf), "hello leaf");
   });
@@ -206,8 +206,8 @@ describe("A listener with TLS", () => {
     };
     const old = await dial(ca, member);
     const newCa = await authority("New CA");
-    source.material = { ...(await certificate("server", { authority: newCa })), ca: Buffer.from(newCa.cert) };
-    const now = await dial(newCa, await certificate("n1", { authority: newCa }));
+    source.material = { ...(await certificate("server", { issuer: newCa })), ca: Buffer.from(newCa.cert) };
+    const now = await dial(newCa, await certificate("n1", { issuer: newCa }));
     await assert.rejects(dial(ca, member));
     await delay(20);
     held[0]!.write("still here");

@@ -6,7 +6,7 @@ import { type AddressInfo, connect as connectTcp, type Server, type Socket } fro
 import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { connect } from "node:tls";
-import { type CertificateRequest, type CertifiedKey, makeCertificate } from "../../../src/tls/index.ts";
+import { type CertificateRequest, type CertifiedKey, generateCertificate } from "../../../src/tls/index.ts";
 import { findProgram } from "../../support/harness/programs.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 
@@ -20,14 +20,14 @@ const DAY_MS = 86_400_000;
 /** A certificate of a day, made out to this computer. */
 export function certificate(name: string, request: Partial<CertificateRequest> = {}): Promise<CertifiedKey> {
   const startWallMs = Date.now() - 1_000;
-  return makeCertificate({
+  return generateCertificate({
     ...{ name, hosts: ["127.0.0.1", "localhost"], startWallMs, endWallMs: startWallMs + DAY_MS },
     ...request,
   });
 }
 
 export const authority = (name: string): Promise<CertifiedKey> =>
-  certificate(name, { isAuthority: true, hosts: [] });
+  certificate(name, { isCa: true, hosts: [] });
 
 /** A list of revoked certificates as openssl ca makes it, in PEM. Leaves files in `folder`. */
 export function revocationList(
@@ -76,8 +76,8 @@ export async function canRenegotiate(port: number, client?: CertifiedKey): Promi
 /** Creates a root CA, an intermediate CA and a leaf. The leaf's `cert` includes the intermediate. */
 export async function threeLevels(): Promise<Record<"root" | "intermediate" | "leaf", CertifiedKey>> {
   const root = await authority("root");
-  const intermediate = await certificate("intermediate", { authority: root, isAuthority: true, hosts: [] });
-  const { cert, key } = await certificate("leaf", { authority: intermediate });
+  const intermediate = await certificate("intermediate", { issuer: root, isCa: true, hosts: [] });
+  const { cert, key } = await certificate("leaf", { issuer: intermediate });
   return { root, intermediate, leaf: { cert: cert + intermediate.cert, key } };
 }
 

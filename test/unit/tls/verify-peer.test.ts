@@ -9,7 +9,7 @@ describe("The certificate of the other side", () => {
   it("is recorded only if it was verified, and remains available after the connection closes", async () => {
     const ca = await authority("CA");
     const material = { ca: Buffer.from(ca.cert) };
-    const known = await certificate("known", { authority: ca });
+    const known = await certificate("known", { issuer: ca });
     const server = createServer({ ...known, ca: ca.cert, requestCert: true, rejectUnauthorized: false });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const { port } = server.address() as AddressInfo;

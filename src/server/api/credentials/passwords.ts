@@ -127,7 +127,7 @@ export class Passwords {
     const finished = this.#running;
     if (finished === undefined) return;
     this.#running = undefined;
-    if (this.#results.size >= limits.tokensKnownMax) this.#results.clear();
+    if (this.#results.size >= limits.tokensCachedMax) this.#results.clear();
     if (finished.digest !== undefined) this.#results.set(finished.digest, answer.isRight);
     finished.result.resolve(answer);
     this.#queue.endTurn(finished.path);

@@ -30,7 +30,7 @@ export class KnownTokens {
 
   add(token: string, known: KnownToken): void {
     const [first] = this.#tokens.keys();
-    if (first !== undefined && this.#tokens.size >= limits.tokensKnownMax) this.#tokens.delete(first);
+    if (first !== undefined && this.#tokens.size >= limits.tokensCachedMax) this.#tokens.delete(first);
     this.#tokens.set(token, known);
   }
 

@@ -15,7 +15,7 @@ import { type StreamHost, WireStream } from "./http2/stream.ts";
 import { MessageReader, type MessageSink } from "./message-reader.ts";
 
 /** Of all connections of the process. */
-const openedRequests = new ByteSemaphore(limits.openedRequestBytesMax);
+const openedRequests = new ByteSemaphore(limits.decompressedRequestBytesMax);
 
 const openers = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
 

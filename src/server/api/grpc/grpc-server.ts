@@ -78,7 +78,7 @@ export class WireTransport implements Transport, ConnectionHooks {
     const { clock, keepalive } = this.#options;
     const number = ++this.#lastNumber;
     this.#connections.set(number, new Connection(number, socket, peer, this.#options, this));
-    this.#sweep ??= clock.every(Math.min(limits.connectionSilenceMsMax, keepalive.intervalMs), () => {
+    this.#sweep ??= clock.every(Math.min(limits.livenessCheckIntervalMsMax, keepalive.intervalMs), () => {
       for (const connection of this.#connections.values()) connection.sweep();
     });
     this.#hoardLook ??= clock.every(HOARD_LOOK_MS, () => this.#endHoarders());
@@ -93,7 +93,7 @@ export class WireTransport implements Transport, ConnectionHooks {
       if (!this.#isEmpty) await writesAnswered?.();
       for (const connection of this.#connections.values())
         if (!connection.giveUpCalls()) connection.destroy();
-      await this.#allClosed(limits.stopAnswersMsMax);
+      await this.#allClosed(limits.stopResponsesMsMax);
     }
     this.#sweep?.cancel();
     this.#sweep = undefined;

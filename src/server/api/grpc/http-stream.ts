@@ -196,7 +196,7 @@ export class HttpStream extends WireStream {
     });
     response.on("end", () => {
       if (this.isRemoteClosed) this.#endAnswer();
-      else this.#held = this.#clock.after(limits.http2AnswerHeldMsMax, () => this.#endAnswer());
+      else this.#held = this.#clock.after(limits.http2ResponseHoldMsMax, () => this.#endAnswer());
     });
     response.on("error", (error) => this.#break(error));
   }

@@ -11,7 +11,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/logger.ts";
-import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../../tls/index.ts";
+import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import type { StreamLimit } from "../stream-limit.ts";
 import type { ConnectionRoom } from "../transport/connection-limiter.ts";
 import type { WritesAnswered } from "../transport/transport.ts";
@@ -176,7 +176,7 @@ function createSecureServer(
 ): Server {
   const handshakeMsMax = limits.httpHeadersTimeoutMs;
   const server = createTlsServer({ ...options, ...listeningOptions(source, handshakeMsMax) }, listener);
-  return secure(server, { source, endpoint: "client", handshakeMsMax, clock, log });
+  return secureServer(server, { source, endpoint: "client", handshakeMsMax, clock, log });
 }
 
 function isAddressInfo(address: string | AddressInfo | null): address is AddressInfo {

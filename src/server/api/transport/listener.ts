@@ -5,7 +5,7 @@ import { afterIdleTimeout } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
-import { abortHandshakes, listeningOptions, secure, type TlsSource } from "../../../tls/index.ts";
+import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { addressOf, bind } from "./bind.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
@@ -103,7 +103,7 @@ class Listener {
       dropListenersOnClose(socket);
       this.#sniff(socket);
     });
-    secure(server, { source, endpoint: "client", handshakeMsMax, clock, log });
+    secureServer(server, { source, endpoint: "client", handshakeMsMax, clock, log });
     server.on("connection", (socket: Socket) => dropListenersOnClose(socket));
     return server;
   }

@@ -51,4 +51,4 @@ export class UnreadAnswers {
   }
 }
 
-export const unreadAnswers = new UnreadAnswers(limits.unreadAnswerBytesMax);
+export const unreadAnswers = new UnreadAnswers(limits.unreadResponseBytesMax);

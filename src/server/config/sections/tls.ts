@@ -112,7 +112,8 @@ function rulesOf(settings: Settings, flags: Flags): TlsRules {
     // As in etcd, setting a trusted CA is enough to require client certificates.
     isClientCertRequired: settings.boolean(flags.auth) || settings.text(flags.ca) !== "",
     ...{ allowedNames, allowedHosts },
-    isAnyNameTaken: flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
+    isSanCheckSkipped:
+      flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
     ...protocolOf(settings),
   };
 }

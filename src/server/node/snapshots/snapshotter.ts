@@ -1,7 +1,7 @@
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
 import { type Clock, yieldToEventLoop } from "../../../lib/clock.ts";
-import { isShortage } from "../../../lib/errors.ts";
+import { isResourceShortage } from "../../../lib/errors.ts";
 import type { Log } from "../../../lib/logger.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../state/index.ts";
@@ -175,7 +175,7 @@ export class Snapshotter {
     try {
       await this.#store.removeBefore(index, this.#throttle);
     } catch (error) {
-      if (!isShortage(error)) throw error;
+      if (!isResourceShortage(error)) throw error;
       this.#log.warn("older snapshots stay for now", { reason: String(error) });
     }
   }
@@ -214,7 +214,7 @@ export class Snapshotter {
     try {
       metadata = await this.#write(this.#last);
     } catch (error) {
-      if (!isShortage(error)) throw error;
+      if (!isResourceShortage(error)) throw error;
       this.#entriesSince += since.entries;
       this.#logBytesSince += since.logBytes;
       this.#postpone(this.#clock.nowMs() - startMs, error);

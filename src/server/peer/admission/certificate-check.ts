@@ -1,5 +1,5 @@
 import type { PeerCertificate } from "node:tls";
-import { objectionToHost, type TlsSource } from "../../../tls/index.ts";
+import { type TlsSource, validateServerIdentity } from "../../../tls/index.ts";
 import type { Credential } from "./admission.ts";
 
 const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
@@ -21,7 +21,7 @@ export function credentialOf(
   certificate: PeerCertificate | undefined,
   claimed: CertificateOwner,
 ): Credential {
-  if (tls?.rules.isClientCertRequired !== true || tls.rules.isAnyNameTaken === true) return "member";
+  if (tls?.rules.isClientCertRequired !== true || tls.rules.isSanCheckSkipped === true) return "member";
   if (certificate === undefined) return "member";
   const { allowedNames = [], allowedHosts = [] } = tls.rules;
   // The listener accepts only the certificates on these lists, and the operator has named members there.
@@ -48,7 +48,8 @@ export function isCertificateOf(certificate: PeerCertificate, { name, peerUrls }
     if (!URL.canParse(url)) return false;
     const host = new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
     return (
-      (host !== "" && certificate.subject?.CN === host) || objectionToHost(host, certificate) === undefined
+      (host !== "" && certificate.subject?.CN === host) ||
+      validateServerIdentity(host, certificate) === undefined
     );
   });
 }

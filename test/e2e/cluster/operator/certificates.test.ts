@@ -40,7 +40,7 @@ describe("the certificates of members, as operators replace them", function () {
   async function three(ca: CertifiedKey): Promise<string[]> {
     place("ca.pem", ca.cert);
     for (const name of ["m1", "m2", "m3"]) {
-      placePair(name, await certificate(name, { authority: ca }));
+      placePair(name, await certificate(name, { issuer: ca }));
       members.push(await OperatedMember.prepare(folder, name));
     }
     const ports = await freePorts(3);
@@ -71,7 +71,7 @@ describe("the certificates of members, as operators replace them", function () {
     const [old, now] = [await authority("Old"), await authority("New")];
     const endpoints = await three(old);
     const identityOf = async (ca: CertifiedKey): Promise<Identity> => {
-      const { cert, key } = await certificate("client", { authority: ca });
+      const { cert, key } = await certificate("client", { issuer: ca });
       return { ca: readFileSync(file("ca.pem")), cert: Buffer.from(cert), key: Buffer.from(key) };
     };
     let identity = await identityOf(old);
@@ -99,7 +99,7 @@ describe("the certificates of members, as operators replace them", function () {
     place("ca.pem", old.cert + now.cert);
     await taken(1);
     identity = await identityOf(now);
-    for (const { name } of members) placePair(name, await certificate(name, { authority: now }));
+    for (const { name } of members) placePair(name, await certificate(name, { issuer: now }));
     await taken(2);
     await sleep(500);
     place("ca.pem", now.cert);

@@ -43,10 +43,10 @@ describe("SessionLiveness", () => {
     liveness.watch(session as unknown as ServerHttp2Session);
   });
 
-  /** Until nothing was read for connectionSilenceMsMax: the second look finds what the first has seen. */
-  const fallSilent = (): void => clock.advance(2 * limits.connectionSilenceMsMax);
+  /** Until nothing was read for livenessCheckIntervalMsMax: the second look finds what the first has seen. */
+  const fallSilent = (): void => clock.advance(2 * limits.livenessCheckIntervalMsMax);
 
-  it("asks a connection that was silent for connectionSilenceMsMax, and cuts it when no answer comes", () => {
+  it("asks a connection that was silent for livenessCheckIntervalMsMax, and cuts it when no answer comes", () => {
     fallSilent();
     assert.equal(session.pings.length, 1);
     clock.advance(ANSWER_MS - 1);
@@ -60,7 +60,7 @@ describe("SessionLiveness", () => {
   it("lets a connection be from which something was read", () => {
     for (let i = 0; i < 5; i++) {
       session.socket.bytesRead++;
-      clock.advance(limits.connectionSilenceMsMax);
+      clock.advance(limits.livenessCheckIntervalMsMax);
     }
     assert.equal(session.pings.length, 0);
   });
@@ -79,7 +79,7 @@ describe("SessionLiveness", () => {
     session.pings[0]?.(null);
     clock.advance(ANSWER_MS);
     assert.equal(session.isDestroyed, false);
-    clock.advance(limits.connectionSilenceMsMax);
+    clock.advance(limits.livenessCheckIntervalMsMax);
     session.pings[1]?.(new Error("gone"));
     assert.equal(session.isDestroyed, true);
   });

@@ -8,7 +8,7 @@ const runs = Number(process.env["LEASE_PROPERTY_RUNS"] ?? 1_000);
 
 /** What a lease has left after a change of leaders, whatever the log says. */
 function leastLeftMs(ttlMs: number): number {
-  return Math.min(ttlMs, limits.leaseLeftSecondsMin * 1000);
+  return Math.min(ttlMs, limits.leaseRemainingSecondsMin * 1000);
 }
 
 type Entry =

@@ -199,16 +199,16 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(next.proposalLeaseTimeMs(70_500.7), 4_500);
   });
 
-  it("gives a fixed lease leaseLeftSecondsMin at least after a change of leaders, and no more than its TTL", () => {
+  it("gives a fixed lease leaseRemainingSecondsMin at least after a change of leaders, and no more than its TTL", () => {
     const lessor = new Lessor();
-    const leastMs = limits.leaseLeftSecondsMin * 1000;
+    const leastMs = limits.leaseRemainingSecondsMin * 1000;
     lessor.grant(1n, 100, 0);
     lessor.grant(2n, 2, 0);
     lessor.tick({ leaseTimeMs: 99_000, fixed: [] });
     promote(lessor, 200_000);
     assert.deepEqual(lessor.dueForRevoke(201_999, 9), []);
     assert.deepEqual(lessor.dueForRevoke(202_000, 9), [2n]);
-    assert.equal(lessor.timeToLive(1n, 200_000, false)?.ttlSeconds, limits.leaseLeftSecondsMin);
+    assert.equal(lessor.timeToLive(1n, 200_000, false)?.ttlSeconds, limits.leaseRemainingSecondsMin);
     assert.deepEqual(lessor.dueForRevoke(200_000 + leastMs - 1, 9), []);
     assert.deepEqual(lessor.dueForRevoke(200_000 + leastMs, 9), [1n]);
   });

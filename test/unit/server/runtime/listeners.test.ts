@@ -151,7 +151,7 @@ describe("The listeners of a server", () => {
       "trusted-ca-file": caFile,
       "client-cert-auth": true,
     });
-    const alice = { ...(await certificate("alice", { authority: ca })), ca: readFileSync(tlsFile("cert")) };
+    const alice = { ...(await certificate("alice", { issuer: ca })), ca: readFileSync(tlsFile("cert")) };
     const post = async (): Promise<number[]> => {
       const options = { port: clientPorts[0], method: "POST", path: "/v3/kv/range", ...alice };
       const one = httpsRequest(options).end('{"key":"YQ=="}');

@@ -52,9 +52,9 @@ describe("A member with https on all its ports", () => {
   before(async function () {
     requireOpenssl(this);
     ca = await authority("CA");
-    good = await certificate("good", { authority: ca });
-    revoked = await certificate("revoked", { authority: ca });
-    const texts = { ...(await certificate("member", { authority: ca })), ca: ca.cert };
+    good = await certificate("good", { issuer: ca });
+    revoked = await certificate("revoked", { issuer: ca });
+    const texts = { ...(await certificate("member", { issuer: ca })), ca: ca.cert };
     const crl = revocationList(world.folder, ca, [revoked.cert]);
     for (const [name, text] of Object.entries({ ...texts, crl })) writeFileSync(file(name), text);
     ports = await freePorts(5);
@@ -101,7 +101,7 @@ describe("A member with https on all its ports", () => {
   });
 
   it("closes an open gRPC connection when its certificate is added to the CRL", async () => {
-    const doomed = await certificate("doomed", { authority: ca });
+    const doomed = await certificate("doomed", { issuer: ca });
     const [socket, kept] = [await open(ports[0]!, doomed), await open(ports[0]!, good)];
     assert.ok(socket && kept);
     writeFileSync(file("crl"), revocationList(world.folder, ca, [doomed.cert]));

@@ -323,7 +323,7 @@ export class Connection implements StreamHost, FrameSink {
   keep(bytes: number): boolean {
     this.#keptBytes += bytes;
     const isTaken = this.#hooks.keep(this, bytes);
-    const mostBytes = roomForMessages(this.#options.messageBytesMax, limits.http2KeptBytesMax);
+    const mostBytes = roomForMessages(this.#options.messageBytesMax, limits.http2PartialMessageBytesMax);
     return bytes <= 0 || (isTaken && this.#keptBytes <= mostBytes);
   }
 
@@ -482,7 +482,7 @@ export class Connection implements StreamHost, FrameSink {
    */
   #countCrumb(isCrumb: boolean): void {
     this.#crumbs = isCrumb ? this.#crumbs + 1 : 0;
-    if (this.#crumbs > limits.http2CrumbsMax) fail(http2Error.enhanceYourCalm, "a message in crumbs");
+    if (this.#crumbs > limits.http2TinyFramesMax) fail(http2Error.enhanceYourCalm, "a message in crumbs");
   }
 
   #onHeaders(flags: number, streamId: number, source: Buffer, start: number, end: number): void {

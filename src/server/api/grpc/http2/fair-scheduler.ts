@@ -24,9 +24,9 @@ export class Turn {
     this.#onEnd = onEnd;
   }
 
-  /** Together they have had limits.http2TurnsMsMax. */
+  /** Together they have had limits.http2TimeSliceTotalMsMax. */
   get isSpent(): boolean {
-    return this.#spentMs >= limits.http2TurnsMsMax;
+    return this.#spentMs >= limits.http2TimeSliceTotalMsMax;
   }
 
   nowMs(): number {
@@ -88,7 +88,7 @@ export class TurnShare {
     this.#frames += frames;
   }
 
-  /** Counts a frame, a large one as many. True: the connection has had limits.http2TurnMsMax of this turn, or all have had theirs. */
+  /** Counts a frame, a large one as many. True: the connection has had limits.http2TimeSliceMsMax of this turn, or all have had theirs. */
   isSpent(frameBytes: number): boolean {
     this.#frames += 1 + (frameBytes >>> 10);
     if (this.#frames < FRAMES_BETWEEN_LOOKS) return false;
@@ -104,6 +104,6 @@ export class TurnShare {
       this.#spentMs = 0;
     }
     this.#lookedMs = nowMs;
-    return this.#spentMs >= limits.http2TurnMsMax || turn.isSpent;
+    return this.#spentMs >= limits.http2TimeSliceMsMax || turn.isSpent;
   }
 }

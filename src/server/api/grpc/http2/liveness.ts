@@ -44,7 +44,7 @@ export class PeerLiveness {
    */
   isStalled(isWaiting: boolean, workFrames: number): boolean {
     const nowMs = this.#clock.nowMs();
-    const sinceMs = Math.min(nowMs - this.#sweptAtMs, limits.connectionSilenceMsMax);
+    const sinceMs = Math.min(nowMs - this.#sweptAtMs, limits.livenessCheckIntervalMsMax);
     if (!isWaiting || workFrames !== this.#workFramesAtLast) this.#stalledMs = undefined;
     else this.#stalledMs = this.#stalledMs === undefined ? 0 : this.#stalledMs + sinceMs;
     this.#workFramesAtLast = workFrames;

@@ -123,7 +123,7 @@ function metadataOf({ headers }: IncomingMessage): Map<string, string> {
  * the event loop.
  */
 export function jsonText(type: string, message: Buffer): string {
-  const { httpGatewayAnswerBytesMax: bytesMax, httpGatewayAnswerMessagesMax: messagesMax } = limits;
+  const { httpGatewayResponseBytesMax: bytesMax, httpGatewayResponseMessagesMax: messagesMax } = limits;
   const json = message.length > bytesMax ? undefined : toJson(type, message, messagesMax);
   if (json !== undefined) return JSON.stringify(json);
   const text = `the response exceeds the JSON gateway's limit of ${messagesMax} keys or ${bytesMax} bytes; request fewer keys at a time, or use gRPC`;

@@ -84,7 +84,7 @@ export class InFlightResponses {
       for (const responses of this.#connections.values())
         for (const res of responses) if (!res.writableEnded) responses.delete(res);
       this.#closeUnused();
-      await this.#allClosed(limits.stopAnswersMsMax);
+      await this.#allClosed(limits.stopResponsesMsMax);
     }
     for (const socket of this.#connections.keys()) socket.destroy();
   }

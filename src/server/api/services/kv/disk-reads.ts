@@ -20,8 +20,8 @@ const LIST_KEYS_UNSEEN = 16;
  * behind range reads.
  */
 const budgets = {
-  forKey: new ByteSemaphore(limits.loadedAnswerBytesMax),
-  forLists: new ByteSemaphore(limits.loadedAnswerBytesMax),
+  forKey: new ByteSemaphore(limits.loadedResponseBytesMax),
+  forLists: new ByteSemaphore(limits.loadedResponseBytesMax),
 };
 
 interface DiskRead<T> {

@@ -10,7 +10,7 @@ export type Call = Pick<CallContext, "isCancelled">;
 
 /**
  * Makes long answers one at a time and over many turns: a million keys at once would keep heartbeats waiting for most of a
- * second. None is begun while clients leave unreadAnswerBytesMax unread.
+ * second. None is begun while clients leave unreadResponseBytesMax unread.
  */
 export class LongAnswers {
   readonly #clock: Clock;

@@ -9,7 +9,7 @@ import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
 
 /**
  * Makes long watch responses over many turns, and one at a time for all streams: a delete of very many watched keys would
- * keep heartbeats waiting. None is begun while clients leave unreadAnswerBytesMax unread.
+ * keep heartbeats waiting. None is begun while clients leave unreadResponseBytesMax unread.
  */
 export class LongWatchResponses {
   readonly #encoder: WatchResponseEncoder;

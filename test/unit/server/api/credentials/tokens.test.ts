@@ -190,9 +190,9 @@ describe("JSON Web Tokens", () => {
 });
 
 describe("Tokens that a member knows", () => {
-  it("are tokensKnownMax at most: the one that came first goes", () => {
+  it("are tokensCachedMax at most: the one that came first goes", () => {
     const known = new KnownTokens();
-    for (let at = 0; at <= limits.tokensKnownMax; at++) known.add(String(at), { caller, untilMs: 1 });
+    for (let at = 0; at <= limits.tokensCachedMax; at++) known.add(String(at), { caller, untilMs: 1 });
     assert.equal(known.get("0", 0), undefined);
     assert.deepEqual(known.get("1", 0)?.caller, caller);
     assert.equal(known.get("1", 1), undefined);

@@ -89,7 +89,7 @@ describe("Our own HTTP/2, on a port that serves HTTP/1.1 too", () => {
 describe("Our own HTTP/2, where clients show certificates", () => {
   it("tells its handlers the common name in each, and of none where nobody has to show one", async () => {
     const [ca, other] = [await authority("CA"), await certificate("alice")];
-    const pair = await certificate("server", { authority: ca });
+    const pair = await certificate("server", { issuer: ca });
     const names: (string | undefined)[] = [];
     const handle = (request: Buffer, { commonName }: CallContext): Buffer => {
       names.push(commonName);
@@ -107,7 +107,7 @@ describe("Our own HTTP/2, where clients show certificates", () => {
       client.close();
       await transport.close(0);
     };
-    await call(true, await certificate("alice", { authority: ca }));
+    await call(true, await certificate("alice", { issuer: ca }));
     await call(false, other);
     assert.deepEqual(names, ["alice", undefined]);
   });

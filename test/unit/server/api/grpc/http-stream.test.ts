@@ -220,7 +220,7 @@ describe("HttpStream", () => {
     server.closeAllConnections();
   });
 
-  it("ends an answer with its request, which may turn out malformed before, or http2AnswerHeldMsMax later", async () => {
+  it("ends an answer with its request, which may turn out malformed before, or http2ResponseHoldMsMax later", async () => {
     const server = createServer((_request, response) => response.end("early"));
     const peer = new FramePeer({ onHttp1: (socket) => server.emit("connection", socket) });
     peer.open();
@@ -241,7 +241,7 @@ describe("HttpStream", () => {
     assert.deepEqual(peer.send(dataFrame(3, contentOf(0), frameFlag.endStream)), ["DATA 3 0 END"]);
     peer.send(headersFrame(5, fields), dataFrame(5, contentOf(4)));
     assert.deepEqual(await wait(answer(5)), answer(5));
-    peer.clock.advance(limits.http2AnswerHeldMsMax - 1);
+    peer.clock.advance(limits.http2ResponseHoldMsMax - 1);
     assert.deepEqual(peer.read(), []);
     peer.clock.advance(1);
     assert.deepEqual(peer.read(), ["DATA 5 0 END", "RST_STREAM 5 NO_ERROR"]);

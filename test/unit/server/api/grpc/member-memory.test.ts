@@ -62,7 +62,7 @@ describe("The memory that the connections of a member share", () => {
     return stream;
   }
 
-  it("is openedRequestBytesMax for compressed requests that are opened: more of them wait, and all are answered", async () => {
+  it("is decompressedRequestBytesMax for compressed requests that are opened: more of them wait, and all are answered", async () => {
     const answered = createDeferred<Buffer>();
     let received = 0;
     const handle = () => {
@@ -78,7 +78,7 @@ describe("The memory that the connections of a member share", () => {
         .on("close", () => ended++)
         .resume()
         .end();
-    await until(() => received === limits.openedRequestBytesMax / (4 * MEBIBYTE));
+    await until(() => received === limits.decompressedRequestBytesMax / (4 * MEBIBYTE));
     await delay(100);
     assert.equal(received, 8);
     answered.resolve(Buffer.alloc(0));
@@ -86,10 +86,10 @@ describe("The memory that the connections of a member share", () => {
     assert.equal(received, 20);
   });
 
-  it("is unreadAnswerBytesMax for answers: beyond it, who reads nothing loses his connection, with most of it first", async () => {
+  it("is unreadResponseBytesMax for answers: beyond it, who reads nothing loses his connection, with most of it first", async () => {
     // What other tests of this process have left with peers that they made up.
     unreadAnswers.add(-unreadAnswers.bytes);
-    const answer = Buffer.alloc(limits.unreadAnswerBytesMax / 6);
+    const answer = Buffer.alloc(limits.unreadResponseBytesMax / 6);
     await start(
       { kind: "unary", handle: (request) => (request.length === 0 ? answer : request) },
       1_000,
@@ -112,7 +112,7 @@ describe("The memory that the connections of a member share", () => {
 
   it("is not taken from a client that reads slowly, unless others have waited for it", async () => {
     unreadAnswers.add(-unreadAnswers.bytes);
-    const answer = Buffer.alloc(limits.unreadAnswerBytesMax + 32 * MEBIBYTE);
+    const answer = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
     await start({ kind: "unary", handle: () => answer }, 1_000, new HastyClock());
     const slow = await session();
     const list = call(slow, Buffer.alloc(0));
@@ -137,12 +137,12 @@ describe("The memory that the connections of a member share", () => {
     const from = await session();
     call(from, Buffer.alloc(0)).pause().end();
     await until(() => unreadAnswers.bytes > 0);
-    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    unreadAnswers.add(limits.unreadResponseBytesMax);
     const echo = call(from, Buffer.from("hello"));
     const answered = once(echo, "data").then(([answer]) => String(answer).slice(5));
     echo.end();
     assert.equal(await Promise.race([answered, delay(50, "waits")]), "waits");
-    unreadAnswers.add(-limits.unreadAnswerBytesMax);
+    unreadAnswers.add(-limits.unreadResponseBytesMax);
     assert.equal(await Promise.race([answered, delay(5_000, "waits for ever")]), "hello");
   });
 

@@ -61,7 +61,7 @@ describe("The certificate of a member", () => {
       [source(), clientOnly, "client"],
       [source({}, await certificate("dialling")), clientOnly, "host"],
       [source({ allowedNames: ["alice"] }), client, "host"],
-      [source({ isAnyNameTaken: true }), client, "member"],
+      [source({ isSanCheckSkipped: true }), client, "member"],
       [source({ isClientCertRequired: false }), client, "member"],
     ] as const) {
       assert.equal(credentialOf(tls, shown, claimed), expected, JSON.stringify([tls.rules, shown.subject]));
@@ -111,7 +111,7 @@ describe("The certificate of a member", () => {
 
     it("does not let a client certificate of the same CA connect, stop the member or make it dial", async () => {
       const ca = await authority("CA");
-      const material = { ...(await certificate("m1", { authority: ca })), ca: Buffer.from(ca.cert) };
+      const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
       let [marks, dials] = [0, 0];
       const member = await world.member(1n, {
         ...{
@@ -138,12 +138,12 @@ describe("The certificate of a member", () => {
         },
         "X-Peer-URLs": `http://127.0.0.1:${(bait.address() as AddressInfo).port}`,
       };
-      const alice = await certificate("alice", { authority: ca, hosts: [] });
+      const alice = await certificate("alice", { issuer: ca, hosts: [] });
       for (const from of [2n, 0x1234n]) {
         for (const headers of [{}, claims])
           assert.equal(await statusOf(member, alice, streamRequest(from, 1n, headers)), "403");
       }
-      const added = await certificate("m3", { authority: ca });
+      const added = await certificate("m3", { issuer: ca });
       assert.equal(await statusOf(member, added, streamRequest(3n, 1n)), "101");
       bait.close();
       assert.deepEqual([member.handler.stops, marks, dials], [[], 0, 0]);

@@ -93,17 +93,17 @@ describe("Dialling other members", () => {
     });
 
     it("holds a member to the names in its certificate, unless any name is to be taken", async () => {
-      for (const isAnyNameTaken of [false, true]) {
+      for (const isSanCheckSkipped of [false, true]) {
         const [a, b] = [
           await world.member(1n, {
             listen,
-            tls: { ...mutual, rules: { isClientCertRequired: true, isAnyNameTaken } },
+            tls: { ...mutual, rules: { isClientCertRequired: true, isSanCheckSkipped } },
           }),
           await world.member(2n, { listen, tls: mutual }),
         ];
         introduce(a, [{ ...b, url: "https://10.255.255.1:1" }]);
         introduce(b, [a]);
-        if (isAnyNameTaken) await until(() => isConnected(b, 1n), "let in");
+        if (isSanCheckSkipped) await until(() => isConnected(b, 1n), "let in");
         else {
           await until(() => a.log.count("refused a request of another member") > 0, "refused");
           assert.match(

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
-import { DecodeError, isShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
+import { DecodeError, isResourceShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { FileSnapshotStore } from "../../../../../src/server/storage/index.ts";
 import {
@@ -136,7 +136,7 @@ describe("A snapshot", () => {
     };
     await assert.rejects(
       store.write(metadata(4), chunks(40)),
-      (error) => error instanceof StorageFailure && isShortage(error),
+      (error) => error instanceof StorageFailure && isResourceShortage(error),
     );
     assert.ok(leastFreeBytes > limits.snapshotSpareBytes - (5 << 20), `${leastFreeBytes}`);
     assert.equal(await fs.freeBytes(), fs.capacityBytes);
@@ -151,7 +151,7 @@ describe("A snapshot", () => {
       isRead = true;
       yield Buffer.from("x");
     }
-    await assert.rejects(store.write(metadata(4), chunks(), 11 << 20), isShortage);
+    await assert.rejects(store.write(metadata(4), chunks(), 11 << 20), isResourceShortage);
     assert.equal(isRead, false);
     await store.write(metadata(4), chunks(), 9 << 20);
   });

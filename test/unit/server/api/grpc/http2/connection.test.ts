@@ -79,7 +79,7 @@ describe("Connection", () => {
       const observer = {
         started: () => {
           started++;
-          peer.clock.moveBy(limits.http2TurnMsMax / 10);
+          peer.clock.moveBy(limits.http2TimeSliceMsMax / 10);
         },
         handled: () => {},
         received: () => {},
@@ -92,7 +92,7 @@ describe("Connection", () => {
     const streams = Array.from({ length: calls }, (_, number) => 1 + 2 * number);
     const together = Buffer.concat(streams.map((stream) => callOf(stream, "Echo", nothing)));
 
-    it("ends after limits.http2TurnMsMax: the rest of what came waits for the next, and more is not read", () => {
+    it("ends after limits.http2TimeSliceMsMax: the rest of what came waits for the next, and more is not read", () => {
       const { peer, started } = slowPeer();
       peer.socket.emit("data", together);
       // The clock is looked at every 16 frames, which are eight calls.
@@ -409,15 +409,15 @@ describe("Connection", () => {
       }
     });
 
-    it("end a connection that sends more than http2CrumbsMax crumbs of a message, one after the other (CVE-2026-84304, h2-tiny-data)", () => {
+    it("end a connection that sends more than http2TinyFramesMax crumbs of a message, one after the other (CVE-2026-84304, h2-tiny-data)", () => {
       const peer = opened();
       const begun = dataFrame(1, messageOf(contentOf(100_000)).subarray(0, 100));
       peer.send(headersFrame(1, requestFields("/t.T/Echo")), begun);
-      peer.send(timesOf(limits.http2CrumbsMax, dataFrame(1, Buffer.alloc(1))));
+      peer.send(timesOf(limits.http2TinyFramesMax, dataFrame(1, Buffer.alloc(1))));
       assert.equal(peer.isOver, false);
       peer.send(
         dataFrame(1, Buffer.alloc(100)),
-        timesOf(limits.http2CrumbsMax, dataFrame(1, Buffer.alloc(1))),
+        timesOf(limits.http2TinyFramesMax, dataFrame(1, Buffer.alloc(1))),
       );
       assert.equal(peer.isOver, false);
       assert.equal(peer.send(dataFrame(1, Buffer.alloc(1))).at(-1), "GOAWAY 1 ENHANCE_YOUR_CALM");
@@ -466,7 +466,7 @@ describe("Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("refuse the message with which http2KeptBytesMax is exceeded, and it alone", () => {
+    it("refuse the message with which http2PartialMessageBytesMax is exceeded, and it alone", () => {
       const peer = opened({ messageBytesMax: 8_388_608 });
       const piece = contentOf(16_384);
       const sent = 7_340_032;
@@ -479,7 +479,7 @@ describe("Connection", () => {
           names.push(...peer.send(dataFrame(id, piece)));
         return names.filter((name) => !name.startsWith("WINDOW_UPDATE"));
       };
-      const count = Math.floor(limits.http2KeptBytesMax / 8_388_608);
+      const count = Math.floor(limits.http2PartialMessageBytesMax / 8_388_608);
       for (let i = 0; i < count; i++) assert.deepEqual(begin(1 + 2 * i), []);
       const refused = 1 + 2 * count;
       assert.deepEqual(begin(refused), [`HEADERS ${refused} END`, `RST_STREAM ${refused} NO_ERROR`]);
@@ -779,7 +779,7 @@ describe("Connection", () => {
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("leaves answers that are whole at the end of the grace stopAnswersMsMax more, and gives up what has none", async () => {
+    it("leaves answers that are whole at the end of the grace stopResponsesMsMax more, and gives up what has none", async () => {
       const peer = opened();
       let told = 0;
       peer.send(callOf(1, "Pour", uint32(100_000)), callOf(3, "Stream", nothing));
@@ -793,7 +793,7 @@ describe("Connection", () => {
       assert.deepEqual([told, peer.isOver], [1, false]);
       assert.deepEqual(peer.send(windowUpdate(1, 100_000), windowUpdate(0, 100_000)).at(-1), "HEADERS 1 END");
       assert.deepEqual([peer.socket.writableEnded, peer.socket.destroyed], [true, false]);
-      peer.clock.advance(limits.stopAnswersMsMax - 1);
+      peer.clock.advance(limits.stopResponsesMsMax - 1);
       await peer.settle();
       assert.equal(isClosed, false);
       peer.clock.advance(1);

@@ -19,12 +19,12 @@ function framesOf(share: TurnShare, clock: SimClock, frameMs: number): number {
 }
 
 describe("TurnShare", () => {
-  it("is spent soon after limits.http2TurnMsMax, and not before", () => {
+  it("is spent soon after limits.http2TimeSliceMsMax, and not before", () => {
     for (const frameMs of [0.002, 0.01, 0.05]) {
       const clock = new SimClock();
       const tookMs = framesOf(new TurnShare(turnOf(clock)), clock, frameMs) * frameMs;
-      assert.ok(tookMs >= limits.http2TurnMsMax, `${tookMs} ms`);
-      assert.ok(tookMs <= limits.http2TurnMsMax + 32 * frameMs, `${tookMs} ms`);
+      assert.ok(tookMs >= limits.http2TimeSliceMsMax, `${tookMs} ms`);
+      assert.ok(tookMs <= limits.http2TimeSliceMsMax + 32 * frameMs, `${tookMs} ms`);
     }
   });
 
@@ -41,7 +41,7 @@ describe("TurnShare", () => {
     const clock = new SimClock();
     const share = new TurnShare(turnOf(clock));
     const isSpent = Array.from({ length: 3 }, () => {
-      clock.moveBy(limits.http2TurnMsMax);
+      clock.moveBy(limits.http2TimeSliceMsMax);
       return share.isSpent(16_384);
     });
     assert.deepEqual(isSpent, [false, true, true]);
@@ -53,14 +53,14 @@ describe("TurnShare", () => {
     const share = new TurnShare(turn);
     for (let number = 0; number < 1_000; number++) {
       clock.moveBy(10);
-      turn.spend(limits.http2TurnsMsMax);
+      turn.spend(limits.http2TimeSliceTotalMsMax);
       share.begin();
       for (let frame = 0; frame < 3; frame++) assert.equal(share.isSpent(10), false);
       clock.runDeferred();
     }
   });
 
-  it("is small when others have taken their parts: all together have limits.http2TurnsMsMax", () => {
+  it("is small when others have taken their parts: all together have limits.http2TimeSliceTotalMsMax", () => {
     const clock = new SimClock();
     const turn = turnOf(clock);
     const tookMs = Array.from(
@@ -68,8 +68,8 @@ describe("TurnShare", () => {
       () => 0.002 * framesOf(new TurnShare(turn), clock, 0.002),
     ).reduce((sum, ms) => sum + ms);
     // Sixteen frames each are not measured, and sixteen more go by between two looks.
-    assert.ok(tookMs >= limits.http2TurnsMsMax, `${tookMs} ms`);
-    assert.ok(tookMs <= limits.http2TurnsMsMax + 100 * 32 * 0.002, `${tookMs} ms`);
+    assert.ok(tookMs >= limits.http2TimeSliceTotalMsMax, `${tookMs} ms`);
+    assert.ok(tookMs <= limits.http2TimeSliceTotalMsMax + 100 * 32 * 0.002, `${tookMs} ms`);
   });
 });
 
@@ -80,7 +80,7 @@ describe("Turn", () => {
     const turn = new Turn(clock, () => seen.push("answers"));
     const goOn = (number: number) => (): void => {
       seen.push(number);
-      turn.spend(limits.http2TurnsMsMax / 2);
+      turn.spend(limits.http2TimeSliceTotalMsMax / 2);
       if (number < 10) turn.pause(goOn(number + 10));
     };
     for (const number of [1, 2, 3]) turn.pause(goOn(number));

@@ -79,7 +79,7 @@ describe("PeerLiveness", () => {
       clock.advance(afterMs);
       return peer.isStalled(true, 1);
     };
-    const periodMs = limits.connectionSilenceMsMax;
+    const periodMs = limits.livenessCheckIntervalMsMax;
     assert.equal(sweep(periodMs), false);
     assert.equal(sweep(periodMs), false);
     for (let ms = periodMs; ms < limits.http2StallMsMax; ms += periodMs) assert.equal(sweep(periodMs), false);

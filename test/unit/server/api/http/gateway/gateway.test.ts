@@ -225,9 +225,9 @@ describe("The JSON gateway", () => {
     assert.deepEqual(lines[1], { error: { code: 4, message: "context deadline exceeded" } });
   });
 
-  it("refuses a read whose answer would hold the member up (httpGatewayAnswerBytesMax), and names the way out", async () => {
+  it("refuses a read whose answer would hold the member up (httpGatewayResponseBytesMax), and names the way out", async () => {
     const value = "x".repeat(1 << 20);
-    const keys = limits.httpGatewayAnswerBytesMax / value.length;
+    const keys = limits.httpGatewayResponseBytesMax / value.length;
     for (let i = 0; i <= keys; i++) {
       await world.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, value) });
     }
@@ -244,8 +244,8 @@ describe("The JSON gateway", () => {
     assert.equal((await post("/v3/kv/txn", { success: [...reads.success, deletion] })).status, 200);
   });
 
-  it("refuses one with very many keys too (httpGatewayAnswerMessagesMax)", async () => {
-    for (let i = 0; i < limits.httpGatewayAnswerMessagesMax; i++) {
+  it("refuses one with very many keys too (httpGatewayResponseMessagesMax)", async () => {
+    for (let i = 0; i < limits.httpGatewayResponseMessagesMax; i++) {
       await world.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, "") });
     }
     const all = { key: base64("k"), range_end: base64("l") };
@@ -255,8 +255,8 @@ describe("The JSON gateway", () => {
 
   it("answers a write however long that is, and tells watchers of all its keys", async () => {
     const value = "x".repeat(1 << 20);
-    const fewLarge = limits.httpGatewayAnswerBytesMax / value.length + 1;
-    const manySmall = limits.httpGatewayAnswerMessagesMax;
+    const fewLarge = limits.httpGatewayResponseBytesMax / value.length + 1;
+    const manySmall = limits.httpGatewayResponseMessagesMax;
     const { lines } = open(
       "/v3/watch",
       `{"create_request":{"key":"${base64("k")}","range_end":"${base64("l")}"}}`,

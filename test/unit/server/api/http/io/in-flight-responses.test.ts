@@ -14,12 +14,12 @@ import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
 const GRACE_MS = 20;
 const LARGE_BYTES = 30_000_000;
 
-/** The time that stopAnswersMsMax names passes when the test says so. */
+/** The time that stopResponsesMsMax names passes when the test says so. */
 class StopClock extends SystemClock {
   endAnswers: (() => void) | undefined;
 
   override after(delayMs: number, fn: () => void): Timer {
-    if (delayMs !== limits.stopAnswersMsMax) return super.after(delayMs, fn);
+    if (delayMs !== limits.stopResponsesMsMax) return super.after(delayMs, fn);
     this.endAnswers = fn;
     return { cancel() {} };
   }
@@ -138,7 +138,7 @@ describe("An HTTP server", () => {
     await closing;
   });
 
-  it("that closes waits no longer than stopAnswersMsMax for a client that takes nothing", async () => {
+  it("that closes waits no longer than stopResponsesMsMax for a client that takes nothing", async () => {
     const client = await ask((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
     await once(client, "readable");
     const closing = endpoint.close(GRACE_MS);

@@ -39,7 +39,7 @@ describe("What a stream over HTTP has for a client that does not read", () => {
     clock.advance(60_000);
     assert.equal(small.destroyed, false);
     const { answer: large, stream: hoard } = open();
-    hoard.write(Buffer.alloc(limits.unreadAnswerBytesMax));
+    hoard.write(Buffer.alloc(limits.unreadResponseBytesMax));
     const { answer: reader, stream: read } = open();
     read.write(Buffer.alloc(10));
     clock.advance(5_000);
@@ -53,7 +53,7 @@ describe("What a stream over HTTP has for a client that does not read", () => {
 
   it("is left to a client with a slow line, for as long as it takes some of it", () => {
     const { answer, stream } = open();
-    stream.write(Buffer.alloc(limits.unreadAnswerBytesMax));
+    stream.write(Buffer.alloc(limits.unreadResponseBytesMax));
     for (let i = 0; i < 5; i++) {
       answer.writableLength *= 0.8;
       clock.advance(10_000);
@@ -65,7 +65,7 @@ describe("What a stream over HTTP has for a client that does not read", () => {
 
   it("is not left to one who takes next to nothing, one message after the other", () => {
     const { answer, stream } = open();
-    for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadAnswerBytesMax / 64));
+    for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
     for (let i = 0; i < 3 && !answer.destroyed; i++) {
       answer.takeOne();
       clock.advance(10_000);
@@ -83,13 +83,13 @@ describe("What a stream over HTTP has for a client that does not read", () => {
     client.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const [, answer] = (await once(server, "request")) as [unknown, ServerResponse];
     const bytes = 32 << 20;
-    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    unreadAnswers.add(limits.unreadResponseBytesMax);
     new StreamBackpressure(answer, clock, () => {}).write(Buffer.alloc(bytes));
     for await (const _ of client.iterator({ destroyOnReturn: false }))
       if (client.bytesRead > bytes / 2) break;
     clock.advance(10_000);
     const isLeft = !answer.destroyed;
-    unreadAnswers.add(-limits.unreadAnswerBytesMax);
+    unreadAnswers.add(-limits.unreadResponseBytesMax);
     client.destroy();
     server.close();
     assert.ok(isLeft);

@@ -87,11 +87,11 @@ describe("Answers from records on disk", () => {
     }
   });
 
-  it("wait for each other beyond loadedAnswerBytesMax, and all come", async () => {
+  it("wait for each other beyond loadedResponseBytesMax, and all come", async () => {
     const count = 300;
     const answers = await Promise.all(Array.from({ length: count }, () => ask(rangeRequest("small"))));
     assert.ok(answers.every(({ kvs }) => kvs.length === 1));
-    assert.equal(most.reads, Math.floor(limits.loadedAnswerBytesMax / limits.requestSizeBytesMax));
+    assert.equal(most.reads, Math.floor(limits.loadedResponseBytesMax / limits.requestSizeBytesMax));
   });
 
   it("come for one key while many lists wait", async () => {

@@ -118,7 +118,7 @@ describe("Answers of Range", () => {
     assert.ok((await deleted).equals(encodeDeleteRangeResponse(deletion)));
   });
 
-  it("of long lists are read one at a time, and not while unreadAnswerBytesMax wait to be read", async () => {
+  it("of long lists are read one at a time, and not while unreadResponseBytesMax wait to be read", async () => {
     const clock = new SimClock();
     const answers = new RangeEncoder(clock);
     let reads = 0;
@@ -130,22 +130,22 @@ describe("Answers of Range", () => {
     const second = answers.readAndEncode(read, goingOn);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    unreadAnswers.add(limits.unreadResponseBytesMax);
     await turnsUntil(clock, first);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    unreadAnswers.add(-limits.unreadAnswerBytesMax);
+    unreadAnswers.add(-limits.unreadResponseBytesMax);
     await turnsUntil(clock, second);
     assert.equal(reads, 2);
     assert.ok((await second).equals(await first));
   });
 
-  it("of few keys are given at once, but large ones wait while unreadAnswerBytesMax wait to be read", async () => {
+  it("of few keys are given at once, but large ones wait while unreadResponseBytesMax wait to be read", async () => {
     const clock = new SimClock();
     const answers = new RangeEncoder(clock);
     const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];
     assert.ok(Buffer.isBuffer(answers.encode(large, goingOn)));
-    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    unreadAnswers.add(limits.unreadResponseBytesMax);
     assert.ok(Buffer.isBuffer(answers.encode(small, goingOn)));
     const waiting = answers.encode(large, goingOn) as Promise<Buffer>;
     let isMade = false;
@@ -154,7 +154,7 @@ describe("Answers of Range", () => {
     });
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(isMade, false);
-    unreadAnswers.add(-limits.unreadAnswerBytesMax);
+    unreadAnswers.add(-limits.unreadResponseBytesMax);
     await turnsUntil(clock, waiting);
     assert.ok((await waiting).equals(encodeRangeResponse(large)));
   });

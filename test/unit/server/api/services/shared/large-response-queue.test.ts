@@ -35,18 +35,18 @@ describe("Long answers", () => {
 
   /** Begins calls while clients leave all unread that they may; `answered` tells of how many there is an answer. */
   async function waitForRoom(begin: () => void, answered: () => number, count: number): Promise<void> {
-    unreadAnswers.add(limits.unreadAnswerBytesMax);
+    unreadAnswers.add(limits.unreadResponseBytesMax);
     try {
       begin();
       for (let i = 0; i < 20; i++) await turn();
       assert.equal(answered(), 0);
     } finally {
-      unreadAnswers.add(-limits.unreadAnswerBytesMax);
+      unreadAnswers.add(-limits.unreadResponseBytesMax);
     }
     await until(() => answered() === count);
   }
 
-  it("of all kinds are not made while unreadAnswerBytesMax wait to be read", async () => {
+  it("of all kinds are not made while unreadResponseBytesMax wait to be read", async () => {
     const api = new FakeApi(node);
     for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
