@@ -25,7 +25,7 @@ export interface AuthenticationSettings {
 }
 
 interface CredentialsOptions {
-  readonly node: Pick<ServerNode, "access" | "readBarrier" | "propose">;
+  readonly node: Pick<ServerNode, "authorizer" | "readBarrier" | "propose">;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
   /** Characters of a new one (--password-min-length). */

@@ -31,7 +31,7 @@ export interface ConnectionOptions extends UpgradedSocket {
   readonly limits: PeerLimits;
   readonly log: Log;
   readonly observer: PeerObserver;
-  readonly handler: Pick<PeerHandler, "receive" | "answer">;
+  readonly handler: Pick<PeerHandler, "receive" | "handleCall">;
   readonly onOversized: (message: Message) => void;
   /** Called once. `isViolation` means that the peer sent something corrupt or forbidden. */
   readonly onClosed: (reason: string, isViolation: boolean) => void;

@@ -195,12 +195,12 @@ describe("The storage of a member", () => {
 
   it("names the damage, and not what cannot be closed for it", async () => {
     const fs = new SimFs({ seed: 1 });
-    const assertWhole = (): never => {
+    const assertConsistent = (): never => {
       throw new Error("the members are damaged");
     };
     const openState = async (): Promise<MemberState> => ({
       ...inMemory(createState()),
-      durable: { assertWhole } as never,
+      durable: { assertConsistent } as never,
       close: () => Promise.reject(new Error("the database cannot be closed")),
     });
     await assert.rejects(open(fs, { openState }), /the members are damaged/);
