@@ -1,3 +1,9 @@
+/**
+ * Applies committed log entries to the state machine and completes the proposals that this member has made.
+ * This is the last step of a write: the Raft loop calls `Applier.applyEntries`, and the result goes to
+ * `PendingProposals.resolve`.
+ */
+
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -18,66 +24,82 @@ import {
 import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
-/** Commands are gathered until they name so many keys: what does not fit in memory would be gathered again and again. */
+/**
+ * Number of prefetch requests at which a batch is closed. Without a limit, commands that do not fit in memory
+ * would be collected again for every following batch.
+ */
 const BATCH_PREFETCH_MAX = 512;
 
-/** Commands that are loaded for together. */
+/** Consecutive commands whose keys are prefetched together. */
 interface Batch {
-  /** In step with the entries from which they come. */
+  /** The decoded command of each entry, or undefined for an entry that has none. */
   readonly commands: readonly (ProposedCommand | undefined)[];
   readonly prefetches: readonly PrefetchRequest[];
-  /** In step with the commands: how many of the wants are theirs and of those before them. */
+  /** For each command, the number of prefetch requests that belong to it and to the commands before it. */
   readonly prefetchEnds: readonly number[];
 }
 
-/** What the applier needs of the member, and tells it. */
+/** Callbacks through which the applier reaches the rest of the member. */
 export interface ApplierSink {
   /** Returns whether the proposal that is pending under `sequence` has exactly the bytes `data`. */
   matches(sequence: number, data: Uint8Array): boolean;
-  /** What was proposed in this run under that sequence number, where it is still at hand. */
+  /**
+   * Returns the cached command of this incarnation's pending proposal with that sequence number, if there is
+   * one.
+   */
   cachedCommand(sequence: number): ProposedCommand | undefined;
-  /** What another member has proposed here, where it is still at hand: by the bytes of its entry. */
+  /**
+   * Returns the cached command of a proposal that another member has forwarded, looked up by the bytes of its
+   * entry.
+   */
   takeForwardedCommand(data: Uint8Array): ProposedCommand | undefined;
-  /** The proposal of this run with that sequence number was answered by the log. */
+  /** Completes this incarnation's pending proposal with the result of applying it. */
   resolve(sequence: number, result: unknown): void;
   reject(sequence: number, error: Error): void;
-  /** Installs the change in raft; with node id 0 when the state refused it. */
+  /** Applies a membership change to Raft. The node id is 0 if the state machine rejected the change. */
   confChange(change: ConfChange): void;
-  /** The members are others than before. */
+  /** Called after the membership has changed. */
   membersChanged(): void;
-  /** An entry without content: the first of a term (or a membership change that raft refused). */
+  /**
+   * Called for an empty entry, which is the first entry of a term or a membership change that Raft rejected.
+   */
   emptyEntry(entry: Entry): void;
   leaseGranted(ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
-  /** A later run of this member has written to the log: nothing of this one is applied any more. */
+  /**
+   * Called when the log contains a later incarnation of this member, so that commands of the current one are
+   * skipped.
+   */
   outdated(): void;
-  /** Where the state loads: some of the entries have been applied, and the state stands behind them. */
+  /** Called after each prefetched batch has been applied. Only engines that prefetch use batches. */
   applied(): void;
 }
 
 /**
- * Applies committed entries to the state, in order, each once, and answers the proposals of this run. A refusal by
- * the state is an answer; anything else that is thrown must end the member, for it would let members diverge.
+ * Applies each committed entry exactly once, in log order.
+ *
+ * If the state machine rejects a command, the rejection is that command's result. Any other exception is
+ * fatal to the member, because continuing could make the members diverge.
  */
 export class Applier {
   readonly #state: StateMachine;
   readonly #clock: Clock;
   readonly #log: Log;
   #incarnation: Omit<CommandId, "sequence">;
-  /** The sequence number of an entry that this run has proposed; 0 for any other. */
+  /** Returns the sequence number of an entry that this incarnation has proposed, or 0 for any other entry. */
   #ownSequence: (entry: Uint8Array) => number;
   readonly #slowMs: number;
   readonly #observer: NodeObserver | undefined;
   readonly #sink: ApplierSink;
   #isStopped = false;
-  /** For metrics. */
+  /** Number of commands that took longer than `slowMs` to apply. */
   slowTotal = 0;
 
   constructor(options: {
     readonly state: StateMachine;
     readonly clock: Clock;
     readonly log: Log;
-    /** Tells the commands of this run from those of others, whose waiters are not here. */
+    /** Identifies this process's commands. No caller in this process waits for any other command. */
     readonly incarnation: Omit<CommandId, "sequence">;
     readonly slowMs: number;
     readonly observer: NodeObserver | undefined;
@@ -93,15 +115,15 @@ export class Applier {
     this.#sink = options.sink;
   }
 
-  /** Commands are proposed under another run from now on. */
+  /** Switches to the incarnation under which this member proposes from now on. */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
     this.#ownSequence = sequenceReader(incarnation);
   }
 
   /**
-   * A promise where the state has to load what the commands touch, or one of them takes many turns; the next call waits for
-   * it.
+   * Applies committed entries. Returns a promise if keys must be prefetched or if a command is applied over
+   * several event-loop iterations. The caller must wait for that promise before calling again.
    */
   applyEntries(entries: readonly Entry[]): MaybePromise<void> {
     const { loader } = this.#state;
@@ -110,7 +132,10 @@ export class Applier {
       : this.#applyWithPrefetch(loader, entries);
   }
 
-  /** `commands`: those of the entries where they have been decoded, in step with them. `isLoaded`: as for StateMachine.apply. */
+  /**
+   * Applies entries without prefetching. `commands` holds the command of each entry if it is already decoded.
+   * For `isLoaded`, see `StateMachine.apply`.
+   */
   #applyNow(
     entries: readonly Entry[],
     commands: readonly (ProposedCommand | undefined)[] | undefined,
@@ -125,20 +150,21 @@ export class Applier {
     }
   }
 
-  /** Goes on when the entry at `at` has ended. */
+  /** Waits until the entry at position `at` is applied, then applies the entries after it. */
   async #applyRemaining(ended: Promise<unknown>, entries: readonly Entry[], at: number): Promise<void> {
     await ended;
     const rest = entries.slice(at + 1);
     if (this.#isStopped || rest.length === 0) return;
     const { loader } = this.#state;
     if (loader === undefined) await this.#applyNow(rest, undefined);
-    // What was loaded for the rest is gone.
+    // The keys that were prefetched for the remaining entries have been evicted.
     else await this.#applyWithPrefetch(loader, rest);
   }
 
   /**
-   * Commands that touch single keys are loaded for and applied together, as many as fit in memory. One that reads ranges is
-   * alone: what it will find depends on those before it.
+   * Prefetches and applies entries in batches. Commands that access single keys share a batch, as many as fit
+   * in memory. A command that reads a range gets its own batch, because what it finds depends on the commands
+   * before it.
    */
   async #applyWithPrefetch(loader: EngineLoader, entries: readonly Entry[]): Promise<void> {
     for (let at = 0; at < entries.length && !this.#isStopped; ) {
@@ -147,7 +173,7 @@ export class Applier {
       const loaded = await this.#prefetch(loader, batch);
       if (batch.prefetches.length > 0) this.#observer?.loaded(this.#clock.nowMs() - startMs);
       if (this.#isStopped) return;
-      // A single transaction may touch more than fits.
+      // A single transaction may access more than fits in memory, and must still be applied.
       const count = Math.max(1, loaded);
       await this.#applyNow(entries.slice(at, at + count), batch.commands, loaded > 0);
       at += count;
@@ -172,15 +198,15 @@ export class Applier {
       commands.push(proposed);
       for (const request of requests) prefetches.push(request);
       prefetchEnds.push(prefetches.length);
-      // What the commands behind it touch depends on the version.
+      // A new cluster version can change which keys the following commands access.
       if (isAlone || proposed?.command.kind === "clusterVersion") break;
     }
     return { commands, prefetches, prefetchEnds };
   }
 
   /**
-   * For how many of the commands all is loaded, from the first on. A transaction may turn out to be refused by the number of
-   * keys alone: then nothing else of it is loaded.
+   * Prefetches a batch and returns how many of its leading commands are fully loaded. Key counts are loaded
+   * first: if they show that a transaction will be rejected, nothing else is loaded for it.
    */
   async #prefetch(loader: EngineLoader, { commands, prefetches, prefetchEnds }: Batch): Promise<number> {
     if (prefetches.length === 0) return commands.length;
@@ -193,17 +219,19 @@ export class Applier {
     const loaded = await loader.load(prefetches);
     if (loaded === prefetches.length) return commands.length;
     const count = prefetchEnds.findIndex((upTo) => upTo > loaded);
-    // What the state asks first.
+    // The state machine checks the key counts first, so they must be loaded even if nothing else fits.
     if (count === 0) await loader.load(counts);
     return count;
   }
 
-  /** Nothing is applied any more. */
+  /** Stops applying entries. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Begun at `startMs`; answers when it ended, which is when the next one begins. */
+  /**
+   * Applies one entry. Returns the time at which it finished, which serves as `startMs` of the next entry.
+   */
   #applyEntry(
     entry: Entry,
     decoded: ProposedCommand | undefined,
@@ -235,16 +263,21 @@ export class Applier {
       : this.#recordApplied(entry, command, succeeded, startMs);
   }
 
-  /** Who still waits has lost the answer to a snapshot, or proposes under a run that is over. */
+  /**
+   * Handles a duplicate or outdated command. If a duplicate is still pending here, its first copy was part of
+   * an installed snapshot and its result is lost.
+   */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
     if (verdict === "outdated") this.#sink.outdated();
     else this.#sink.reject(id.sequence, new RequestError("timeoutLeaderFailed"));
   }
 
-  /** It changes nothing, on every member alike (state/decode-entry.ts). */
+  /**
+   * Logs an entry that cannot be decoded. Every member ignores such an entry (see `state/decode-entry.ts`).
+   */
   #logMalformed({ index, term, type, data }: Entry): void {
-    this.#log.error("the log has an entry that no version can have written; it changes nothing", {
+    this.#log.error("ignoring a malformed log entry", {
       index,
       term,
       type,
@@ -265,7 +298,8 @@ export class Applier {
   #applyConfChange(change: ConfChange, data: Uint8Array): void {
     const { id } = decodeMemberChange(change.context);
     const sequence = this.#pendingSequence(id, data);
-    // It has a number among the commands of its run, and raft sees to it that it comes once.
+    // The change uses up a sequence number of its incarnation. Raft never delivers it twice, so the verdict
+    // is not needed.
     if (id.proposer !== 0n) this.#state.recordCommandId(id);
     try {
       this.#state.applyConfChange(change);
@@ -280,7 +314,10 @@ export class Applier {
     if (sequence > 0) this.#sink.resolve(sequence, this.#state.membership.list());
   }
 
-  /** The command of an entry, if it holds one that means something. One that this member has proposed need not be decoded again. */
+  /**
+   * Returns the command in an entry, or undefined if it holds no valid command. Uses a cached copy if
+   * possible, to avoid decoding.
+   */
   #commandOf({ type, data }: Entry): ProposedCommand | undefined {
     if (type !== entryType.normal || data.length === 0) return undefined;
     const sequence = this.#ownSequence(data);
@@ -289,7 +326,10 @@ export class Applier {
     return cached ?? decodeCommandEntry(data);
   }
 
-  /** False: the state refused the command. `sequence` is 0 if no caller on this member waits for it. */
+  /**
+   * Applies a command and returns false if the state machine rejected it. `sequence` is 0 if no caller on
+   * this member waits for the result.
+   */
   #applyCommand(
     command: Command,
     caller: ProposedCommand["caller"],
@@ -310,7 +350,7 @@ export class Applier {
       : this.#resolveProposal(command, sequence, result);
   }
 
-  /** What is the same on every member is an answer. */
+  /** Reports a deterministic rejection to the waiting caller. Rethrows any other error. */
   #rejectProposal(sequence: number, error: unknown): false {
     if (!(error instanceof RequestError) || error.kind !== "request") throw error;
     if (sequence > 0) this.#sink.reject(sequence, error);

@@ -6,17 +6,22 @@ import type { SnapshotMetadata } from "../raft/index.ts";
 import { decodeStateChunk, encodeStateChunk, type StateMachine, type StateMeta } from "../state/index.ts";
 import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.ts";
 
-/** Of the users beside the records, where each lease has a name of eight bytes. */
+/**
+ * Name of the side record that holds users and roles. It cannot collide with a lease's side record, whose
+ * name has eight bytes.
+ */
 const usersName = Buffer.from("users");
 
 /**
- * A state whose records are kept by an engine on disk: everything else that the log determines goes there too, in the
- * same writes, with the log index that it all belongs to. After a restart the log is applied from there on.
+ * Persists the rest of the state machine when the disk engine stores the keys.
+ *
+ * Leases, users, members, alarms and the applied index go into the same atomic writes as the keys. After a
+ * restart, the member replays the log from that index.
  */
 export class DurableState {
   readonly #state: StateMachine;
   readonly #engine: DiskEngine;
-  /** Who voted, as it was written beside the members. */
+  /** The voters and learners that were stored with the log position, as formatted by `votersOf`. */
   #recordedVoters: string | undefined;
 
   constructor(state: StateMachine, engine: DiskEngine) {
@@ -24,7 +29,10 @@ export class DurableState {
     this.#engine = engine;
   }
 
-  /** Brings the state to where the engine is. Before anything is applied. Throws StorageFailure. */
+  /**
+   * Loads the state that the engine has stored. Call this before applying any entry.
+   * @throws StorageFailure if the stored state is corrupt.
+   */
   recover(): void {
     const { meta, side, attachments } = this.#engine.recovered;
     if (meta !== undefined && meta.length > 0) {
@@ -40,37 +48,39 @@ export class DurableState {
   }
 
   /**
-   * Throws StorageFailure when the members that were found are not those of the log index that was found: what is at odds
-   * here may be so in the records too. Before anything is applied.
+   * Checks that the recovered members match the Raft configuration stored with the log index. If they do not,
+   * the keys may be inconsistent too. Call this before applying any entry.
+   * @throws StorageFailure if they differ.
    */
   assertConsistent(): void {
     if (this.#recordedVoters === undefined || this.#recordedVoters === votersOf(this.#state.position)) return;
-    throw corruptionError("the members and the log index that it names do not belong together");
+    throw corruptionError("its members do not match its log index");
   }
 
-  /** Something has been applied: it is written down soon. */
+  /** Schedules a write of the applied state. */
   applied(): void {
     this.#engine.flushSoon();
   }
 
-  /** The state as it is now, or later, is durable when it resolves. Rejects with StorageFailure. */
+  /** Resolves once the current state, or a later one, is durable. Rejects with StorageFailure. */
   sync(): Promise<void> {
     return this.#engine.sync();
   }
 
-  /** Gives back what was removed. Writes and reads go on meanwhile. */
+  /** Reclaims the disk space of removed records. Reads and writes continue in the meantime. */
   defragment(): Promise<void> {
     return this.#engine.defragment();
   }
 
   #describe(): EngineCheckpoint {
-    assert(!this.#state.isTorn, "half of a command is not to be kept");
+    assert(!this.#state.isTorn, "a partially applied command must not be persisted");
     if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [] };
     const changes: SideChange[] = this.#state.lessor.takeChanges().map(({ id, record }) => ({
       name: leaseName(id),
       value: record === undefined ? undefined : encodeLease(record),
     }));
-    // There may be 100,000, and the rest is written with every few commands.
+    // There may be 100,000 users, and the metadata is written every few commands, so users are written only
+    // when they change.
     const users = this.#state.authorizer.users.takeChange();
     if (users !== undefined) changes.push({ name: usersName, value: toBytes(users) });
     return { meta: encodeMeta({ ...this.#state.meta(), auth: EMPTY }, this.#state.position), changes };
@@ -97,7 +107,10 @@ function decodeLease(bytes: Buffer): LeaseRecord {
   return lease;
 }
 
-/** The position as one line of JSON, then the meta data as the first chunk of a snapshot has them. */
+/**
+ * Encodes the log position as one line of JSON, followed by the metadata in the format of a snapshot's first
+ * chunk.
+ */
 function encodeMeta(meta: StateMeta, { index, term, confState }: SnapshotMetadata): Buffer {
   const hex = (ids: readonly bigint[]): string[] => ids.map((id) => id.toString(16));
   const position = JSON.stringify({
@@ -148,12 +161,12 @@ function decoded<T>(decode: () => T): T {
   }
 }
 
-const unreadable = "what it says of the state cannot be read";
+const unreadable = "its state metadata cannot be decoded";
 
 function corruptionError(what: string, cause?: unknown): StorageFailure {
   return new StorageFailure(
-    `the database is damaged: ${what}`,
-    "The member stops rather than serve it. Remove the member and add it anew, or restore a snapshot.",
+    `the database is corrupt: ${what}`,
+    "The member stops so that it does not serve corrupt data. Remove the member and add it again, or restore a snapshot.",
     { cause },
   );
 }

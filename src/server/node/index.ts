@@ -1,4 +1,7 @@
-/** The member's loop: proposals and reads in, raft and the log in the middle, applied state out. */
+/**
+ * The running cluster member. It connects Raft and the state machine to the write-ahead log, the clock and
+ * the peers. See DESIGN.md.
+ */
 
 export { DurableState } from "./durable-state.ts";
 export { replayLog } from "./log-replay.ts";

@@ -1,10 +1,14 @@
+/**
+ * Replays a log into a state machine offline, for `--force-new-cluster` and for backups of a stopped member.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/logger.ts";
 import type { Entry } from "../raft/index.ts";
 import type { StateMachine } from "../state/index.ts";
 import { Applier, type ApplierSink } from "./applier.ts";
 
-/** Between two bites others have turns. */
+/** Number of entries that are passed to the applier at a time. */
 const BATCH_ENTRIES = 1_000;
 
 const noopSink: ApplierSink = {
@@ -23,8 +27,9 @@ const noopSink: ApplierSink = {
 };
 
 /**
- * Applies what the state does not have of the entries, without a member around it: nobody waits for answers, and no raft
- * is told of changes. The caller answers for it that the entries will stay in the log.
+ * Applies the entries that `state` has not applied yet, without a running member. Results are discarded, and
+ * no Raft instance is notified of membership changes. The caller must ensure that the entries will stay in
+ * the log.
  */
 export async function replayLog(options: {
   readonly state: StateMachine;

@@ -1,24 +1,38 @@
 import type { RawNode } from "../../raft/index.ts";
 
-/** How long the others may take to commit what is in the log, in parts of an election timeout, and count as quick. */
+/**
+ * Followers count as fast if they commit the leader's log within the election timeout divided by this number.
+ */
 const FAST_COMMIT_DIVISOR = 3;
-/** So many election timeouts a leader stays at least: where disks hang now and then, leadership would go round. */
+/**
+ * Minimum tenure of a leader, in election timeouts. Without it, disks that stall now and then would make
+ * leadership rotate.
+ */
 const TIMEOUTS_LED_MIN = 5;
-/** A disk that has finished nothing for so many hangs, however slow the others are that have. */
+/**
+ * Number of election timeouts without a completed write after which a disk counts as stalled, however slow
+ * the followers are.
+ */
 const TIMEOUTS_HUNG = 5;
 
 /**
- * Tells a disk that hangs from one that is as slow as those of the others. Only in the first case another member should lead:
- * an election waits for the disks of a majority, and where these take as long as its timeout nobody wins it.
+ * Detects that the leader's disk has stalled while the followers' disks still work, so that the leader can
+ * step down.
+ *
+ * If all disks are equally slow, the leader should stay. An election needs disk writes on a majority, and no
+ * candidate can win if those take as long as the election timeout.
  */
 export class DiskStallDetector {
   readonly #raw: Pick<RawNode, "isLeader" | "committed" | "stableIndex" | "lastIndex">;
   readonly #electionTicks: number;
-  /** The others are to have committed up to here, and have not for so many ticks. */
+  /**
+   * The index that the followers are expected to commit next. `#lateTicks` counts the ticks spent waiting for
+   * it.
+   */
   #awaitedIndex = 0;
   #lateTicks = 0;
   #ledTicks = 0;
-  /** For so long this leader's disk has finished nothing, and the others were quick. */
+  /** Number of ticks for which the leader's disk has completed no write while the followers were fast. */
   #stalledTicks = 0;
 
   constructor(
@@ -30,8 +44,10 @@ export class DiskStallDetector {
   }
 
   /**
-   * To be asked with each tick. True once for each election timeout in which the others have committed without this leader's
-   * disk. `ticksWithoutWrite`: for so many ticks it was asked to write, and has finished nothing.
+   * Advances the detector by one Raft tick.
+   * @param ticksWithoutWrite - Number of ticks for which a write has been in flight and none has completed.
+   * @returns true once per election timeout while the followers commit entries that the leader's disk has not
+   *   stored.
    */
   tick(ticksWithoutWrite: number): boolean {
     const { isLeader, committed, stableIndex, lastIndex } = this.#raw;

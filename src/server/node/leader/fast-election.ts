@@ -1,7 +1,10 @@
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { type RawNode, role } from "../../raft/index.ts";
 
-/** Rounds in which every voter has its turn, before the election time-out alone decides. */
+/**
+ * Maximum number of rounds in which each voter gets a slot to campaign. After that, only the election timeout
+ * applies.
+ */
 const ROUNDS_MAX = 3;
 
 export interface FastElectionOptions {
@@ -9,15 +12,19 @@ export interface FastElectionOptions {
   readonly raw: RawNode;
   readonly clock: Clock;
   readonly wake: () => void;
-  /** Between the turns of two voters: a heartbeat, within which an election is over. */
+  /**
+   * Interval between the slots of two voters. It is one heartbeat interval, which is enough for an election.
+   */
   readonly slotMs: number;
 }
 
 /**
- * The process of the leader is known to be gone: this member forgets the leader and stands for election in its turn
- * (by id, so that no two stand at once), in place of waiting for the election time-out. Wrong news harms nobody: a
- * member that still hears the leader refuses its pre-vote (Raft thesis 9.6), and the next heartbeat of a leader that
- * lives after all is followed again.
+ * Starts an election as soon as the leader's process is known to have exited, without waiting for the
+ * election timeout.
+ *
+ * The voters campaign one after another in order of id, to avoid split votes. A false report is harmless:
+ * members that still hear from the leader reject the pre-vote (Raft dissertation, section 9.6), and this
+ * member follows the leader again after its next heartbeat.
  */
 export class FastElection {
   readonly #options: FastElectionOptions;
@@ -28,7 +35,7 @@ export class FastElection {
     this.#options = options;
   }
 
-  /** Nothing happens unless `peer` is the leader that this member follows. */
+  /** Forgets the leader and schedules a campaign, if `peer` is the leader that this member follows. */
   onPeerGone(peer: bigint): void {
     const { raw, clock, wake, memberId, slotMs } = this.#options;
     if (raw.leader !== peer || peer === memberId) return;
@@ -52,7 +59,7 @@ export class FastElection {
     const { raw, clock, wake } = this.#options;
     this.#timer = undefined;
     if (raw.leader !== 0n) return;
-    // A candidate is in the middle of an election: another would take away the votes of this one.
+    // A candidate does not campaign again, because a new term would discard the votes that it is collecting.
     if (raw.role === role.follower || raw.role === role.preCandidate) raw.campaign();
     wake();
     this.#roundsLeft--;

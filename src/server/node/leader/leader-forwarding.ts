@@ -6,17 +6,20 @@ import type { ClientCall } from "../types.ts";
 export interface LeaderForwardingOptions {
   readonly raw: Pick<RawNode, "isLeader" | "leader">;
   readonly clock: Clock;
-  /** How long the work is tried, and the pause before the next try. */
+  /** Total time for which an operation is retried. `retryMs` is the delay between attempts. */
   readonly timeoutMs: number;
   readonly retryMs: number;
-  /** This member answers nothing any more. */
+  /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
 }
 
-/** What only the leader can do. */
+/**
+ * Runs an operation on the leader: locally if this member leads, otherwise by a call to the leader. Retries
+ * while leadership changes.
+ */
 export class LeaderForwarding {
   readonly #options: LeaderForwardingOptions;
-  /** What is asked of a leader and may be asked of the next, by what gives up to wait for it. */
+  /** Idempotent calls in flight. Maps the function that aborts a call to the leader that received it. */
   readonly #inFlight = new Map<() => void, bigint>();
 
   constructor(options: LeaderForwardingOptions) {
@@ -24,8 +27,9 @@ export class LeaderForwarding {
   }
 
   /**
-   * Done here when this member leads, else `there`; again while leadership changes. Rejects with stopped, with timeout,
-   * and with what the work rejects with. No attempt begins once `call` is abandoned.
+   * Runs `local` if this member leads, otherwise `remote`, and retries on leadership errors. No attempt
+   * starts once `call` is abandoned.
+   * @throws RequestError `stopped` or `timeout`, or the operation's own error.
    */
   async run<T>(
     runLocally: () => Promise<T>,
@@ -48,7 +52,10 @@ export class LeaderForwarding {
     }
   }
 
-  /** As done(), for what may be done twice: a leader that stands still is not waited for once it is deposed. */
+  /**
+   * Like `run`, for an operation that is safe to repeat. If the leader changes, it retries without waiting
+   * for the old leader's response.
+   */
   runIdempotent<T>(runLocally: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
     return this.run(runLocally, (leader) => {
       return new Promise<T>((resolve, reject) => {
@@ -61,13 +68,16 @@ export class LeaderForwarding {
     });
   }
 
-  /** To be called when another member leads, or none. */
+  /** Aborts idempotent calls to a former leader. Call this whenever the leader changes or is lost. */
   leaderChanged(): void {
     const { leader } = this.#options.raw;
     for (const [abort, target] of this.#inFlight) if (target !== leader) abort();
   }
 
-  /** As done(), for what must not be done twice. Rejects with timeoutLeaderFailed where the leader that was asked has stopped over it. */
+  /**
+   * Like `run`, for an operation that must not be repeated. Rejects with `timeoutLeaderFailed` if the leader
+   * stops while handling the call.
+   */
   runAtMostOnce<T>(
     runLocally: () => Promise<T>,
     remote: (leader: bigint) => Promise<T>,
@@ -77,7 +87,7 @@ export class LeaderForwarding {
       try {
         return await remote(leader);
       } catch (error) {
-        // The next leader may have it in its log.
+        // The outcome is unknown, because the next leader may have the entry in its log.
         const isOutcomeUnknown = error instanceof RequestError && error.code === "stopped";
         throw isOutcomeUnknown ? new RequestError("timeoutLeaderFailed") : error;
       }
@@ -85,21 +95,26 @@ export class LeaderForwarding {
     return this.run(runLocally, remoteOnce, call);
   }
 
-  /** Done here, for another member that asks. Rejects with notLeader where this one does not lead. */
+  /**
+   * Runs an operation that a peer has forwarded. Rejects with `notLeader` if this member is not the leader.
+   */
   async runLocally<T>(work: () => Promise<T>): Promise<T> {
     if (!this.#options.raw.isLeader) throw new RequestError("notLeader");
     return await work();
   }
 }
 
-/** The error says that somebody else leads, or nobody: another try may find who. */
+/**
+ * Returns whether an error means that the leader has changed or is unreachable, so that a retry may succeed.
+ */
 function isLeadershipError(code: ErrorName): boolean {
   return (
     code === "notLeader" ||
     code === "notPrimaryLessor" ||
     code === "leaderChanged" ||
     code === "timeoutConnectionLost" ||
-    // The leader that was asked, on its way out: this member would not try again.
+    // This error comes from a remote leader that is shutting down. If this member has stopped, `run` does not
+    // retry.
     code === "stopped"
   );
 }

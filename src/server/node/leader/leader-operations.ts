@@ -32,7 +32,7 @@ export interface LeaderOperationsOptions {
   readonly log: Log;
   readonly heartbeatMs: number;
   readonly electionTicks: number;
-  /** Of everything that is asked of the leader. */
+  /** Timeout for each operation that runs on the leader. */
   readonly timeoutMs: number;
   readonly requestSizeBytesMax: number;
   readonly propose: ServerNode["propose"];
@@ -40,11 +40,14 @@ export interface LeaderOperationsOptions {
   readonly readBarrier: () => Promise<void>;
   readonly wake: () => void;
   readonly isEnded: () => boolean;
-  /** NodeOptions.beforeRenewal */
+  /** See `NodeOptions.beforeRenewal`. */
   readonly beforeRenewal: (() => Promise<void>) | undefined;
 }
 
-/** What only a leader can do, done here while this member leads, else asked of the one that does: leases, members, handing over. */
+/**
+ * Entry point for the operations that only the leader can perform: lease renewal, membership changes and
+ * leadership transfer. A follower forwards them to the leader.
+ */
 export class LeaderOperations {
   readonly leases: LeaseManager;
   readonly #options: LeaderOperationsOptions;
@@ -85,17 +88,20 @@ export class LeaderOperations {
     return this.#changes.promotedTotal;
   }
 
-  /** To be called when another member leads, or none. */
+  /** Call this whenever the leader changes or is lost. */
   leaderChanged(): void {
     this.#forwarding.leaderChanged();
   }
 
-  /** Each heartbeat: a learner that is to vote may have caught up. */
+  /** Promotes a pending voter that has caught up. Call this once per heartbeat interval. */
   tick(): void {
     this.#autoPromotion.promoteCaughtUp();
   }
 
-  /** To the connected voter that has the most of the log; nothing to do without one. Rejects as LeaderTransfer.to. */
+  /**
+   * Transfers leadership to the connected voter with the longest log, if there is one. Rejects like
+   * `LeaderTransfer.transferTo`.
+   */
   transferAway(timeoutMs: number): Promise<void> {
     return this.#transfer.transferAway(timeoutMs);
   }
@@ -109,8 +115,9 @@ export class LeaderOperations {
   }
 
   /**
-   * A leader that is removed hands over first: the others could not be sure to learn from it, before it goes, that its
-   * removal is committed, and of two the one that is left could not elect itself.
+   * Removes a member. If that member is the leader, it transfers leadership first. Otherwise it might exit
+   * before the others learn that its removal is committed, and in a cluster of two the remaining member could
+   * not elect itself.
    */
   async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
     this.#changes.assertRemovable(id);
@@ -150,7 +157,7 @@ export class LeaderOperations {
     );
   }
 
-  /** What other members ask for, who take this one for the leader. */
+  /** Handlers for the calls that followers forward to this member as their leader. */
   get rpcHandlers(): LeaderRpcHandlers {
     const forwarding = this.#forwarding;
     return {
@@ -165,7 +172,10 @@ export class LeaderOperations {
     };
   }
 
-  /** The leader alone knows whether another change is under way. */
+  /**
+   * Sends a membership change to the leader, because only the leader knows whether another change is in
+   * progress.
+   */
   async #requestChange(
     type: ConfChangeType,
     nodeId: bigint,

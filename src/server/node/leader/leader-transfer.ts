@@ -3,7 +3,10 @@ import { RequestError } from "../../../lib/errors.ts";
 import { NONE, type RawNode } from "../../raft/index.ts";
 import type { Membership } from "../../state/index.ts";
 
-/** Hands leadership to another member: on request, and before this member goes. */
+/**
+ * Transfers leadership to another member and waits for the outcome (Raft dissertation, section 3.10). Used
+ * for MoveLeader requests and before the leader stops or is removed.
+ */
 export class LeaderTransfer {
   readonly #memberId: bigint;
   readonly #raw: RawNode;
@@ -20,7 +23,7 @@ export class LeaderTransfer {
     readonly clock: Clock;
     readonly wake: () => void;
     readonly connectedSinceMs: (member: bigint) => number | undefined;
-    /** How often to look whether the other leads. */
+    /** Interval between checks of whether the transfer has finished. */
     readonly pollMs: number;
   }) {
     this.#memberId = options.memberId;
@@ -33,8 +36,9 @@ export class LeaderTransfer {
   }
 
   /**
-   * Resolves when `target` leads. Rejects with notLeader, badLeaderTransferee, and with leaderTransferTimeout as soon as it is
-   * given up or another leads.
+   * Transfers leadership to `target` and resolves once it leads.
+   * @throws RequestError `notLeader`, `badLeaderTransferee`, or `leaderTransferTimeout` as soon as the
+   *   transfer is aborted or a third member leads.
    */
   async transferTo(target: bigint, timeoutMs: number): Promise<void> {
     if (!this.#raw.isLeader) throw new RequestError("notLeader");
@@ -50,13 +54,18 @@ export class LeaderTransfer {
     }
   }
 
-  /** Raft gives it up after an election timeout; a third member may have won the election. */
+  /**
+   * Returns whether the transfer has failed. Raft aborts a transfer after one election timeout, and a third
+   * member may win the election.
+   */
   #hasFailed(target: bigint): boolean {
     const { leader, isLeader } = this.#raw;
     return isLeader ? this.#raw.status().leadTransferee !== target : leader !== NONE;
   }
 
-  /** Before this member goes: to the connected voter that has the most of the log. Nothing to do without one. */
+  /**
+   * Transfers leadership to the connected voter with the longest log. Does nothing if there is no such voter.
+   */
   async transferAway(timeoutMs: number): Promise<void> {
     if (!this.#raw.isLeader) return;
     const candidates = this.#raw
@@ -71,7 +80,7 @@ export class LeaderTransfer {
     try {
       await this.transferTo(best.id, timeoutMs);
     } catch (error) {
-      // Whoever leads now, it is another.
+      // The transfer has served its purpose if any other member leads now.
       if (this.#raw.isLeader || this.#raw.leader === NONE) throw error;
     }
   }

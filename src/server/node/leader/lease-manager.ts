@@ -12,7 +12,10 @@ import type { ClientCall, ServerNode } from "../types.ts";
 const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
-/** With these a tick surely is not in the log; with the last it may be, in a run that is over, and is not applied (Proposer.beginRun). */
+/**
+ * Errors that guarantee that a leaseTick will never be applied. After `leaderChanged` the entry may be in the
+ * log, but it belongs to an outdated incarnation (see `Proposer.beginIncarnation`).
+ */
 const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
   "noLeader",
@@ -20,24 +23,32 @@ const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "requestTooLarge",
   "leaderChanged",
 ]);
-/** An id is 15 bits of the member's id and 48 bits of count (etcd, request ids). */
+/**
+ * A generated lease id consists of 15 bits of the member id and a 48-bit counter, similar to etcd's request
+ * ids.
+ */
 const ID_COUNT_MASK = (1n << 48n) - 1n;
-/** What a lease takes in a leaseTick at most; in a leaseFloat it is less. */
+/** Maximum encoded size of one lease in a leaseTick or leaseFloat command. */
 const LEASE_IN_COMMAND_BYTES = 25;
 
-/** Leases that a new leader takes over at once: a millisecond or two. */
+/**
+ * Number of leases that a new leader takes over per event-loop iteration, which takes one or two
+ * milliseconds.
+ */
 const TAKEOVER_BATCH_SIZE = 2_000;
 
-/** Renewals that wait for one leaseFloat. */
+/** Renewals that wait for the same leaseFloat command. */
 interface FloatBatch {
   readonly ids: Set<bigint>;
   readonly done: Deferred<void>;
 }
 
-/** What is under way between a promotion and the end of that leadership: what comes of it later concerns nobody. */
+/**
+ * Work in flight during one period of leadership. Results that arrive after the epoch has ended are ignored.
+ */
 interface LeadershipEpoch {
   revokesInFlight: number;
-  /** Expired, and not being revoked yet. */
+  /** Ids of expired leases whose revocation has not been proposed yet. */
   readonly due: bigint[];
   isTicking: boolean;
 }
@@ -45,8 +56,10 @@ interface LeadershipEpoch {
 const newEpoch = (): LeadershipEpoch => ({ revokesInFlight: 0, due: [], isTicking: false });
 
 /**
- * The leader's hand on the leases: it turns due deadlines into leaseRevoke commands, keeps the replicated lease
- * clock moving, and answers grants and renewals (lease/DESIGN.md). On other members it does nothing.
+ * Serves lease requests and performs the leader's lease duties (see `lease/DESIGN.md`).
+ *
+ * On the leader it proposes leaseRevoke commands for expired leases, advances the replicated lease clock and
+ * handles renewals. Followers use it only to grant and list leases.
  */
 export class LeaseManager {
   readonly #lessor: Lessor;
@@ -64,20 +77,26 @@ export class LeaseManager {
   readonly #timeoutMs: number;
   readonly #leasesPerCommandMax: number;
   #timers: Timer[] = [];
-  /** Of the last promotion. */
+  /** The Raft term in which this member was last promoted. */
   #term = 0;
   #epoch = newEpoch();
   #idCount: bigint;
-  /** Renewals that need their lease to float first; one command takes what gathered in a turn, as far as it has room. */
+  /**
+   * The batch that collects renewals of fixed leases, which must become floating first. It is proposed at the
+   * end of the event-loop iteration.
+   */
   #floatBatch: FloatBatch | undefined;
-  /** Those commands that wait for their answer. */
+  /** The leaseFloat commands in flight. */
   readonly #floating = new Set<Deferred<void>>();
-  /** Renewals that came too late and wait for the revoke. */
+  /** Renewals of leases that have already expired, by lease id. They wait for the revocation. */
   readonly #expiring = new Map<bigint, Deferred<void>>();
-  /** Settles when the last listing so far has been made; and the one after it, until it begins. */
+  /**
+   * Settles when the most recent listing is complete. `#nextListing` is the listing that is queued and has
+   * not started.
+   */
   #listed: Promise<unknown> = Promise.resolve();
   #nextListing: Promise<bigint[]> | undefined;
-  /** For metrics. */
+  /** Counters for metrics. */
   expiredTotal = 0;
   renewedTotal = 0;
 
@@ -88,18 +107,21 @@ export class LeaseManager {
     readonly propose: ServerNode["propose"];
     /** As propose, but rejects with notLeader instead of sending the command to another member. */
     readonly proposeAsLeader: ServerNode["propose"];
-    /** ServerNode.readBarrier: whoever leads by then has confirmed it with a quorum. */
+    /** See `ServerNode.readBarrier`. When it resolves, a quorum has confirmed the current leader. */
     readonly readBarrier: () => Promise<void>;
-    /** Holds up a renewal whose lease is there (NodeOptions.beforeRenewal). */
+    /** Failpoint that delays the renewal of an existing lease (see `NodeOptions.beforeRenewal`). */
     readonly beforeRenewal?: (() => Promise<void>) | undefined;
-    /** Whether this member leads now, in that term. */
+    /** Returns whether this member is currently the leader, and in the given term. */
     readonly isLeaderOf: (term: number) => boolean;
-    /** The last entry of this member's log, and the last one that is applied. */
+    /** Returns the index of the last entry in this member's log. */
     readonly loggedIndex: () => number;
     readonly appliedIndex: () => number;
     readonly memberId: bigint;
     readonly minTtlSeconds: number;
-    /** How long a renewal of an expired lease waits for its revoke; also the pause before a failed revoke is retried. */
+    /**
+     * Maximum time for which the renewal of an expired lease waits for the revocation. Also the delay before
+     * a failed revocation is retried.
+     */
     readonly timeoutMs: number;
     readonly requestSizeBytesMax: number;
   }) {
@@ -123,7 +145,9 @@ export class LeaseManager {
     );
   }
 
-  /** This member leads and has applied the first entry of `term`, its own. */
+  /**
+   * Starts the leader's duties. Call this once this member, as leader, has applied the first entry of `term`.
+   */
   promote(term: number): void {
     if (this.#lessor.isPrimary && this.#term === term) return;
     this.#term = term;
@@ -137,7 +161,10 @@ export class LeaseManager {
     ];
   }
 
-  /** Whoever waits for what this member alone can do is sent to the next leader. */
+  /**
+   * Ends the leader's duties. Waiting renewals fail with `leaderChanged`, so that they are retried on the
+   * next leader.
+   */
   demote(): void {
     this.stop();
     this.#epoch = newEpoch();
@@ -153,7 +180,10 @@ export class LeaseManager {
     this.#timers = [];
   }
 
-  /** On any member. Throws leaseTtlTooLarge, leaseExists, and what propose throws. */
+  /**
+   * Grants a lease. Works on any member.
+   * @throws RequestError `leaseTtlTooLarge`, `leaseExists`, or any error of `ServerNode.propose`.
+   */
   async grant(
     id: bigint,
     ttlSeconds: number,
@@ -174,14 +204,18 @@ export class LeaseManager {
         if (!(error instanceof RequestError) || error.code !== "notLeader") throw error;
       }
     }
-    // The next leader's lease clock shows another time: this member's would move it.
+    // The grant carries no lease time, because this member's reading would shift the lease clock of another
+    // leader.
     return await this.#propose({ ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN }, caller, call);
   }
 
   /**
-   * The TTL after renewal; 0 when the lease is gone. A lease that just expired is waited for. Either is answered
-   * only when a quorum has confirmed meanwhile that this member leads: another leader would count otherwise. Throws
-   * notPrimaryLessor, leaderChanged, timeout.
+   * Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. If the lease has just
+   * expired, waits for its revocation and returns 0.
+   *
+   * The result is returned only after a quorum has confirmed this member's leadership, because another leader
+   * would have different deadlines.
+   * @throws RequestError `notPrimaryLessor`, `leaderChanged` or `timeout`.
    */
   async renew(id: bigint): Promise<number> {
     for (;;) {
@@ -191,7 +225,8 @@ export class LeaseManager {
         case "renewed":
           if (this.#beforeRenewal !== undefined) await this.#beforeRenewal();
           await this.#confirmLeadership();
-          // What others have answered by now is applied here: the lease may be gone.
+          // Every write that any member has acknowledged is now applied here, and one of them may have
+          // revoked the lease.
           if (!this.#lessor.has(id)) return 0;
           this.#lessor.confirmed(id, nowMs);
           if (!(await this.#renewAgain(id))) break;
@@ -212,8 +247,10 @@ export class LeaseManager {
   }
 
   /**
-   * To confirm a renewal may have taken long, and clients count from the answer. A tick may have fixed the lease meanwhile, with
-   * what it had left: so it would come to the next leader. False: it has ended, or another member counts its time now.
+   * Renews a lease a second time, after leadership was confirmed. The confirmation may have been slow, and
+   * clients count the TTL from the response. A leaseTick may also have fixed the lease with its reduced
+   * remaining time, which the next leader would inherit.
+   * @returns false if the lease is gone or another member now tracks its deadline.
    */
   async #renewAgain(id: bigint): Promise<boolean> {
     const renew = (): RenewOutcome["kind"] => this.#lessor.renew(id, this.#clock.nowMs()).kind;
@@ -224,8 +261,9 @@ export class LeaseManager {
   }
 
   /**
-   * What the leader of the present term knows; by then it has applied what other members have answered before the call.
-   * Throws notPrimaryLessor, leaderChanged, timeout.
+   * Returns the remaining time of a lease on the current leader. The result reflects every write that was
+   * acknowledged before the call.
+   * @throws RequestError `notPrimaryLessor`, `leaderChanged` or `timeout`.
    */
   async timeToLive(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
     await this.#confirmLeadership();
@@ -240,7 +278,10 @@ export class LeaseManager {
     };
   }
 
-  /** All ids, the one with the least time left first. One listing at a time is made: who comes meanwhile shares the next. */
+  /**
+   * Returns all lease ids, ordered by remaining time, shortest first. Only one listing runs at a time, and
+   * callers that arrive during it share the next one.
+   */
   leases(): Promise<bigint[]> {
     if (this.#nextListing === undefined) {
       const listing = this.#listed.then(() => {
@@ -256,7 +297,10 @@ export class LeaseManager {
     return this.#nextListing;
   }
 
-  /** A leaseRevoke was applied. */
+  /**
+   * Completes the renewals that wait for this lease's revocation. Call this after applying a leaseRevoke
+   * command.
+   */
   revokeApplied(id: bigint): void {
     const waiting = this.#expiring.get(id);
     if (waiting === undefined) return;
@@ -265,8 +309,9 @@ export class LeaseManager {
   }
 
   /**
-   * Resolves when a quorum has confirmed, after the call, that this member leads, and still in the term in which it counts.
-   * A barrier alone proves nothing of that: when this member is deposed, the next leader confirms what waits.
+   * Resolves once a quorum has confirmed that this member is still the leader of the term in which it was
+   * promoted. A read barrier alone does not prove that: if this member is deposed, the next leader confirms
+   * the pending barrier.
    */
   async #confirmLeadership(): Promise<void> {
     const term = this.#term;
@@ -275,13 +320,18 @@ export class LeaseManager {
     if (this.#term !== term || !this.#isLeaderOf(term)) throw new RequestError("leaderChanged");
   }
 
-  /** A bite in each turn: there may be a million. */
+  /**
+   * Takes over the leases in batches, one per event-loop iteration, because there may be a million leases.
+   */
   #takeOver(epoch: LeadershipEpoch): void {
     if (epoch !== this.#epoch || !this.#lessor.takeOver(TAKEOVER_BATCH_SIZE)) return;
     this.#clock.defer(() => this.#takeOver(epoch));
   }
 
-  /** Positive and never one that is in use. The count starts at the time, so a later run goes on above this one. */
+  /**
+   * Returns a positive lease id that is not in use. The counter starts from the wall clock, so a later
+   * incarnation continues with higher values.
+   */
   #nextId(): bigint {
     for (;;) {
       this.#idCount = (this.#idCount + 1n) & ID_COUNT_MASK;
@@ -335,7 +385,7 @@ export class LeaseManager {
   #revokeNext(epoch: LeadershipEpoch): void {
     while (epoch === this.#epoch && epoch.revokesInFlight < REVOKES_IN_FLIGHT_MAX && epoch.due.length > 0) {
       const id = epoch.due.shift()!;
-      // Its client may have revoked it meanwhile, and granted another one under the same id.
+      // A client may have revoked the lease in the meantime and granted a new one with the same id.
       if (!this.#lessor.isExpiring(id)) continue;
       epoch.revokesInFlight++;
       this.#proposeAsLeader({ kind: "leaseRevoke", request: { id } }, memberItself)
@@ -353,10 +403,11 @@ export class LeaseManager {
   }
 
   #revokeFailed(id: bigint, error: Error, epoch: LeadershipEpoch): void {
-    // Somebody else revoked it first: gone is gone. Or another leader sees to it.
+    // There is nothing to do if the lease was already revoked, or if another leader is now responsible for
+    // it.
     if (error instanceof RequestError && error.code === "leaseNotFound") return;
     if (epoch !== this.#epoch) return;
-    this.#log.warn("revoking an expired lease failed, it will be tried again", {
+    this.#log.warn("failed to revoke an expired lease; will retry", {
       lease: id.toString(16),
       error: error.message,
     });
@@ -364,8 +415,9 @@ export class LeaseManager {
   }
 
   /**
-   * After a time-out the revoke may still be applied. Until the log is applied that may hold it, up to `loggedIndex`, a second
-   * one could come behind a grant of another lease under the same id, and end that.
+   * Makes a lease eligible for revocation again, but only once the log is applied up to `loggedIndex`. A
+   * revocation that timed out may still be in that part of the log. A second one could then follow the grant
+   * of a new lease with the same id, and revoke that lease.
    */
   #retryRevokeLater(id: bigint, epoch: LeadershipEpoch, loggedIndex: number): void {
     this.#clock.after(this.#timeoutMs, () => {
@@ -383,7 +435,8 @@ export class LeaseManager {
     epoch.isTicking = true;
     this.#proposeAsLeader({ kind: "leaseTick", ...tick })
       .catch((error: Error) => {
-        // Only a refusal says that the tick is never applied; after a time-out it may still be.
+        // Only a definite rejection proves that the tick will never be applied. After a timeout it still may
+        // be.
         if (epoch !== this.#epoch) return;
         if (error instanceof RequestError && DEFINITE_REJECTIONS.has(error.code))
           this.#lessor.tickFailed(tick);

@@ -2,7 +2,10 @@ import type { Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Log } from "../../../lib/logger.ts";
 
-/** Elections and restarts of others are over by then. */
+/**
+ * Time without a leader before the first warning, and between warnings. Elections and restarts normally
+ * finish sooner.
+ */
 const WARNING_INTERVAL_MS = 10_000;
 
 export interface NoQuorumWarningOptions {
@@ -15,12 +18,13 @@ export interface NoQuorumWarningOptions {
 }
 
 /**
- * Tells in the log, every ten seconds, that the member waits for a majority, for whom, and what can be done when they do not
- * come back: whoever looks after it finds a server that runs and answers nobody.
+ * Logs a warning every ten seconds while this member cannot reach a quorum. The warning lists the unreachable
+ * members and the recovery options, because the operator otherwise only sees a process that runs but does not
+ * respond.
  */
 export class NoQuorumWarning {
   readonly #options: NoQuorumWarningOptions;
-  /** Since the last leader, or the last notice. */
+  /** The time at which this member last had a leader or last checked for a quorum. */
   #sinceMs: number;
 
   constructor(options: NoQuorumWarningOptions) {
@@ -28,7 +32,7 @@ export class NoQuorumWarning {
     this.#sinceMs = options.clock.nowMs();
   }
 
-  /** To be called often. */
+  /** Logs the warning if it is due. Call this once per heartbeat interval. */
   tick(): void {
     const { clock, log, members, hasLeader, isConnected, memberId } = this.#options;
     const nowMs = clock.nowMs();
@@ -41,9 +45,7 @@ export class NoQuorumWarning {
     const reached = voters.length - missing.length;
     if (reached >= needed) return;
     log.warn(
-      `no quorum: ${needed} of ${voters.length} voting members are needed, and ${reached} can be reached. Start the missing ` +
-        "ones. If they are lost for good, stop this member and start it once with --force-new-cluster, or save its data: " +
-        "metastore snapshot save FILE --data-dir DIR",
+      `no quorum: ${needed} of ${voters.length} voting members are needed, and ${reached} can be reached. Start the missing members. If they are permanently lost, stop this member and start it once with --force-new-cluster, or save its data with: metastore snapshot save FILE --data-dir DIR`,
       {
         missing: missing.map(
           ({ id, name, peerUrls }) => `${name || id.toString(16)} at ${peerUrls.join(",")}`,

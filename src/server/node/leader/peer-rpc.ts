@@ -1,3 +1,9 @@
+/**
+ * Request-response calls between members, outside the Raft protocol. Followers use them to forward
+ * leader-only operations, and the corruption check uses them to fetch hashes. This file has both the client
+ * and the server side; `PeerNetwork.call` is the transport.
+ */
+
 import {
   decodeHashKvRequest,
   decodeHashKvResponse,
@@ -21,20 +27,23 @@ import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
 import type { PeerNetwork } from "../peer-network.ts";
 
-/** What only the leader can answer, and other members ask it for. */
+/** Handlers for the calls that only the leader can serve. */
 export interface LeaderRpcHandlers {
   leaseRenew(id: bigint): Promise<number>;
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
   memberPromote(id: bigint): Promise<Member[]>;
-  /** One that the member that asks has checked: `change` without who waits for it. */
+  /**
+   * Proposes a membership change that the calling member has already validated. The leader assigns its
+   * command id.
+   */
   memberChange(change: ConfChange): Promise<Member[]>;
-  /** Hands leadership to somebody else. */
+  /** Transfers leadership to another member. */
   leaderResign(): Promise<void>;
 }
 
-/** What other members ask of this one. */
+/** Handlers for all calls that peers make to this member. */
 export interface PeerRpcHandlers extends LeaderRpcHandlers {
-  /** HashKV, once what was committed when it was asked for is applied here. */
+  /** Computes HashKV after applying everything that was committed when the call arrived. */
   hashKv(revision: number): Promise<ContentHash>;
 }
 
@@ -47,7 +56,7 @@ const methods = {
   hashKv: "hash-kv",
 } as const;
 
-/** The leader's work done by another member, over the network. Rejections are the leader's RequestErrors. */
+/** Client for the leader-only calls. Its methods reject with the RequestError that the leader returned. */
 export class RemoteLeader {
   readonly #network: PeerNetwork;
   readonly #timeoutMs: number;
@@ -86,7 +95,10 @@ export class RemoteLeader {
   }
 }
 
-/** HashKV of another member. Rejects with what it answers, and where it knows no such question. */
+/**
+ * Fetches the HashKV result of another member. Rejects with that member's error, also if it does not support
+ * the call.
+ */
 export async function hashOf(
   network: PeerNetwork,
   member: bigint,
@@ -97,7 +109,10 @@ export async function hashOf(
   return decodeHashKvResponse(await network.call(member, methods.hashKv, request, timeoutMs));
 }
 
-/** Answers what another member asks of this one. Throws DecodeError for what nobody asks. */
+/**
+ * Decodes a peer's call, runs its handler and returns the encoded response.
+ * @throws DecodeError if the method is unknown.
+ */
 export async function handlePeerCall(
   handlers: PeerRpcHandlers,
   method: string,
@@ -132,6 +147,6 @@ export async function handlePeerCall(
       return encodeHashKvResponse({ header: undefined, ...(await handlers.hashKv(revision)) });
     }
     default:
-      throw new DecodeError(`members do not ask each other for ${method}`);
+      throw new DecodeError(`unknown peer RPC method: ${method}`);
   }
 }

@@ -4,16 +4,25 @@ import type { Log } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ServerNode } from "../types.ts";
 
-/** What automatic compaction keeps (flags --auto-compaction-mode and -retention). */
+/**
+ * How much history automatic compaction retains (`--auto-compaction-mode` and `--auto-compaction-retention`).
+ */
 export type AutoCompactionPolicy =
   | { readonly kind: "periodic"; readonly retentionMs: number }
   | { readonly kind: "revision"; readonly retentionRevisions: number };
 
 const HOUR_MS = 3_600_000;
-/** What is kept beyond what was asked for is a fifth of it, for a walk over all that is kept each time. */
+/**
+ * Number of compactions per retention period, so history exceeds the retention by at most a fifth. Each
+ * compaction scans all retained history.
+ */
 const COMPACTIONS_PER_RETENTION = 5;
-/** As etcd; earlier when so many revisions are kept beyond the retention, where a fifth of it is less. */
+/** Interval between automatic compactions in revision mode (the same as etcd's). */
 const REVISION_COMPACT_MS = 300_000;
+/**
+ * Compact early once history exceeds the retention by a fifth of it or by this many revisions, whichever is
+ * larger.
+ */
 const REVISIONS_BEYOND_MIN = 10_000;
 const REVISION_POLL_MS = 1_000;
 
@@ -22,10 +31,14 @@ type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
 };
 
 /**
- * Compacts by itself, on the leader only (semantics-kv-mvcc 6). Periodic: notes the revision five times a period, or an
- * hour where that is shorter, and compacts to the one noted a full period ago. Revision: down to the newest
- * `retentionRevisions` every five minutes, and whenever there are a fifth more. etcd compacts once a period, which may make
- * it two, and every five minutes only, in which a store that is written to gets millions of revisions.
+ * Compacts the key history automatically. Only the leader proposes compactions.
+ *
+ * - In periodic mode it samples the revision five times per retention period (or per hour, if that is
+ *   shorter) and compacts to the sample that is one full period old. etcd compacts once per period, and so
+ *   keeps up to two periods of history.
+ * - In revision mode it keeps the newest `retentionRevisions`. It compacts every five minutes, and earlier if
+ *   history grows well beyond the retention. etcd only compacts every five minutes, in which a busy store
+ *   gains millions of revisions.
  */
 export class AutoCompactor {
   readonly #node: CompactedNode;
@@ -33,7 +46,7 @@ export class AutoCompactor {
   readonly #log: Log;
   readonly #policy: AutoCompactionPolicy;
   #timer: Timer | undefined;
-  /** Revisions noted, oldest first, one per interval. */
+  /** Sampled revisions, one per interval, oldest first. */
   #samples: number[] = [];
   #lastCompactMs: number;
   #lastRevision = 0;
@@ -62,7 +75,10 @@ export class AutoCompactor {
     this.#timer?.cancel();
   }
 
-  /** The oldest of so many and one is a period old. */
+  /**
+   * Samples the revision and compacts to the sample taken `intervals` intervals ago, which is one retention
+   * period old.
+   */
   #sample(intervals: number): void {
     this.#samples.push(this.#node.kv.currentRevision);
     if (this.#samples.length <= intervals) return;
@@ -92,7 +108,7 @@ export class AutoCompactor {
         this.#log.info(`completed auto ${mode} compaction`, { revision });
       },
       (error: Error) => {
-        // Somebody compacted further already: there is nothing to do.
+        // A client has already compacted to this revision or beyond.
         if (error instanceof RequestError && error.code === "compacted") this.#lastRevision = revision;
         else this.#log.warn(`failed auto ${mode} compaction`, { revision, error: error.message });
       },

@@ -6,9 +6,9 @@ import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import type { ServerNode } from "../types.ts";
 
-/** Time for another member to go over all that it holds: who takes longer is not compared. */
+/** Time that a peer may take to hash its data. A peer that takes longer is left out of the comparison. */
 const HASH_MS_MAX = 300_000;
-/** The same while a member waits to serve. */
+/** Time that a peer may take to hash its data during this member's startup check. */
 const START_HASH_MS_MAX = 10_000;
 const RETRY_MS = 100;
 
@@ -16,7 +16,10 @@ type ComparedNode = Pick<
   ServerNode,
   "memberId" | "leaderId" | "kv" | "alarms" | "members" | "readBarrier" | "propose"
 > & {
-  /** HashKV of another member, once it has applied what was committed when it was asked. */
+  /**
+   * Fetches another member's HashKV result, computed after it has applied everything committed at the time of
+   * the call.
+   */
   hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash>;
 };
 
@@ -26,8 +29,12 @@ interface Compared {
 }
 
 /**
- * On the leader: compares what the members hold. Those that differ from most of them get the CORRUPT alarm, which stops all writes
- * until somebody has looked; where no hash is that of most members, the alarm is the cluster's (member 0), as with etcd.
+ * Detects diverged members by comparing the hashes of their key-value data. The periodic checks run on the
+ * leader.
+ *
+ * A member whose hash differs from the majority's gets a CORRUPT alarm, which blocks all writes until an
+ * operator disarms it. If no hash has a majority, the alarm is raised for the whole cluster (member id 0), as
+ * in etcd.
  */
 export class CorruptionCheck {
   readonly #node: ComparedNode;
@@ -35,7 +42,7 @@ export class CorruptionCheck {
   readonly #log: Log;
   #timers: Timer[] = [];
   #isComparing = false;
-  /** The compaction after which all members were found alike. */
+  /** The last compaction revision for which the comparison was conclusive. */
   #checkedCompaction = 0;
 
   constructor(node: ComparedNode, clock: Clock, log: Log) {
@@ -44,7 +51,10 @@ export class CorruptionCheck {
     this.#log = log;
   }
 
-  /** Each of the two in milliseconds; 0: not at all. */
+  /**
+   * Starts the full check and the compaction check with the given intervals, in milliseconds. An interval of
+   * 0 disables that check.
+   */
   start({ contentMs, compactionMs }: { readonly contentMs: number; readonly compactionMs: number }): void {
     const every = (ms: number, check: () => Promise<void>): void => {
       if (ms > 0) this.#timers.push(this.#clock.every(ms, () => void this.#runExclusively(check)));
@@ -65,21 +75,21 @@ export class CorruptionCheck {
     try {
       await check();
     } catch (error) {
-      // No quorum, or a compaction that went further meanwhile: the next time will do.
-      this.#log.warn("members could not be compared", { error });
+      // There was no quorum, or a later compaction removed the revision. The next periodic check tries again.
+      this.#log.warn("corruption check failed to compare the members", { error });
     } finally {
       this.#isComparing = false;
     }
   }
 
-  /** Everything as it is now. */
+  /** Compares the members' data at the current revision. */
   async compareContent(): Promise<void> {
     await this.#node.readBarrier();
     await this.#compare(this.#node.kv.currentRevision);
     this.#log.info("finished peer corruption check");
   }
 
-  /** What is left of the history up to the last compaction: once for each of them. */
+  /** Compares the members' data at the last compaction revision, once per compaction. */
   async compareCompaction(): Promise<void> {
     const { compactRevision } = this.#node.kv;
     if (compactRevision <= this.#checkedCompaction) return;
@@ -87,7 +97,11 @@ export class CorruptionCheck {
     this.#log.info("finished compaction hash check", { compactRevision });
   }
 
-  /** For a member that is about to serve, whoever leads: throws StorageFailure when it holds something else than most. */
+  /**
+   * Compares this member's data with its peers' before it starts to serve. Runs on any member.
+   * @throws StorageFailure if this member differs from the majority, or if the hashes differ and none has a
+   *   majority.
+   */
   async assertMatchesPeers(): Promise<void> {
     const { memberId, kv } = this.#node;
     const { revision, compared, memberCount } = await this.#retryUntilDone(async () => {
@@ -98,12 +112,15 @@ export class CorruptionCheck {
     const differing = findOutliers(compared, memberCount);
     if (!differing.includes(memberId) && !differing.includes(0n)) return;
     throw new StorageFailure(
-      `this member holds other data than the others at revision ${revision}`,
+      `this member's data differs from its peers' at revision ${revision}`,
       'Copy its data directory, then replace the member: docs/operations/troubleshooting.md, "A member holds other data".',
     );
   }
 
-  /** Leaders change, and a compaction may come first: neither keeps a member from serving. */
+  /**
+   * Retries `work` after any RequestError except `stopped`. A leader change or a concurrent compaction must
+   * not prevent startup.
+   */
   async #retryUntilDone<T>(work: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
@@ -115,7 +132,10 @@ export class CorruptionCheck {
     }
   }
 
-  /** Whether all members could be compared, or some were found to differ. */
+  /**
+   * Compares the hashes at `revision` and raises alarms. Returns true if the result is conclusive: every
+   * member was compared, or a difference was found.
+   */
   async #compare(revision: number): Promise<boolean> {
     const { compared, memberCount } = await this.#hashes(revision, HASH_MS_MAX);
     const differing = findOutliers(compared, memberCount);
@@ -124,8 +144,9 @@ export class CorruptionCheck {
   }
 
   /**
-   * Of this member and of those that can be compared with it. What a compaction has left at its revision may hash otherwise than
-   * the same content before it, where a key was deleted at that very revision: where one came meanwhile, nobody is compared.
+   * Returns the hashes of this member and of the peers that are comparable with it. If a compaction reaches
+   * `revision` during the check, no peer is included: the compaction can change the hash if a key was deleted
+   * at exactly that revision.
    */
   async #hashes(revision: number, timeoutMs: number): Promise<{ compared: Compared[]; memberCount: number }> {
     const { memberId, kv } = this.#node;
@@ -133,7 +154,7 @@ export class CorruptionCheck {
     const own = await kv.hashKv(revision);
     const others = this.#node.members().filter(({ id }) => id !== memberId);
     const responses = await Promise.all(others.map(({ id }) => this.#hashOf(id, own, timeoutMs)));
-    // Whatever compaction another member has applied by now is applied here then.
+    // After the barrier, every compaction that a peer had applied is also applied here.
     await this.#node.readBarrier();
     const isOvertaken = kv.compactRevision !== compactRevision && kv.compactRevision >= own.hashRevision;
     const comparable = isOvertaken ? [] : responses.flatMap((response) => response ?? []);
@@ -141,16 +162,21 @@ export class CorruptionCheck {
     return { compared, memberCount: others.length + 1 };
   }
 
-  /** Undefined: the member does not answer, or has compacted otherwise by now, so that its hash tells nothing. */
+  /**
+   * Returns a peer's hash, or undefined if the peer does not respond or has a different compaction revision.
+   */
   async #hashOf(member: bigint, own: ContentHash, timeoutMs: number): Promise<Compared | undefined> {
     try {
       const { hash, compactRevision } = await this.#node.hashOf(member, own.hashRevision, timeoutMs);
       if (compactRevision === own.compactRevision) return { member, hash };
-      this.#log.info("a member could not be compared: it is compacted otherwise", {
+      this.#log.info("skipped a member in the corruption check: its compaction revision differs", {
         member: member.toString(16),
       });
     } catch (error) {
-      this.#log.warn("a member could not be compared", { member: member.toString(16), error });
+      this.#log.warn("skipped a member in the corruption check: failed to get its hash", {
+        member: member.toString(16),
+        error,
+      });
     }
     return undefined;
   }
@@ -158,16 +184,21 @@ export class CorruptionCheck {
   async #raise(memberId: bigint, revision: number, compared: readonly Compared[]): Promise<void> {
     const alarm = alarmType.corrupt;
     const isRaised = this.#node.alarms().some((each) => each.alarm === alarm && each.memberId === memberId);
-    // Who was replaced while it was compared would leave an alarm behind that nobody expects.
+    // A member that was removed during the comparison must not leave an alarm behind.
     const isGone = memberId !== 0n && !this.#node.members().some(({ id }) => id === memberId);
     if (isRaised || isGone) return;
     const hashes = Object.fromEntries(compared.map(({ member, hash }) => [member.toString(16), hash]));
     const problem =
-      memberId === 0n ? "the members hold different data" : "a member holds other data than most";
-    this.#log.error(`${problem}: writes stop (docs/operations/troubleshooting.md)`, {
-      ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
-      ...{ revision, hashes },
-    });
+      memberId === 0n
+        ? "the members' data differs and no hash has a majority"
+        : "a member's data differs from the majority's";
+    this.#log.error(
+      `${problem}: raising the CORRUPT alarm, which blocks writes (see docs/operations/troubleshooting.md)`,
+      {
+        ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
+        ...{ revision, hashes },
+      },
+    );
     await this.#node.propose(
       { kind: "alarm", request: { action: alarmAction.activate, memberId, alarm } },
       memberItself,
@@ -175,7 +206,10 @@ export class CorruptionCheck {
   }
 }
 
-/** Who holds something else than most of `memberCount` members; 0n where no most of them are alike. */
+/**
+ * Returns the members whose hash differs from that of a majority of `memberCount`. Returns `[0n]` if the
+ * hashes differ and none has a majority.
+ */
 function findOutliers(compared: readonly Compared[], memberCount: number): bigint[] {
   const byHash = new Map<number, bigint[]>();
   for (const { member, hash } of compared) byHash.set(hash, [...(byHash.get(hash) ?? []), member]);

@@ -6,14 +6,18 @@ import type { ServerNode } from "../types.ts";
 
 const CHECK_MS = 1_000;
 /**
- * An alarm that goes at once is seen by nobody, and who disarms it himself finds none: it stands for so many looks with room
- * before it goes.
+ * Number of consecutive checks with free space before the alarm is cleared. If it were cleared immediately,
+ * operators would never see it, and `alarm disarm` would find nothing.
  */
 const CHECKS_BEFORE_CLEAR = 5;
-/** An alarm may be on its way for as long as an election takes, and more: so many looks go by before it is no longer expected. */
+/**
+ * Number of checks for which an alarm is still expected after the quota was full. A proposed alarm can be
+ * delayed by an election or longer.
+ */
 const CHECKS_AWAITING_ALARM = 60;
-/** Shares of the quota: from where on the operator is warned, and below which the alarm goes by itself. */
+/** Share of the quota at which a warning is logged. */
 const WARNED_SHARE = 0.8;
+/** Share of the quota below which the alarm is cleared automatically. */
 const CLEARED_SHARE = 0.9;
 
 type MonitoredNode = Pick<
@@ -28,31 +32,36 @@ type MonitoredNode = Pick<
   | "propose"
 > & { onQuotaRejected: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
-/** What is remembered over a restart: whether the quota counted as full. */
+/** A flag that survives restarts and records whether the quota was full. */
 export interface QuotaMemory {
   readonly wasSet: boolean;
   set(isFull: boolean): void;
 }
 
 /**
- * Looks after the storage quota of this member: warns once when most of it is used, and takes back the NOSPACE alarm
- * that it raised once there is room again, be it that the member was started anew with a larger quota. The leader does so for members
- * that were removed. An alarm that was raised by hand, with room left, stays: somebody wants it.
+ * Monitors this member's storage quota, and raises and clears its NOSPACE alarm.
+ *
+ * It logs one warning when most of the quota is used. It clears the alarm once there is free space again,
+ * including after a restart with a larger quota. The leader also clears the alarms of removed members. An
+ * alarm that an operator raised while there was free space is never cleared automatically.
  */
 export class QuotaMonitor {
   readonly #node: MonitoredNode;
   readonly #clock: Clock;
   readonly #log: Log;
-  /** Flag --quota-auto-clear. */
+  /** Whether alarms are cleared automatically (`--quota-auto-clear`). */
   readonly #isClearing: boolean;
   readonly #memory: QuotaMemory;
   #timer: Timer | undefined;
   #wasFull: boolean;
-  /** Of the node's. What was full between two looks may be empty again at the second. */
+  /**
+   * The node's `quotaRejections` at the last check. An increase shows that the quota was full between two
+   * checks.
+   */
   #rejectionsSeen = 0;
-  /** One after the other, at an alarm that could go. */
+  /** Number of consecutive checks at which the alarm was active and could have been cleared. */
   #checksBelowThreshold = 0;
-  /** The same, while an alarm is expected. */
+  /** Number of consecutive checks at which an alarm was expected but not active. */
   #checksAwaitingAlarm = 0;
   #isWarned = false;
   #isProposing = false;
@@ -76,7 +85,8 @@ export class QuotaMonitor {
   }
 
   start(): void {
-    // Not with the next look: the process may be killed before, and the alarm is raised now.
+    // Persist the flag immediately. The alarm is raised now, and the process may be killed before the next
+    // check.
     this.#node.onQuotaRejected = () => this.#persistFull(true);
     this.#node.onGrown = () => {
       if (this.#node.quotaUsedRatio >= 1) void this.#raise();
@@ -92,7 +102,7 @@ export class QuotaMonitor {
     const { quotaBytes, usedBytes: sizeBytes, quotaUsedRatio: share, memberId } = this.#node;
     if (share >= WARNED_SHARE && !this.#isWarned) {
       const usedPercent = percentOf(share);
-      this.#log.warn("most of the storage quota is used: compact, or raise it", {
+      this.#log.warn("most of the storage quota is used: compact the history or raise the quota", {
         sizeBytes,
         quotaBytes,
         usedPercent,
@@ -127,13 +137,13 @@ export class QuotaMonitor {
       await this.#node.propose({ kind: "alarm", request }, memberItself);
       this.#log.warn("the storage quota is used up: raised the NOSPACE alarm", { quotaBytes, usedBytes });
     } catch (error) {
-      this.#log.warn("could not raise the NOSPACE alarm; the next write tries again", { error });
+      this.#log.warn("failed to raise the NOSPACE alarm; will retry on the next write", { error });
     } finally {
       this.#isRaising = false;
     }
   }
 
-  /** Those with the alarm. */
+  /** Returns the ids of the members that have a NOSPACE alarm. */
   #fullMembers(): bigint[] {
     return this.#node
       .alarms()
@@ -141,7 +151,7 @@ export class QuotaMonitor {
       .map(({ memberId }) => memberId);
   }
 
-  /** Nobody else would take back the alarm of a member that is gone. */
+  /** Clears the alarm of a removed member, which cannot do so itself. Runs only on the leader. */
   #clearOfRemoved(): void {
     const { memberId, leaderId } = this.#node;
     if (leaderId !== memberId) return;
@@ -155,19 +165,19 @@ export class QuotaMonitor {
     this.#memory.set(isFull);
   }
 
-  /** Tries again with the next look when it fails. */
+  /** Proposes to clear a member's alarm. If that fails, the next check tries again. */
   async #clear(memberId: bigint, logFields: LogFields): Promise<void> {
     if (this.#isProposing) return;
     this.#isProposing = true;
     const request = { action: alarmAction.deactivate, memberId, alarm: alarmType.noSpace };
     try {
       await this.#node.propose({ kind: "alarm", request }, memberItself);
-      // One that came meanwhile has raised it again.
+      // A write that was rejected in the meantime has raised the alarm again, so the flag must stay set.
       const isOwn = memberId === this.#node.memberId;
       if (isOwn && this.#node.quotaRejections === this.#rejectionsSeen) this.#persistFull(false);
-      this.#log.info("there is room in the storage quota again: took back the NOSPACE alarm", logFields);
+      this.#log.info("storage usage is below the quota again: cleared the NOSPACE alarm", logFields);
     } catch (error) {
-      this.#log.warn("could not take back the NOSPACE alarm, it will be tried again", { error });
+      this.#log.warn("failed to clear the NOSPACE alarm; will retry", { error });
     } finally {
       this.#isProposing = false;
     }

@@ -8,19 +8,22 @@ const POLL_INTERVAL_MS = 100;
 export interface ClusterVersionMonitorOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** Writes into the data directory that an older build must not open it. */
+  /** Records the cluster version in the data directory, so that an older build does not open it. */
   readonly recordVersion: (version: number) => Promise<void>;
 }
 
 type MonitoredNode = Pick<ServerNode, "clusterVersion"> & { raiseClusterVersion(): void };
 
-/** Looks whether the cluster version can go up, and tells the log and the data directory when it has. */
+/**
+ * Periodically tries to raise the cluster version. Logs each new version and records it in the data
+ * directory.
+ */
 export class ClusterVersionMonitor {
   readonly #node: MonitoredNode;
   readonly #options: ClusterVersionMonitorOptions;
   #timer: Timer | undefined;
   #recordedVersion = 0;
-  /** Settles, and never rejects, when the data is marked with all that was told. */
+  /** Resolves when the most recent version has been written to the data directory. Never rejects. */
   #recorded: Promise<void> = Promise.resolve();
 
   constructor(node: MonitoredNode, options: ClusterVersionMonitorOptions) {
@@ -28,13 +31,16 @@ export class ClusterVersionMonitor {
     this.#options = options;
   }
 
-  /** A member that is alone proposes at once: what it proposes next is applied behind it. */
+  /**
+   * Starts polling. The first check is immediate, so a single-member cluster proposes the version before any
+   * later command.
+   */
   start(): void {
     this.#poll();
     this.#timer = this.#options.clock.every(POLL_INTERVAL_MS, () => this.#poll());
   }
 
-  /** Resolves when the data is marked with what was agreed on until now. */
+  /** Resolves once the current cluster version is recorded in the data directory. */
   async recordCurrent(): Promise<void> {
     this.#recordIfChanged();
     await this.#recorded;
@@ -55,10 +61,10 @@ export class ClusterVersionMonitor {
     if (version === this.#recordedVersion) return;
     this.#recordedVersion = version;
     const { log, recordVersion } = this.#options;
-    log.info("the cluster version is agreed on", { clusterVersion: clusterVersionText(version) });
+    log.info("cluster version is set", { clusterVersion: clusterVersionText(version) });
     this.#recorded = recordVersion(version).catch((error: unknown) =>
-      // The next start tries again; until then an older build would find out by the log.
-      log.warn("could not note the cluster version in the data directory", { error }),
+      // The next start tries again. Until then, an older build would find the version in the log and exit.
+      log.warn("failed to record the cluster version in the data directory", { error }),
     );
   }
 }
