@@ -1,3 +1,5 @@
+/** Loads the bundled program with a V8 code cache, which saves compiling it at every start. */
+
 const {
   closeSync,
   fstatSync,
@@ -14,8 +16,8 @@ const { pathToFileURL } = require("node:url");
 const vm = require("node:vm");
 
 /**
- * What `require(path)` gives, without compiling again what an earlier process has compiled. `kind`: a server calls other functions
- * than a command.
+ * Loads the program like `require(path)`, reusing the code that an earlier process compiled. `kind` is
+ * "server" or "command"; each has its own cache because they run different functions.
  */
 exports.loadProgram = function loadProgram(path, kind) {
   const source = readFileSync(path, "latin1");
@@ -26,24 +28,30 @@ exports.loadProgram = function loadProgram(path, kind) {
   const importModule = (name) =>
     import(name.startsWith(".") ? pathToFileURL(join(dirname(path), name)) : name);
   script.runInThisContext()(module.exports, require, module, path, dirname(path), importModule);
-  // At the end: by then V8 has compiled the functions that the command calls.
+  // Write the cache at exit, when V8 has compiled all the functions that the command used.
   if (cachedData === undefined || script.cachedDataRejected) {
     process.once("exit", () => places.some((place) => write(place, script.createCachedData())));
   }
   return module.exports;
 };
 
-/** Beside the program, or with the user's own caches where the package is another's. */
+/**
+ * Returns the candidate cache files: next to the program, then in the user's cache directory in case the
+ * package is not writable.
+ */
 function placesOf(path, source, kind) {
-  // The program begins with a number made of its content (scripts/program.js).
+  // The program starts with a hash of its content (see scripts/program.js).
   const name = `${source.slice(2, 18)}-${kind}-${process.version}-${process.arch}`;
   const { XDG_CACHE_HOME, HOME, LOCALAPPDATA } = process.env;
-  // A user of a container may have no home.
+  // A user in a container may have no home directory.
   const ofUser = XDG_CACHE_HOME || (HOME ? join(HOME, ".cache") : LOCALAPPDATA);
   return [join(dirname(path), "cache", name), ...(ofUser ? [join(ofUser, "metastore-kv", name)] : [])];
 }
 
-/** What V8 takes from there runs as this user: nobody else may have written it, but who owns the program. */
+/**
+ * Reads a cache file. V8 executes its content, so the file must belong to the current user or to the owner of
+ * the program.
+ */
 function read(place) {
   let file;
   try {
@@ -57,7 +65,10 @@ function read(place) {
   }
 }
 
-/** Whole or not at all, since others may start meanwhile. False: it cannot be kept there, and the next start compiles again. */
+/**
+ * Writes a cache file atomically, because other processes may be starting. Returns false if it cannot be
+ * written there.
+ */
 function write(place, data) {
   const draft = `${place}.${process.pid}`;
   try {
@@ -72,20 +83,26 @@ function write(place, data) {
   }
 }
 
-/** Alone, and no home for who has none: Node's `recursive` never ends where a file system takes no directory and says ENOENT. */
+/**
+ * Creates one directory, but not its parents, so a missing home directory is not created. Node's `recursive`
+ * option also loops forever on a file system that rejects mkdir with ENOENT.
+ */
 function makeFolder(path) {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch {
-    // It is there, or the draft cannot be written.
+    // The directory already exists, or the following write fails.
   }
 }
 
-/** On a full disk each start would leave its draft, and take what others have made free. */
+/**
+ * Removes a temporary file. Otherwise every start on a full disk would leave one behind and use up any freed
+ * space.
+ */
 function remove(draft) {
   try {
     unlinkSync(draft);
   } catch {
-    // There is none.
+    // The file was never created.
   }
 }

@@ -4,7 +4,8 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 const packageJson = fileURLToPath(new URL("../package.json", import.meta.url));
-// With src/ as its root help finds no list of the last build's commands, and reads those of src/.
+// With src/ as the root, oclif does not find the last build's manifest and reads the commands from the
+// source.
 const root = fileURLToPath(new URL("../src", import.meta.url));
 const source = readFileSync(packageJson, "utf8").replaceAll('"./dist/listed/', '"./');
 const { runProgram } = await import("../src/program.ts");

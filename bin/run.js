@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Runs the program that the build has made. What V8 compiles of it is kept: to compile it at each start would take longer than most
-// commands.
+// The `metastore` executable. It runs the bundled program with a V8 code cache, because compiling the bundle
+// takes longer than most commands.
 const { existsSync } = require("node:fs");
 const { basename, join } = require("node:path");
 const { loadProgram } = require("./code-cache.js");
@@ -11,7 +11,8 @@ if (!existsSync(path)) {
   process.stderr.write("Error: metastore is not built yet\nTry:   npm run build\n");
   process.exit(1);
 }
-// By a link of that name it stands where etcd stood: units and scripts start it with etcd's flags alone.
+// When run through a link named "etcd", act as a drop-in replacement: units and scripts pass etcd's flags
+// without a command.
 const isEtcd = basename(process.argv[1]) === "etcd";
 const given = process.argv.slice(2);
 const isProxy = ["gateway", "grpc-proxy"].includes(given[0]);

@@ -1,14 +1,12 @@
-// Makes docs/reference/cli.md of the built commands: `npm run build && node scripts/cli-reference.js`.
+// Generates docs/reference/cli.md from the built commands: `npm run build && node scripts/cli-reference.js`.
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const intro = `# Command line
+const intro = `@@INTRO@@`;
 
-Made by \`npm run build && node scripts/cli-reference.js\` of what the commands say with \`--help\`; do not edit.`;
-
-/** The text of docs/reference/cli.md, of the package that was built in `root`. */
+/** Returns the content of docs/reference/cli.md for the package built in `root`. */
 export function cliReference(root) {
   const { commands } = JSON.parse(readFileSync(join(root, "oclif.manifest.json"), "utf8"));
   const exitCodes = execFileSync(process.execPath, [join(root, "bin/run.js"), "help", "exit-codes"], {
@@ -22,10 +20,10 @@ export function cliReference(root) {
   return `${[
     intro,
     all.map(indexLine).join("\n"),
-    "## Flags of all commands",
-    "Every command takes:",
+    "## Global flags",
+    "Every command accepts these flags:",
     flagList([...shared].filter(ofAll).map(([, flag]) => flag)),
-    "Those that speak with a server take too:",
+    "Commands that connect to a cluster also accept these flags:",
     flagList([...shared].filter((entry) => !ofAll(entry)).map(([, flag]) => flag)),
     `## Exit codes\n\n\`\`\`text\n${exitCodes.trimEnd()}\n\`\`\``,
     ...all.map(commandText),
@@ -74,7 +72,7 @@ function flagList(flags) {
     .join("\n");
 }
 
-/** Indented paragraphs are examples. */
+/** Converts a description to Markdown. Indented paragraphs become code blocks. */
 function paragraphs(text) {
   return text
     .split(/\n\n(?=\S)|(?<=^\S.*)\n\n(?= )/m)
@@ -84,7 +82,7 @@ function paragraphs(text) {
     .join("\n\n");
 }
 
-/** What Markdown would take for tags and emphasis. */
+/** Escapes the characters that Markdown would treat as HTML tags or emphasis. */
 function escaped(text) {
   return text.replace(/[<*]/g, "\\$&");
 }

@@ -1,6 +1,8 @@
+/** The table of all commands, and the function that bin/run.js and bin/dev.mjs call to run one. */
+
 import { type CommandTable, main, type PackageOptions } from "./cli/main.ts";
 
-/** Every command by its words. A file is loaded when its command runs. */
+/** Maps each command name to its module, which is loaded only when the command runs. */
 export const commands: CommandTable = {
   "alarm disarm": () => import("./commands/alarm/disarm.ts"),
   "alarm list": () => import("./commands/alarm/list.ts"),
@@ -58,6 +60,6 @@ export const commands: CommandTable = {
   watch: () => import("./commands/watch.ts"),
 };
 
-/** One command line, from its words to its exit code: what bin/ calls. */
+/** Runs one command line and resolves with its exit code. */
 export const runProgram = (argv: readonly string[], options: PackageOptions): Promise<number> =>
   main(argv, options, commands);

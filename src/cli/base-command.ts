@@ -3,7 +3,7 @@
  * the connection flags and a client.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { ConnectOptions, MetaStoreClient, MetaStoreError } from "../client/index.ts";
 import { normalizeBooleanFlags } from "./dispatch/boolean-flags.ts";
@@ -13,9 +13,9 @@ import {
   type ConnectionFlagValues,
   connectionFlags,
   defaultFormat,
+  flagsFromEnvironment,
   type OutputFlagValues,
   outputFlags,
-  switchesOf,
   toConnectOptions,
 } from "./flags.ts";
 import { readInput } from "./input/stdin.ts";
@@ -161,7 +161,7 @@ export abstract class ConnectedCommand extends BaseCommand {
     B extends Interfaces.OutputFlags<Interfaces.FlagInput>,
     A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
   >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
-    return super.parse(options, [...switchesOf(process.env), ...argv]);
+    return super.parse(options, [...flagsFromEnvironment(process.env), ...argv]);
   }
 
   /**
@@ -202,7 +202,7 @@ async function interruptionError(end: ExitWith, work: Promise<void>): Promise<Er
     () => undefined,
     (error: MetaStoreError | ExplainedError) => error,
   );
-  const failure = await Promise.race([failed, nextTurn(undefined)]);
+  const failure = await Promise.race([failed, nextLoopIteration(undefined)]);
   const interrupted = { exitCode: end.exitCode as ExitCode, message: "interrupted" };
   if (failure instanceof ExplainedError)
     return new ExplainedError(failure.cause, { ...failure.explanation, ...interrupted });

@@ -1,15 +1,20 @@
+/**
+ * Defines the global flags, and resolves them and their environment variables into an output format and
+ * client options.
+ */
+
 import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { parseBoolean } from "./dispatch/boolean-flags.ts";
 import { parseDuration } from "./input/duration.ts";
-import { readAuthorities, readPair } from "./input/pem-files.ts";
+import { readCaFile, readPair } from "./input/pem-files.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
 
 const helpGroup = "GLOBAL";
 
-/** Flags of every command. */
+/** Output flags, accepted by every command. */
 export const outputFlags = {
   output: Flags.option({
     char: "o",
@@ -17,58 +22,64 @@ export const outputFlags = {
     aliases: ["write-out"],
     options: outputFormats,
     description:
-      "How to print: table on a terminal and simple in a pipe unless set (METASTORE_OUTPUT, ETCDCTL_WRITE_OUT)",
+      "Output format. Default: table on a terminal, otherwise simple. Env: METASTORE_OUTPUT, ETCDCTL_WRITE_OUT.",
     helpGroup,
   })(),
-  json: Flags.boolean({ description: "Same as --output json", helpGroup }),
-  "no-color": Flags.boolean({ description: "Plain text, as with NO_COLOR", helpGroup }),
-  quiet: Flags.boolean({ char: "q", description: "No remarks on stderr", helpGroup }),
+  json: Flags.boolean({ description: "Same as --output json.", helpGroup }),
+  "no-color": Flags.boolean({ description: "Disable colored output. Env: NO_COLOR.", helpGroup }),
+  quiet: Flags.boolean({
+    char: "q",
+    description: "Do not print informational messages to stderr.",
+    helpGroup,
+  }),
 };
 
-/** Flags of every command that talks to a server. */
+/** Connection flags, accepted by every command that connects to a cluster. */
 export const connectionFlags = {
   endpoints: Flags.string({
     multiple: true,
     multipleNonGreedy: true,
     description:
-      "Servers as host:port, separated by commas; 127.0.0.1:2379 unless set (METASTORE_ENDPOINTS, ETCDCTL_ENDPOINTS)",
+      "Comma-separated server addresses. Default: 127.0.0.1:2379. Env: METASTORE_ENDPOINTS, ETCDCTL_ENDPOINTS.",
     helpValue: "<host:port,...>",
     helpGroup,
   }),
   timeout: Flags.string({
     description:
-      "Longest wait for an answer, such as 500ms, 5s or 1m; 5s unless set (METASTORE_TIMEOUT, ETCDCTL_COMMAND_TIMEOUT)",
+      "Request timeout, such as 500ms, 5s or 1m. Default: 5s. Env: METASTORE_TIMEOUT, ETCDCTL_COMMAND_TIMEOUT.",
     helpValue: "<duration>",
     helpGroup,
     aliases: ["command-timeout"],
   }),
   cacert: Flags.string({
-    description: "PEM file of the authorities to trust (METASTORE_CACERT, ETCDCTL_CACERT)",
+    description:
+      "PEM file with the CA certificates used to verify the servers. Env: METASTORE_CACERT, ETCDCTL_CACERT.",
     helpValue: "<file>",
     helpGroup,
   }),
   cert: Flags.string({
-    description: "PEM file of the client's certificate (METASTORE_CERT, ETCDCTL_CERT)",
+    description: "PEM file with the client certificate. Env: METASTORE_CERT, ETCDCTL_CERT.",
     helpValue: "<file>",
     helpGroup,
   }),
   key: Flags.string({
-    description: "PEM file of the client's key (METASTORE_KEY, ETCDCTL_KEY)",
+    description: "PEM file with the client's private key. Env: METASTORE_KEY, ETCDCTL_KEY.",
     helpValue: "<file>",
     helpGroup,
   }),
   "insecure-skip-tls-verify": Flags.boolean({
     description:
-      "Accept any server certificate; for tests only (METASTORE_INSECURE_SKIP_TLS_VERIFY, ETCDCTL_INSECURE_SKIP_TLS_VERIFY)",
+      "Do not verify the server's certificate (for testing only). Env: METASTORE_INSECURE_SKIP_TLS_VERIFY, ETCDCTL_INSECURE_SKIP_TLS_VERIFY.",
     helpGroup,
   }),
   user: Flags.string({
-    description: "User name, or name:password (METASTORE_USER, ETCDCTL_USER)",
+    description: "User to authenticate as: name or name:password. Env: METASTORE_USER, ETCDCTL_USER.",
     helpValue: "<name>",
     helpGroup,
   }),
   "password-file": Flags.string({
-    description: "File with the user's password; - is stdin (METASTORE_PASSWORD, ETCDCTL_PASSWORD)",
+    description:
+      "Read the user's password from this file (- for stdin). The password can also be set in METASTORE_PASSWORD or ETCDCTL_PASSWORD.",
     helpValue: "<file>",
     helpGroup,
   }),
@@ -94,7 +105,10 @@ export interface ConnectionFlagValues {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Flag, then METASTORE_<NAME>, then ETCDCTL_ with etcdctl's name of the flag; an empty variable counts as unset. */
+/**
+ * Resolves a setting from the flag, then METASTORE_<name>, then ETCDCTL_<etcdctlName>. An empty variable
+ * counts as unset.
+ */
 function setting(
   flag: string | undefined,
   name: string,
@@ -105,24 +119,23 @@ function setting(
 }
 
 /**
- * The words that switch on what the environment says of it: before the others, since the last one counts.
- *
- * @throws UsageError for a value that is none of a switch
+ * Returns the boolean flags that environment variables turn on. Put them before the user's arguments, so that
+ * an explicit flag wins.
+ * @throws UsageError if a variable is not a boolean.
  */
-export function switchesOf(environment: Environment): string[] {
+export function flagsFromEnvironment(environment: Environment): string[] {
   const value = setting(undefined, "INSECURE_SKIP_TLS_VERIFY", environment);
   const isOn = value === undefined ? false : parseBoolean(value);
   if (isOn !== undefined) return isOn ? ["--insecure-skip-tls-verify"] : [];
   throw new UsageError(
-    `the environment's INSECURE_SKIP_TLS_VERIFY is neither true nor false: ${JSON.stringify(value)}`,
-    "look at METASTORE_INSECURE_SKIP_TLS_VERIFY, and at the same of ETCDCTL_",
+    `invalid INSECURE_SKIP_TLS_VERIFY environment variable: ${JSON.stringify(value)}`,
+    "set METASTORE_INSECURE_SKIP_TLS_VERIFY or ETCDCTL_INSECURE_SKIP_TLS_VERIFY to true or false",
   );
 }
 
 /**
- * What connect() needs, from flags and environment.
- *
- * @throws UsageError when a duration is malformed or a file cannot be read
+ * Builds the options for `connect()` from the flags and the environment.
+ * @throws UsageError if a value is invalid or a file cannot be read.
  */
 export async function toConnectOptions(
   flags: ConnectionFlagValues,
@@ -130,16 +143,17 @@ export async function toConnectOptions(
   readInput: (path: string) => Promise<Buffer>,
 ): Promise<ConnectOptions & { readonly timeoutMs: number }> {
   const timeout = setting(flags.timeout, "TIMEOUT", environment, "COMMAND_TIMEOUT") ?? "5s";
-  // Whoever sets a timer by it need not think of the longest one.
+  // Clamp the timeout to the longest delay that Node's timers support, so that callers can use it directly.
   const timeoutMs = Math.min(parseDuration(timeout), TIMER_MS_MAX);
-  if (timeoutMs === 0) throw new UsageError("--timeout is zero", "give it some time, such as 5s");
+  if (timeoutMs === 0)
+    throw new UsageError("--timeout must be greater than zero", "use a duration such as 5s");
   const tls = await toTlsOptions(flags, environment);
   const user = await toUser(flags, environment, readInput);
   return {
     endpoints: setting(flags.endpoints?.join(","), "ENDPOINTS", environment) ?? "127.0.0.1:2379",
     timeoutMs,
     connectTimeoutMs: Math.min(timeoutMs, 2_000),
-    // A person or a script waits for this command: say at once that nothing answers.
+    // A user or script is waiting, so fail quickly if no server responds.
     retryRoundsMax: 1,
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
@@ -155,12 +169,12 @@ async function toTlsOptions(
   const key = setting(flags.key, "KEY", environment);
   const insecureSkipVerify = flags["insecure-skip-tls-verify"];
   if ((cert === undefined) !== (key === undefined)) {
-    throw new UsageError("--cert and --key belong together", "give both, or neither");
+    throw new UsageError("--cert and --key must be used together", "specify both or neither");
   }
   if (ca === undefined && cert === undefined && !insecureSkipVerify) return undefined;
   return {
     insecureSkipVerify,
-    ...(ca === undefined ? {} : { ca: await readAuthorities(ca) }),
+    ...(ca === undefined ? {} : { ca: await readCaFile(ca) }),
     ...(cert === undefined || key === undefined ? {} : await readPair(cert, key)),
   };
 }
@@ -174,14 +188,14 @@ async function toUser(
   const file = flags["password-file"];
   if (user === undefined) {
     if (file === undefined) return undefined;
-    throw new UsageError("--password-file names no user", "add --user NAME");
+    throw new UsageError("--password-file requires --user", "add --user NAME");
   }
   const [, name = "", inName] = /^([^:]*)(?::(.*))?$/s.exec(user)!;
   if (file !== undefined) {
     if (flags.user !== undefined && inName !== undefined) {
       throw new UsageError(
         `more than one password for ${JSON.stringify(name)}`,
-        "give --password-file, or --user name:password",
+        "use either --password-file or --user name:password",
       );
     }
     return { name, password: (await readInput(file)).toString("utf8").replace(/\r?\n$/, "") };
@@ -190,16 +204,15 @@ async function toUser(
   if (password === undefined) {
     throw new UsageError(
       `no password for user ${JSON.stringify(user)}`,
-      "give --password-file or METASTORE_PASSWORD",
+      "use --password-file or set METASTORE_PASSWORD",
     );
   }
   return { name, password };
 }
 
 /**
- * The format that argv and environment ask for, found without parsing: errors of the parser itself need it.
- *
- * @throws nothing; what it does not know is the default
+ * Returns the output format that the arguments and environment select, without running the parser, so that
+ * parser errors can be printed in that format too. An unknown format falls back to the default.
  */
 export function formatOf(
   argv: readonly string[],

@@ -1,4 +1,7 @@
-/** What the commands share: the output contract, flags, errors and exit codes, and the entry that bin/ calls. */
+/**
+ * Code shared by the commands: base classes, flags, input parsing, output, errors and exit codes. See
+ * DESIGN.md.
+ */
 
 export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
@@ -30,18 +33,18 @@ export { tooLargeHint } from "./errors/request-errors.ts";
 export { formatDuration, parseDuration } from "./input/duration.ts";
 export {
   keyArg,
-  parseWhole,
+  parseWholeNumber,
   type TargetFlags,
   targetFlags,
   toTarget,
-  wholeFlag,
+  wholeNumberFlag,
 } from "./input/key-range-flags.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { parseTxn, readTxnText, type TxnFormat } from "./input/txn-document.ts";
 export { toTxnRequest } from "./input/txn-spec.ts";
-export { located, splitWords } from "./input/txn-text.ts";
+export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
 export { toJsonField, toLine, toText } from "./output/escape.ts";
@@ -50,7 +53,7 @@ export { type Output, wantsColor } from "./output/output.ts";
 export { countText } from "./output/pluralize.ts";
 export { formatSize } from "./output/table.ts";
 export { WatchPrinter } from "./output/watch-printer.ts";
-export { programName, typeable } from "./program-name.ts";
+export { programName, withProgramName } from "./program-name.ts";
 export { requestText } from "./request-text.ts";
 export { stopRequested } from "./signals.ts";
-export { tellSystemdReady } from "./systemd.ts";
+export { notifySystemdReady } from "./systemd.ts";

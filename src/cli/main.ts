@@ -1,3 +1,5 @@
+/** The CLI's entry point: finds and runs a command, reports any error, and flushes the output. */
+
 import { UsageError } from "../lib/errors.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
@@ -12,33 +14,41 @@ export type { CommandTable } from "./dispatch/command-table.ts";
 export type { PackageOptions } from "./dispatch/package-config.ts";
 
 /**
- * Runs one command line and resolves with the exit code when all output is written. Errors of every kind end
- * here: on stderr, as text, or as one line of JSON where JSON was asked for.
+ * Runs one command line and resolves with the exit code once all output is written. Every error is reported
+ * here, on stderr, as text or as one line of JSON if JSON output was requested.
  */
 export async function main(
   argv: readonly string[],
   options: PackageOptions,
   commands: CommandTable,
 ): Promise<number> {
-  // oclif has put one there that throws what went wrong, past all that reports it.
+  // oclif installs a listener that throws stdout errors as uncaught exceptions, which would bypass the error
+  // report.
   process.stdout.removeAllListeners("error");
-  // Nobody reads our remarks: no reason to fail, and nowhere to say so. A command looks at stdout itself while it runs.
+  // A failed write must not crash the process. Errors on stdout are handled by the running command; errors on
+  // stderr cannot be reported.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
   const code = await runLine(argv, options, commands);
   const [signal] = exitSignals.find((each) => each[1] === code) ?? [];
-  if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => endBy(signal));
+  if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => exitWithSignal(signal));
   return code;
 }
 
-/** Whoever sent the signal is to see that it was obeyed: for systemd no exit code says so. */
-function endBy(signal: NodeJS.Signals): void {
-  for (const stream of [openedStdin(), process.stdout, process.stderr]) giveBack(stream);
+/**
+ * Terminates the process with the signal that it received. systemd treats death by that signal as a clean
+ * stop, but not the equivalent exit code.
+ */
+function exitWithSignal(signal: NodeJS.Signals): void {
+  for (const stream of [openedStdin(), process.stdout, process.stderr]) restoreBlockingMode(stream);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
 }
 
-/** Node puts the pipes that it was given right when it exits, not when it is killed: the next program could write to them no more. */
-function giveBack(stream: object | undefined): void {
+/**
+ * Puts a standard stream back into blocking mode. Node does this on a normal exit but not when it is killed,
+ * and the next program that uses the pipe would then fail to write.
+ */
+function restoreBlockingMode(stream: object | undefined): void {
   const { _handle: handle } = (stream ?? {}) as { _handle?: { setBlocking?(isBlocking: boolean): void } };
   handle?.setBlocking?.(true);
 }
@@ -52,29 +62,35 @@ async function runLine(
   let argv: readonly string[] = [];
   try {
     argv = commandFirst(given);
-    refuseOtherBytes(argv);
+    assertUtf8Args(argv);
     await runCommand(argv, options, commands);
   } catch (error) {
     code = report(error, argv);
   }
   await Promise.all([flushed(process.stdout), flushed(process.stderr)]);
-  const lost = code === exitCode.ok ? lostOutput() : undefined;
+  const lost = code === exitCode.ok ? stdoutError() : undefined;
   return lost === undefined ? code : report(lost, argv);
 }
 
-/** Data that did not reach its file is no success: the disk may be full. A reader that has gone wanted no more. */
-function lostOutput(): Error | undefined {
+/**
+ * Returns an error if writing to stdout failed, for example on a full disk. EPIPE is not an error, because
+ * the reader wanted no more output.
+ */
+function stdoutError(): Error | undefined {
   const error = process.stdout.errored as NodeJS.ErrnoException | null;
   return error === null || error.code === "EPIPE" ? undefined : outputError(error);
 }
 
-/** Node gives bytes that are no UTF-8 as U+FFFD, whatever they were: two keys would become one. */
-function refuseOtherBytes(argv: readonly string[]): void {
+/**
+ * Rejects arguments that are not valid UTF-8. Node replaces every invalid byte with U+FFFD, which would make
+ * different keys equal.
+ */
+function assertUtf8Args(argv: readonly string[]): void {
   const broken = argv.find((word) => word.includes("\ufffd"));
   if (broken === undefined) return;
   throw new UsageError(
-    `not UTF-8 text: ${JSON.stringify(broken)}`,
-    "a value may have any bytes when it comes from stdin or --file: metastore put KEY - < FILE; such keys need a client library",
+    `argument is not valid UTF-8: ${JSON.stringify(broken)}`,
+    "pass a binary value on stdin or with --file: metastore put KEY - < FILE; binary keys require a client library",
   );
 }
 
@@ -102,13 +118,15 @@ function report(error: unknown, argv: readonly string[]): number {
   return errorReport.exitCode;
 }
 
-/** oclif ends some helps by throwing an exit. */
+/**
+ * Returns the exit code if `error` is the exit exception that oclif throws after printing some kinds of help.
+ */
 function exitOfHelp(error: unknown): number | undefined {
   if (!(error instanceof Error) || (error as NodeJS.ErrnoException).code !== "EEXIT") return undefined;
   return (error as Error & { oclif?: { exit?: number } }).oclif?.exit ?? exitCode.ok;
 }
 
-/** Resolves once what was written has reached the pipe, or can no longer reach it. */
+/** Resolves once all buffered output has been written, or the stream has failed. */
 function flushed(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => {
     if (stream.destroyed || stream.writableLength === 0) {

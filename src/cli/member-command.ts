@@ -1,3 +1,5 @@
+/** Shared code of `member remove`, `member promote` and `member update`. */
+
 import { Args } from "@oclif/core";
 import type { Member, MemberList } from "../client/index.ts";
 import { type Connected, ConnectedCommand } from "./base-command.ts";
@@ -8,14 +10,15 @@ import { toHexId } from "./output/json-records.ts";
 export const memberArg = Args.string({
   required: true,
   ignoreStdin: true,
-  description: "The member's hexadecimal id, or its name",
+  description: "Member name or hexadecimal id.",
 });
 
-/** A command that changes one member and prints that it did. */
+/** Base class of commands that change one member and print a confirmation. */
 export abstract class MemberChangeCommand extends ConnectedCommand {
   /**
-   * @param text the id or name that was given
-   * @param participle what happened to the member: "removed from"
+   * Looks up a member, applies `change` to it, and prints the result.
+   * @param text - The member's name or id, as given by the user.
+   * @param participle - The verb for the confirmation, such as "removed from".
    */
   protected async change(
     flags: ConnectionFlagValues & OutputFlagValues,

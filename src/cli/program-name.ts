@@ -1,3 +1,5 @@
+/** Determines the program name to use in help and hints. */
+
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
@@ -11,6 +13,6 @@ export function programName(environment: Environment = process.env): string {
 }
 
 /** Rewrites each `metastore ...` command in a message so that it begins with {@link programName}. */
-export function typeable(text: string, environment?: Environment): string {
+export function withProgramName(text: string, environment?: Environment): string {
   return text.replace(/(?<![.\w/-])metastore (?=[a-z-])/g, `${programName(environment)} `);
 }

@@ -1,3 +1,5 @@
+/** Formats the requests that `metastore wal dump` prints. */
+
 import { toLine } from "./output/escape.ts";
 
 /** Maximum number of bytes of a value that are printed. */

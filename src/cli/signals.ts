@@ -1,4 +1,4 @@
-/** Resolves at the first signal to stop. A second one ends the process at once, by the signal's default. */
+/** Resolves on the first SIGTERM or SIGINT. Repeating the signal then terminates the process immediately. */
 export function stopRequested(): Promise<undefined> {
   return new Promise((resolve) => {
     process.once("SIGTERM", () => resolve(undefined));

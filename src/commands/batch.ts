@@ -4,9 +4,9 @@ import {
   ExitWith,
   exitCode,
   linesOfStdin,
-  located,
   type PackageConfig,
   splitWords,
+  withLineNumber,
 } from "../cli/index.ts";
 
 export default class Batch extends BaseCommand {
@@ -38,7 +38,7 @@ The first command that fails ends it, with that command's exit code. So does, ev
       number++;
       if (/^[ \t]*(#|$)/.test(line)) continue;
       // Not even with --keep-going: where a quote is open the next line is the rest of a value, and no command.
-      const words = located(number, () => splitWords(line));
+      const words = withLineNumber(number, () => splitWords(line));
       this.#line = runLine(words);
       const code = await this.#line;
       if (this.#isOver) break;

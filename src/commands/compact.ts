@@ -1,5 +1,5 @@
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, parseWhole } from "../cli/index.ts";
+import { ConnectedCommand, parseWholeNumber } from "../cli/index.ts";
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Forget the history before a revision.";
@@ -24,7 +24,7 @@ export default class Compact extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Compact);
     const out = this.outputFor(flags);
-    const given = args.revision === "now" ? undefined : parseWhole(args.revision, "REVISION");
+    const given = args.revision === "now" ? undefined : parseWholeNumber(args.revision, "REVISION");
     const { client } = await this.connect(flags);
     // Any read tells the latest revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;

@@ -1,7 +1,7 @@
 import { Args, Flags } from "@oclif/core";
-import { BaseCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
+import { BaseCommand, notifySystemdReady, parseDuration, stopRequested } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/input/listen-address.ts";
-import { refuseOwn } from "../cli/proxy/self-address.ts";
+import { assertNoSelfEndpoint } from "../cli/proxy/self-address.ts";
 import { type GatewayTarget, TcpGateway } from "../cli/proxy/tcp-gateway.ts";
 import { UsageError } from "../lib/errors.ts";
 
@@ -50,15 +50,15 @@ The word start may stand behind it, as in etcd.`;
     const gateway = new TcpGateway({
       targets: endpoints.map(({ name }) => targetOf(name)),
       retryMs: parseDuration(flags["retry-delay"]),
-      onAway: (target, reason) => out.notice(`${nameOf(target)} is left out for a while: ${reason}`),
+      onUnavailable: (target, reason) => out.notice(`${nameOf(target)} is left out for a while: ${reason}`),
     });
     const { host, port } = parseListenAddress(flags["listen-addr"]);
-    await refuseOwn(endpoints, { host, port });
+    await assertNoSelfEndpoint(endpoints, { host, port });
     const listening = await gateway.listen(host, port).catch((error: Error) => {
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");
     });
     out.notice(`ready to proxy client requests on ${host}:${listening}`);
-    void tellSystemdReady((text) => out.notice(text));
+    void notifySystemdReady((text) => out.notice(text));
     await stopped;
     gateway.close();
   }

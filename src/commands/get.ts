@@ -12,7 +12,7 @@ import {
   toPutRecord,
   toTarget,
   toText,
-  wholeFlag,
+  wholeNumberFlag,
 } from "../cli/index.ts";
 import type { KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -42,8 +42,8 @@ A key that does not exist ends with exit code 3; a range without keys is no erro
   };
   static override flags = {
     ...targetFlags,
-    rev: wholeFlag("Read the store as it was at this revision", "<revision>"),
-    limit: wholeFlag("Keys at most; 0 is all", "<keys>"),
+    rev: wholeNumberFlag("Read the store as it was at this revision", "<revision>"),
+    limit: wholeNumberFlag("Keys at most; 0 is all", "<keys>"),
     keys: Flags.boolean({
       description: "Keys without values",
       aliases: ["keys-only"],

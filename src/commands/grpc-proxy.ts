@@ -1,12 +1,12 @@
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, parseDuration, stopRequested, tellSystemdReady } from "../cli/index.ts";
+import { ConnectedCommand, notifySystemdReady, parseDuration, stopRequested } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/input/listen-address.ts";
 import { GrpcProxy } from "../cli/proxy/grpc-proxy.ts";
-import { ignoredFlags, ignoredOf, withoutMissing } from "../cli/proxy/proxy-flags.ts";
+import { dropUnsupportedFlags, ignoredFlags, ignoredFlagsIn } from "../cli/proxy/proxy-flags.ts";
 import { ProxyMembers } from "../cli/proxy/proxy-members.ts";
-import { refuseNamed, renewCertificates, tlsOf, tlsVersions } from "../cli/proxy/proxy-tls.ts";
+import { assertNoCommonName, startCertificateReload, tlsOf, tlsVersions } from "../cli/proxy/proxy-tls.ts";
 import { ProxyUpstream } from "../cli/proxy/proxy-upstream.ts";
-import { isOwn, refuseOwn } from "../cli/proxy/self-address.ts";
+import { assertNoSelfEndpoint, isSelfEndpoint } from "../cli/proxy/self-address.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
@@ -67,33 +67,35 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
   };
 
   protected override async execute(): Promise<void> {
-    const { flags } = await this.parse(GrpcProxyCommand, withoutMissing(this.argv));
+    const { flags } = await this.parse(GrpcProxyCommand, dropUnsupportedFlags(this.argv));
     const out = this.outputFor(flags);
-    const ignored = ignoredOf(flags);
+    const ignored = ignoredFlagsIn(flags);
     if (ignored.length > 0) out.notice(`these do nothing here: --${ignored.join(", --")}`);
     const tls = await tlsOf(flags);
     const syncMs = parseDuration(flags["endpoints-auto-sync-interval"]);
     const { library, options } = await this.connect(flags);
-    refuseNamed(options);
+    assertNoCommonName(options);
     const stopped = stopRequested();
     const endpoints = library.parseEndpoints(options.endpoints ?? "127.0.0.1:2379");
     const { host, port } = parseListenAddress(flags["listen-addr"]);
-    await refuseOwn(endpoints, { host, port });
+    await assertNoSelfEndpoint(endpoints, { host, port });
     const members = new ProxyMembers(library, options, endpoints);
     const upstream = new ProxyUpstream(endpoints, options.tls);
     const advertised = flags["advertise-client-url"] ?? flags["listen-addr"];
     const proxy = new GrpcProxy({
       ...{ upstream, tls, advertisedUrl: advertised === "" ? undefined : advertised },
-      trouble: () => members.trouble(),
+      checkHealth: () => members.checkHealth(),
       warn: (message) => out.notice(message),
     });
     const listening = await proxy.listen(host, port).catch((error: Error) => {
       throw new UsageError(`cannot listen: ${error.message}`, "choose another --listen-addr");
     });
     out.notice(`started gRPC proxy on ${host}:${listening}`);
-    void tellSystemdReady((text) => out.notice(text));
+    void notifySystemdReady((text) => out.notice(text));
     const sync = async (): Promise<void> => {
-      const news = await members.news((endpoint) => isOwn(endpoint, { host, port: listening }));
+      const news = await members.refreshEndpoints((endpoint) =>
+        isSelfEndpoint(endpoint, { host, port: listening }),
+      );
       if (news === undefined) return;
       upstream.setEndpoints(news);
       out.notice(`the members are at ${news.map(({ name }) => name).join()}`);
@@ -101,7 +103,7 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
     const failed = (error: Error): void => out.notice(`the members are not known: ${error.message}`);
     const timer = syncMs === 0 ? undefined : new SystemClock().every(syncMs, () => void sync().catch(failed));
     const users = { proxy, upstream, members };
-    const renewal = renewCertificates(flags, [tls, options.tls], users, (text) => out.notice(text));
+    const renewal = startCertificateReload(flags, [tls, options.tls], users, (text) => out.notice(text));
     await stopped;
     timer?.cancel();
     clearInterval(renewal);

@@ -16,7 +16,7 @@ import {
   toLine,
   tooLargeHint,
   toPutRecord,
-  wholeFlag,
+  wholeNumberFlag,
 } from "../cli/index.ts";
 import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -58,7 +58,7 @@ Of --if-absent, --if-rev and --if-value one may be given; when it does not hold 
       description: "Only if the key does not exist",
       exclusive: ["if-rev", "if-value"],
     }),
-    "if-rev": wholeFlag("Only if the key was last changed at this revision; 0: never", "<revision>"),
+    "if-rev": wholeNumberFlag("Only if the key was last changed at this revision; 0: never", "<revision>"),
     "if-value": Flags.string({
       description: "Only if the key holds this value",
       helpValue: "<text>",

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
-import { BaseCommand, stopRequested, tellSystemdReady } from "../cli/index.ts";
+import { BaseCommand, notifySystemdReady, stopRequested } from "../cli/index.ts";
 import { disableMarkingTasks, limitHeapGrowth, restoreGcDefaults } from "../lib/gc-tuning.ts";
 import {
   ETCD_API_VERSION,
@@ -86,7 +86,7 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
     limitHeapGrowth(process.execArgv);
     // Who asks for JSON gets nothing else; the log has the addresses too.
     if (given.flags["log-format"] !== "json") printAddresses(server);
-    const told = tellSystemdReady((text, level) => server.log[level](text));
+    const told = notifySystemdReady((text, level) => server.log[level](text));
     const failure = await Promise.race([stop, server.fatal, uncaught()]);
     if (failure !== undefined) throw failure;
     // Before the log is closed.

@@ -13,7 +13,7 @@ import {
   toLine,
   toPutRecord,
   toTxnRequest,
-  typeable,
+  withProgramName,
 } from "../cli/index.ts";
 import type { OperationResult, TxnResult } from "../client/index.ts";
 
@@ -64,7 +64,7 @@ Exit code 6 when the conditions do not hold and there is nothing to do otherwise
     const out = this.outputFor(flags);
     const path = args.file ?? "-";
     if (path === "-" && process.stdin.isTTY) {
-      out.notice(typeable("Enter the transaction, as in metastore txn --help, and end with Ctrl-D:"));
+      out.notice(withProgramName("Enter the transaction, as in metastore txn --help, and end with Ctrl-D:"));
     }
     const source = readTxnText(await readInput(path));
     const spec = await parseTxn(source, flags.format ?? formatsByExtension.get(extname(path).toLowerCase()));

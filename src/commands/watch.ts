@@ -10,7 +10,7 @@ import {
   targetFlags,
   toTarget,
   WatchPrinter,
-  wholeFlag,
+  wholeNumberFlag,
 } from "../cli/index.ts";
 import type { KeyTarget, Watcher, WatchOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -39,7 +39,7 @@ export default class Watch extends ConnectedCommand {
   };
   static override flags = {
     ...targetFlags,
-    rev: wholeFlag("Begin with the changes of this revision", "<revision>"),
+    rev: wholeNumberFlag("Begin with the changes of this revision", "<revision>"),
     prev: Flags.boolean({
       description: "Print the value that each change replaced or deleted",
       aliases: ["prev-kv"],
@@ -50,7 +50,7 @@ export default class Watch extends ConnectedCommand {
     }),
     events: Flags.string({ description: "Only these: put, delete, or put,delete", helpValue: "<kinds>" }),
     once: Flags.boolean({ description: "End after the first change" }),
-    "until-rev": wholeFlag("End when every change up to this revision is printed", "<revision>"),
+    "until-rev": wholeNumberFlag("End when every change up to this revision is printed", "<revision>"),
     control: Flags.boolean({
       description: "Also print lines about the watch itself: sync, progress, reconnect",
     }),

@@ -7,7 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { connect, type MetaStoreClient, MetaStoreError, prefix } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Log } from "../../lib/logger.ts";
-import { readAuthorities, readPair } from "../input/pem-files.ts";
+import { readCaFile, readPair } from "../input/pem-files.ts";
 
 /**
  * Connection settings for the discovery service, from the `--discovery-*` flags. Certificates and keys are
@@ -148,7 +148,7 @@ async function connectTo(service: DiscoveryService): Promise<MetaStoreClient> {
 async function tlsOf(tls: NonNullable<DiscoveryService["tls"]>) {
   const { caFile, certFile, keyFile, isAnyCertificateTaken } = tls;
   return {
-    ...(caFile === undefined ? {} : { ca: await readAuthorities(caFile) }),
+    ...(caFile === undefined ? {} : { ca: await readCaFile(caFile) }),
     ...(certFile === undefined || keyFile === undefined ? {} : await readPair(certFile, keyFile)),
     insecureSkipVerify: isAnyCertificateTaken,
   };

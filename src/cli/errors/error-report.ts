@@ -4,8 +4,8 @@
  */
 
 import type { MetaStoreError } from "../../client/index.ts";
-import { harmless, harmlessJson } from "../output/escape.ts";
-import { typeable } from "../program-name.ts";
+import { escapeControls, escapeJsonControls } from "../output/escape.ts";
+import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
 import { memberErrorTexts } from "./member-errors.ts";
@@ -68,9 +68,9 @@ export function toErrorReport(error: unknown): ErrorReport {
 /** Formats a report as up to three lines, labelled "Error:", "Why:" and "Try:". */
 export function formatErrorReport(report: ErrorReport): string {
   const why = report.why === undefined ? "" : `Why:   ${report.why}\n`;
-  const hint = report.hint === undefined ? "" : `Try:   ${typeable(report.hint)}\n`;
+  const hint = report.hint === undefined ? "" : `Try:   ${withProgramName(report.hint)}\n`;
   // The report may contain text from the server, so escape control characters before they reach a terminal.
-  return harmless(`Error: ${report.message}\n${why}${hint}`);
+  return escapeControls(`Error: ${report.message}\n${why}${hint}`);
 }
 
 export function toErrorJson(report: ErrorReport): string {
@@ -79,11 +79,11 @@ export function toErrorJson(report: ErrorReport): string {
     error: {
       ...rest,
       ...(why === undefined ? {} : { why }),
-      ...(hint === undefined ? {} : { hint: typeable(hint) }),
+      ...(hint === undefined ? {} : { hint: withProgramName(hint) }),
       exitCode: exit,
     },
   });
-  return harmlessJson(text);
+  return escapeJsonControls(text);
 }
 
 function plainReport(exit: ExitCode, code: string, message: string): ErrorReport {

@@ -10,36 +10,29 @@ interface RequestErrorText {
 
 const { runtime } = exitCode;
 
-export const tooLargeHint =
-  "start the servers with a larger --max-request-bytes: it counts key and value together, and is " +
-  `${limits.requestSizeBytesMax} unless set`;
+export const tooLargeHint = `start the servers with a larger --max-request-bytes (default ${limits.requestSizeBytesMax}); the limit covers key and value together`;
 
-/** What lies behind etcd's refusals of reads, writes, leases and users, and what to do next. */
+/** Exit codes, messages and hints for the etcd errors that key-value, lease and auth requests return. */
 export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorText>>> = {
   compacted: {
     exitCode: exitCode.compacted,
     message: "that revision has been compacted",
-    hint: "name a later revision; a read without --rev gives what is there now",
+    hint: "specify a later revision, or omit --rev to read the current state",
   },
   futureRevision: {
     exitCode: runtime,
-    message: "the store has not come to that revision yet",
-    hint:
-      "name an earlier revision: metastore cluster status --once -o json has the latest; a read without --rev gives what " +
-      "is there now",
+    message: "that revision does not exist yet",
+    hint: "specify an earlier revision, or omit --rev to read the current state; metastore cluster status --once -o json shows the current revision",
   },
   noSpace: {
     exitCode: exitCode.noSpace,
-    message: "the storage quota was reached: writes are refused while its NOSPACE alarm stands",
-    hint:
-      "delete what is not needed, then metastore compact now. The alarm goes by itself some seconds after a tenth of the quota " +
-      "is free, unless the servers run with --quota-auto-clear=false: metastore alarm disarm. More room: start them with a " +
-      "larger --quota-backend-bytes",
+    message: "the storage quota is exceeded: writes are rejected while the NOSPACE alarm is active",
+    hint: "delete unneeded keys, then run metastore compact now. The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run metastore alarm disarm. To raise the quota, start the servers with a larger --quota-backend-bytes",
   },
   corrupt: {
     exitCode: exitCode.noSpace,
     message: "the cluster has raised a CORRUPT alarm",
-    hint: "metastore alarm list names the member",
+    hint: "metastore alarm list shows the affected member",
   },
   requestTooLarge: {
     exitCode: runtime,
@@ -49,30 +42,30 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   tooManyOps: {
     exitCode: runtime,
     message: "the transaction has too many operations",
-    hint: `a server takes ${limits.txnOpsMax}, unless it was started with a larger --max-txn-ops`,
+    hint: `split the transaction, or start the servers with a larger --max-txn-ops (default ${limits.txnOpsMax})`,
   },
   duplicateKey: {
     exitCode: runtime,
-    message: "the transaction writes a key twice",
-    hint: "leave one of the two out",
+    message: "the transaction writes the same key twice",
+    hint: "remove one of the two writes",
   },
   leaseNotFound: { exitCode: exitCode.notFound, message: "no such lease", hint: "metastore lease list" },
   leaseTtlTooLarge: {
     exitCode: runtime,
-    message: "the time to live is too long",
-    hint: `give at most ${limits.leaseTtlSecondsMax} seconds`,
+    message: "the TTL is too long",
+    hint: `use at most ${limits.leaseTtlSecondsMax} seconds`,
   },
   keyNotFound: { exitCode: exitCode.notFound, message: "no such key", hint: undefined },
   rootUserMissing: {
     exitCode: runtime,
-    message: "there is no user root yet",
+    message: "the root user does not exist",
     hint: "metastore user add root:PASSWORD, then metastore user grant root root",
   },
   rootRoleMissing: {
     exitCode: runtime,
-    message: "the user root lacks the role root",
+    message: "the root user does not have the root role",
     hint: "metastore user grant root root",
   },
-  userNotFound: { exitCode: runtime, message: "there is no such user", hint: "metastore user list" },
-  roleNotFound: { exitCode: runtime, message: "there is no such role", hint: "metastore role list" },
+  userNotFound: { exitCode: runtime, message: "no such user", hint: "metastore user list" },
+  roleNotFound: { exitCode: runtime, message: "no such role", hint: "metastore role list" },
 };

@@ -1,15 +1,14 @@
 import { UsageError } from "../../lib/errors.ts";
 
 /**
- * Reads a lease id as the CLI prints it: hexadecimal, 64 bits.
- *
- * @throws UsageError
+ * Parses a lease id in the form that the CLI prints: 64 bits in hexadecimal.
+ * @throws UsageError if the text is not such an id.
  */
 export function parseLeaseId(text: string): bigint {
   if (!/^(0x)?[0-9a-f]{1,16}$/i.test(text)) {
     throw new UsageError(
       `invalid lease id ${JSON.stringify(text)}`,
-      "give the hexadecimal id that lease grant printed",
+      "use the hexadecimal id printed by lease grant",
     );
   }
   const id = BigInt(text.toLowerCase().startsWith("0x") ? text : `0x${text}`);

@@ -1,16 +1,24 @@
+/** Parses and binds the listen address of `gateway` and `grpc-proxy`. */
+
 import type { Server } from "node:net";
 import { UsageError } from "../../lib/errors.ts";
 
-/** HOST:PORT, an IPv6 address in brackets. Throws UsageError. */
+/**
+ * Parses HOST:PORT, with an IPv6 address in brackets.
+ * @throws UsageError if the text has another form.
+ */
 export function parseListenAddress(text: string): { readonly host: string; readonly port: number } {
   const [, host, port] = /^(\[[^\]]+\]|[^:]+):(\d{1,5})$/.exec(text) ?? [];
   if (host === undefined || Number(port) > 65_535) {
-    throw new UsageError(`${JSON.stringify(text)} is no address`, "write it as HOST:PORT: 127.0.0.1:23790");
+    throw new UsageError(`invalid address ${JSON.stringify(text)}`, "use HOST:PORT, such as 127.0.0.1:23790");
   }
   return { host: host.replace(/^\[|\]$/g, ""), port: Number(port) };
 }
 
-/** Rejects with the system's error (EADDRINUSE); answers the port, which is another one for port 0. */
+/**
+ * Starts listening and returns the bound port, which the system chooses if `port` is 0. Rejects with the
+ * system error, such as EADDRINUSE.
+ */
 export function listenOn(server: Server, host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);

@@ -1,18 +1,21 @@
+/** Reads the new password for `user add` and `user password`. */
+
 import { Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { readInput } from "./stdin.ts";
 
 export const newPasswordFlags = {
   "new-password-file": Flags.string({
-    description: "File with the new password; - is stdin",
+    description: "Read the new password from this file (- for stdin).",
     helpValue: "<file>",
   }),
 };
 
 /**
- * The user that a command names, and the password that it is to have; undefined: none.
- *
- * @throws UsageError where it is given twice, or not at all: with an empty one anybody could sign in
+ * Returns the user name and new password from "NAME[:PASSWORD]" and the password file. The password is
+ * undefined if `hasNone` is set.
+ * @throws UsageError if the password is missing or given twice, or if it is empty, which would let anyone
+ *   authenticate as the user.
  */
 export async function newPasswordOf(
   text: string,
@@ -25,7 +28,7 @@ export async function newPasswordOf(
   if (given !== 1) {
     throw new UsageError(
       `${given === 0 ? "no password" : "more than one password"} for ${JSON.stringify(name)}`,
-      "give --new-password-file FILE, where - is stdin",
+      "use --new-password-file FILE (- for stdin)",
     );
   }
   if (hasNone) return { name, password: undefined };
@@ -35,7 +38,7 @@ export async function newPasswordOf(
       : (await readInput(file)).toString("utf8").replace(/\r?\n$/, "");
   if (password !== "") return { name, password };
   throw new UsageError(
-    `the new password of ${JSON.stringify(name)} is empty`,
-    "look at what should have written it; metastore user add NAME --no-password makes a user without one",
+    `the new password for ${JSON.stringify(name)} is empty`,
+    "check the source of the password; to create a user without a password, run metastore user add NAME --no-password",
   );
 }

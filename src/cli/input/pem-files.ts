@@ -1,30 +1,31 @@
+/** Reads and validates the PEM files of the TLS flags. */
+
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { UsageError } from "../../lib/errors.ts";
 
 /**
- * The PEM file of --cacert.
- *
- * @throws UsageError when it cannot be read or holds no certificate, which OpenSSL would pass over in silence
+ * Reads the CA certificates of `--cacert`.
+ * @throws UsageError if the file cannot be read or contains no certificate. OpenSSL would silently ignore
+ *   such a file.
  */
-export async function readAuthorities(path: string): Promise<Buffer> {
+export async function readCaFile(path: string): Promise<Buffer> {
   const pem = await readPem(path);
   certificateIn(pem, "--cacert", path);
   return pem;
 }
 
 /**
- * The PEM files of --cert and --key.
- *
- * @throws UsageError when one cannot be read or holds something else, or the key is that of another certificate
+ * Reads the certificate of `--cert` and the key of `--key`.
+ * @throws UsageError if a file cannot be read or parsed, or if the key does not match the certificate.
  */
 export async function readPair(certPath: string, keyPath: string): Promise<{ cert: Buffer; key: Buffer }> {
   const cert = await readPem(certPath);
   const key = await readPem(keyPath);
   if (!certificateIn(cert, "--cert", certPath).checkPrivateKey(privateKeyIn(key, keyPath))) {
     throw new UsageError(
-      `${keyPath} is not the key of ${certPath}`,
-      "give --key the key that belongs to --cert",
+      `the key ${keyPath} does not match the certificate ${certPath}`,
+      "pass the private key of the --cert certificate to --key",
     );
   }
   return { cert, key };
@@ -46,8 +47,8 @@ function certificateIn(pem: Buffer, flag: "--cacert" | "--cert", path: string): 
     return new X509Certificate(pem);
   } catch {
     throw new UsageError(
-      `${flag}: ${path} holds no certificate`,
-      "name a PEM file: it has a line BEGIN CERTIFICATE",
+      `${flag}: ${path} contains no certificate`,
+      "specify a PEM file that contains a BEGIN CERTIFICATE line",
     );
   }
 }
@@ -57,8 +58,8 @@ function privateKeyIn(pem: Buffer, path: string): KeyObject {
     return createPrivateKey(pem);
   } catch {
     throw new UsageError(
-      `--key: ${path} holds no private key that can be used`,
-      "name a PEM file with a key that has no passphrase",
+      `--key: ${path} contains no usable private key`,
+      "specify a PEM file with a key that has no passphrase",
     );
   }
 }

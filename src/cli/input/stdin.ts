@@ -1,26 +1,31 @@
+/** Reads command input from stdin or a file, and ensures that stdin has only one consumer per process. */
+
 import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { UsageError } from "../../lib/errors.ts";
 
-/** What it is read for; undefined: nothing yet. */
+/** What stdin is being read for, or undefined if it is unused. */
 let use: "commands" | "file" | undefined;
 
 /**
- * What stdin says, line by line, for a command that runs others: none of them may read it as well.
- *
- * @throws UsageError when it is something else's
+ * Returns the lines of stdin for `batch`, and reserves stdin so that the commands in the batch cannot read
+ * it.
+ * @throws UsageError if stdin is already in use.
  */
 export function linesOfStdin(): AsyncIterable<string> {
-  return linesOf(claim("commands"));
+  return linesOf(reserveStdin("commands"));
 }
 
-/** stdin, where something reads it: to look at process.stdin would open it. */
+/** Returns stdin if it is in use. Otherwise avoids accessing `process.stdin`, which would open it. */
 export function openedStdin(): Readable | undefined {
   return use === undefined ? undefined : process.stdin;
 }
 
-/** The lines of a stream, which end at \n or \r\n. Node's readline has others too: a value with one would become two commands. */
+/**
+ * Splits a stream into lines at \n or \r\n. Node's readline also splits at other characters, which would turn
+ * a value that contains one into two commands.
+ */
 export async function* linesOf(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   const withoutEnd = (line: string): string => (line.endsWith("\r") ? line.slice(0, -1) : line);
@@ -35,7 +40,7 @@ export async function* linesOf(stream: AsyncIterable<Uint8Array>): AsyncGenerato
   if (rest !== "") yield withoutEnd(rest);
 }
 
-/** Everything that comes in on `stream` (process.stdin), to its end, as bytes. */
+/** Reads a stream to its end. */
 export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of stream) chunks.push(chunk);
@@ -43,28 +48,28 @@ export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Buffer
 }
 
 /**
- * stdin, for the one file that "-" names.
- *
- * @throws UsageError when it is something else's
+ * Reserves and returns stdin for a file argument of "-".
+ * @throws UsageError if stdin is already in use.
  */
 export function takeStdin(): Readable {
-  return claim("file");
+  return reserveStdin("file");
 }
 
-function claim(next: NonNullable<typeof use>): Readable {
-  if (use === "commands") throw new UsageError("stdin holds the commands", "name a file in place of -");
-  if (use === "file") throw new UsageError("stdin is asked for twice", "name a file in place of one -");
+function reserveStdin(next: NonNullable<typeof use>): Readable {
+  if (use === "commands")
+    throw new UsageError("stdin is already used for the batch commands", "specify a file instead of -");
+  if (use === "file") throw new UsageError("stdin can be read only once", "replace one - with a file");
   use = next;
   const { stdin } = process;
-  // Node gives an empty stream for what it does not know, such as a directory. To read it tells what is wrong.
+  // Node provides an empty stream if stdin has an unsupported type, such as a directory. Reading the
+  // descriptor directly reports the real error.
   const isKnown = Object.getPrototypeOf(stdin) !== Readable.prototype;
   return isKnown ? stdin : createReadStream("", { fd: 0, autoClose: false });
 }
 
 /**
- * The bytes of a file that a flag or argument named; "-" is stdin.
- *
- * @throws UsageError when the file cannot be read, and for stdin when it has been read already
+ * Reads a file, or stdin if `path` is "-".
+ * @throws UsageError if the file cannot be read or stdin is already in use.
  */
 export async function readInput(path: string): Promise<Buffer> {
   const stdin = path === "-" ? takeStdin() : undefined;

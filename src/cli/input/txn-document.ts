@@ -1,3 +1,8 @@
+/**
+ * Parses the input of `metastore txn` in YAML or JSON, and detects the format. etcdctl's text format is in
+ * txn-text.ts.
+ */
+
 import { UsageError } from "../../lib/errors.ts";
 import type { CompareSpec, OperationSpec, TxnSpec } from "./txn-spec.ts";
 import { parseCompare, parseOperation, parseTxnText } from "./txn-text.ts";
@@ -5,9 +10,9 @@ import { parseCompare, parseOperation, parseTxnText } from "./txn-text.ts";
 export type TxnFormat = "text" | "yaml" | "json";
 
 /**
- * The text of a file with a transaction.
- *
- * @throws UsageError for bytes that are no UTF-8: all of them would become one character, and keys with them one key
+ * Decodes a transaction file as UTF-8.
+ * @throws UsageError if the file is not valid UTF-8. Lenient decoding would map every invalid byte to U+FFFD
+ *   and make different keys equal.
  */
 export function readTxnText(bytes: Uint8Array): string {
   try {
@@ -15,16 +20,15 @@ export function readTxnText(bytes: Uint8Array): string {
   } catch {
     throw new UsageError(
       "the transaction is not UTF-8 text",
-      "keys and values of other bytes need a client library",
+      "use a client library for binary keys and values",
     );
   }
 }
 
 /**
- * Reads a transaction. Without a format: JSON when it begins with a brace, YAML when its first line is `if:`,
- * `then:` or `else:`, otherwise etcdctl's text.
- *
- * @throws UsageError
+ * Parses a transaction. If `format` is undefined, the input is JSON if it starts with a brace, YAML if it
+ * starts with `---`, `if:`, `then:` or `else:`, and etcdctl's text format otherwise.
+ * @throws UsageError if the input is invalid.
  */
 export async function parseTxn(source: string, format: TxnFormat | undefined): Promise<TxnSpec> {
   const actual = format ?? detectFormat(source);
@@ -43,7 +47,10 @@ function detectFormat(source: string): TxnFormat {
 
 const jsonStringOrNumber = /"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g;
 
-/** Numbers come as the text that they are written as, here and in YAML: of 1.0 a number would leave "1". */
+/**
+ * Parses JSON but keeps numbers as their source text, as `parseYaml` does. Otherwise the value 1.0 would be
+ * stored as "1".
+ */
 function parseJson(source: string): unknown {
   try {
     JSON.parse(source);
@@ -51,7 +58,7 @@ function parseJson(source: string): unknown {
       source.replace(jsonStringOrNumber, (found) => (found[0] === '"' ? found : `"${found}"`)),
     );
   } catch (error) {
-    throw new UsageError(`the transaction is not JSON: ${(error as Error).message}`, documentHint);
+    throw new UsageError(`the transaction is not valid JSON: ${(error as Error).message}`, documentHint);
   }
 }
 
@@ -63,11 +70,11 @@ async function parseYaml(source: string): Promise<unknown> {
       customTags: (tags) => tags.filter((tag) => typeof tag === "string" || !isNumber(tag.tag)),
     });
   } catch (error) {
-    throw new UsageError(`the transaction is not YAML: ${(error as Error).message}`, documentHint);
+    throw new UsageError(`the transaction is not valid YAML: ${(error as Error).message}`, documentHint);
   }
 }
 
-const documentHint = "metastore txn --help shows the shape";
+const documentHint = "metastore txn --help shows the format";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -77,7 +84,7 @@ function toFields(value: unknown, path: string, allowed: readonly string[]): Fie
   }
   for (const name of Object.keys(value)) {
     if (!allowed.includes(name)) {
-      throw new UsageError(`${at(path, name)} is not known`, `known here: ${allowed.join(", ")}`);
+      throw new UsageError(`unknown field ${at(path, name)}`, `valid fields: ${allowed.join(", ")}`);
     }
   }
   return value as Fields;
@@ -111,7 +118,10 @@ function toOperations(value: unknown, path: string): OperationSpec[] {
 const compareTargets = ["version", "create", "mod", "value", "lease"] as const;
 const compareOps = ["=", "!=", "<", ">"] as const;
 
-/** `'mod("key") > "0"'`, or `{key, mod: 0, op: ">"}` with `op` "=" when it is left out. */
+/**
+ * Parses a comparison, either a string such as `mod("key") > "0"` or a mapping such as `{key, mod: 0, op:
+ * ">"}`. `op` defaults to "=".
+ */
 function toCompare(value: unknown, path: string): CompareSpec {
   if (typeof value === "string") return parseCompare(toText(value, path));
   const fields = toFields(value, path, ["key", "op", ...compareTargets]);
@@ -119,32 +129,36 @@ function toCompare(value: unknown, path: string): CompareSpec {
   const [target] = given;
   if (target === undefined || given.length > 1) {
     throw new UsageError(
-      `${path} compares ${given.length} things`,
-      `give one of ${compareTargets.join(", ")}`,
+      `${path} must have exactly one comparison target, but has ${given.length}`,
+      `use one of ${compareTargets.join(", ")}`,
     );
   }
   const op = compareOps.find((known) => known === (fields["op"] ?? "="));
   if (op === undefined)
-    throw new UsageError(`${at(path, "op")} is not known`, `one of ${compareOps.join(" ")}`);
+    throw new UsageError(`${at(path, "op")} is not a valid operator`, `use one of ${compareOps.join(" ")}`);
   return {
     key: toText(fields["key"], at(path, "key")),
     target,
     op,
-    operand: target === "value" ? toText(fields[target], at(path, target)) : toWhole(fields, target, path)!,
+    operand:
+      target === "value" ? toText(fields[target], at(path, target)) : toIntegerText(fields, target, path)!,
   };
 }
 
 const rangeFields = ["key", "rangeEnd", "prefix", "fromKey"];
 
-/** `'put key value'`, or `{put: {...}}`, `{get: {...}}`, `{delete: {...}}`, `{txn: {...}}`. */
+/**
+ * Parses an operation, either a string such as `put key value` or a mapping with one of the fields `put`,
+ * `get`, `delete` and `txn`.
+ */
 function toOperation(value: unknown, path: string): OperationSpec {
   if (typeof value === "string") return parseOperation(toText(value, path));
   const fields = toFields(value, path, ["put", "get", "delete", "txn"]);
   const [name, ...others] = Object.keys(fields);
   if (name === undefined || others.length > 0) {
     throw new UsageError(
-      `${path} holds ${others.length + (name ? 1 : 0)} operations`,
-      "give one in each item",
+      `${path} must contain exactly one operation, but has ${others.length + (name ? 1 : 0)}`,
+      "put each operation in its own list item",
     );
   }
   const inside = at(path, name);
@@ -152,7 +166,7 @@ function toOperation(value: unknown, path: string): OperationSpec {
   if (name === "put") return toPut(fields[name], inside);
   if (name === "delete") {
     const range = toFields(fields[name], inside, [...rangeFields, "previous"]);
-    return { kind: "delete", ...toRange(range, inside), previous: toSwitch(range, "previous", inside) };
+    return { kind: "delete", ...toRange(range, inside), previous: toBoolean(range, "previous", inside) };
   }
   const range = toFields(fields[name], inside, [
     ...rangeFields,
@@ -164,24 +178,24 @@ function toOperation(value: unknown, path: string): OperationSpec {
   return {
     kind: "get",
     ...toRange(range, inside),
-    revision: toWhole(range, "revision", inside),
-    limit: toWhole(range, "limit", inside),
-    keysOnly: toSwitch(range, "keysOnly", inside),
-    countOnly: toSwitch(range, "countOnly", inside),
+    revision: toIntegerText(range, "revision", inside),
+    limit: toIntegerText(range, "limit", inside),
+    keysOnly: toBoolean(range, "keysOnly", inside),
+    countOnly: toBoolean(range, "countOnly", inside),
   };
 }
 
 function toPut(value: unknown, path: string): OperationSpec {
   const fields = toFields(value, path, ["key", "value", "lease", "previous", "ignoreValue", "ignoreLease"]);
-  const ignoreValue = toSwitch(fields, "ignoreValue", path);
+  const ignoreValue = toBoolean(fields, "ignoreValue", path);
   return {
     kind: "put",
     key: toText(fields["key"], at(path, "key")),
     value: ignoreValue ? "" : toText(fields["value"], at(path, "value")),
     lease: toOptionalText(fields, "lease", path),
-    previous: toSwitch(fields, "previous", path),
+    previous: toBoolean(fields, "previous", path),
     ignoreValue,
-    ignoreLease: toSwitch(fields, "ignoreLease", path),
+    ignoreLease: toBoolean(fields, "ignoreLease", path),
   };
 }
 
@@ -189,19 +203,22 @@ function toRange(fields: Fields, path: string) {
   return {
     key: toText(fields["key"], at(path, "key")),
     rangeEnd: toOptionalText(fields, "rangeEnd", path),
-    prefix: toSwitch(fields, "prefix", path),
-    fromKey: toSwitch(fields, "fromKey", path),
+    prefix: toBoolean(fields, "prefix", path),
+    fromKey: toBoolean(fields, "fromKey", path),
   };
 }
 
 function toText(value: unknown, path: string): string {
   if (typeof value === "string") {
     if (value.isWellFormed()) return value;
-    throw new UsageError(`${path} holds half of a character`, "it has no bytes: write \\ud83d\\ude00 whole");
+    throw new UsageError(
+      `${path} is not valid Unicode (unpaired surrogate)`,
+      "write both halves of the surrogate pair, such as \\ud83d\\ude00",
+    );
   }
   throw new UsageError(
     `${path} is ${value === undefined ? "missing" : "not text"}`,
-    "put texts that look like something else in quotes",
+    "provide a string; quote values such as true or null",
   );
 }
 
@@ -209,12 +226,12 @@ function toOptionalText(fields: Fields, name: string, path: string): string | un
   return fields[name] === undefined ? undefined : toText(fields[name], at(path, name));
 }
 
-/** The digits of a whole number: some programs write 17 as 17.0. */
-function toWhole(fields: Fields, name: string, path: string): string | undefined {
+/** Returns the text of an integer field without a trailing ".0", because some programs write 17 as 17.0. */
+function toIntegerText(fields: Fields, name: string, path: string): string | undefined {
   return toOptionalText(fields, name, path)?.replace(/\.0+$/, "");
 }
 
-function toSwitch(fields: Fields, name: string, path: string): boolean {
+function toBoolean(fields: Fields, name: string, path: string): boolean {
   const value = fields[name] ?? false;
   if (typeof value !== "boolean")
     throw new UsageError(`${at(path, name)} is not true or false`, documentHint);

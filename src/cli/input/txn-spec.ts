@@ -1,11 +1,13 @@
+/** The format-independent representation of a transaction, and its conversion to a client request. */
+
 import type { Compare, RequestOp, TxnRequest } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { parseWhole, toTarget } from "./key-range-flags.ts";
+import { parseWholeNumber, toTarget } from "./key-range-flags.ts";
 import { parseLeaseId } from "./lease-id.ts";
 
 type Library = typeof import("../../client/index.ts");
 
-/** A transaction as it was written down, whichever way: texts are checked when it becomes a request. */
+/** A parsed transaction. Numbers and ids are still strings; `toTxnRequest` validates them. */
 export interface TxnSpec {
   readonly compare: readonly CompareSpec[];
   readonly success: readonly OperationSpec[];
@@ -46,7 +48,10 @@ export type OperationSpec =
   | ({ readonly kind: "delete"; readonly previous: boolean } & RangeSpec)
   | { readonly kind: "txn"; readonly txn: TxnSpec };
 
-/** @throws UsageError for numbers, ids and ranges that are none */
+/**
+ * Converts a parsed transaction to a request.
+ * @throws UsageError if a number, lease id or key range is invalid.
+ */
 export function toTxnRequest(library: Library, spec: TxnSpec): TxnRequest {
   return {
     compare: spec.compare.map((compare) => toCompare(library, compare)),
@@ -63,7 +68,7 @@ const comparisonMethods = {
 } as const satisfies Record<CompareSpec["op"], string>;
 
 function toCompare({ compare }: Library, spec: CompareSpec): Compare {
-  if (spec.key === "") throw new UsageError("the key of a comparison is empty", "name the key to compare");
+  if (spec.key === "") throw new UsageError("the key of a comparison is empty", "specify the key to compare");
   const method = comparisonMethods[spec.op];
   switch (spec.target) {
     case "value":
@@ -71,11 +76,11 @@ function toCompare({ compare }: Library, spec: CompareSpec): Compare {
     case "lease":
       return compare.lease(spec.key)[method](spec.operand === "0" ? 0n : parseLeaseId(spec.operand));
     case "version":
-      return compare.version(spec.key)[method](parseWhole(spec.operand, "the version"));
+      return compare.version(spec.key)[method](parseWholeNumber(spec.operand, "the version"));
     case "create":
-      return compare.createRevision(spec.key)[method](parseWhole(spec.operand, "the revision"));
+      return compare.createRevision(spec.key)[method](parseWholeNumber(spec.operand, "the revision"));
     case "mod":
-      return compare.modRevision(spec.key)[method](parseWhole(spec.operand, "the revision"));
+      return compare.modRevision(spec.key)[method](parseWholeNumber(spec.operand, "the revision"));
   }
 }
 
@@ -91,8 +96,8 @@ function toOperation(library: Library, spec: OperationSpec): RequestOp {
       });
     case "get":
       return op.range(rangeTarget(library, spec), {
-        revision: spec.revision === undefined ? 0 : parseWhole(spec.revision, "--rev"),
-        limit: spec.limit === undefined ? 0 : parseWhole(spec.limit, "--limit"),
+        revision: spec.revision === undefined ? 0 : parseWholeNumber(spec.revision, "--rev"),
+        limit: spec.limit === undefined ? 0 : parseWholeNumber(spec.limit, "--limit"),
         keysOnly: spec.keysOnly,
         countOnly: spec.countOnly,
       });

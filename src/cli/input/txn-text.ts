@@ -1,13 +1,14 @@
+/** Parses etcdctl's text format for transactions, and splits the lines of `txn` and `batch` into words. */
+
 import { isUtf8 } from "node:buffer";
 import { UsageError } from "../../lib/errors.ts";
 import { parseBooleanFlag } from "../dispatch/boolean-flags.ts";
 import type { CompareSpec, OperationSpec, TxnSpec } from "./txn-spec.ts";
 
 /**
- * Reads etcdctl's text of a transaction: a block of comparisons, an empty line, the operations for success, an
- * empty line, the operations for failure. Missing blocks are empty (flags.md section 3.2).
- *
- * @throws UsageError naming the line
+ * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure
+ * operations, in three blocks separated by empty lines. Missing blocks are empty.
+ * @throws UsageError with the number of the invalid line.
  */
 export function parseTxnText(text: string): TxnSpec {
   const blocks: { line: string; number: number }[][] = [[]];
@@ -15,18 +16,18 @@ export function parseTxnText(text: string): TxnSpec {
     if (/^[ \t]*$/.test(line)) blocks.push([]);
     else blocks.at(-1)!.push({ line, number: index + 1 });
   });
-  // Empty lines after the last block end it and mean nothing more.
+  // Ignore empty lines after the last block.
   while (blocks.length > 3 && blocks.at(-1)!.length === 0) blocks.pop();
   if (blocks.length > 3) {
     const extra = blocks.slice(3).find((block) => block.length > 0)!;
     throw new UsageError(
-      `line ${extra[0]!.number}: a transaction has three blocks at most`,
-      "separate comparisons, success and failure operations by one empty line each",
+      `line ${extra[0]!.number}: a transaction has at most three blocks`,
+      "separate the comparisons, the success operations and the failure operations with one empty line each",
     );
   }
   const [compare = [], success = [], failure = []] = blocks.map((block, index) =>
     block.map(({ line, number }) =>
-      located(number, () => (index === 0 ? parseCompare(line) : parseOperation(line))),
+      withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line))),
     ),
   );
   return {
@@ -36,8 +37,8 @@ export function parseTxnText(text: string): TxnSpec {
   };
 }
 
-/** What `parse` makes of a line; the number of the line stands before what it complains of. */
-export function located<T>(line: number, parse: () => T): T {
+/** Calls `parse` and prefixes the message of any UsageError with the line number. */
+export function withLineNumber<T>(line: number, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
@@ -57,14 +58,13 @@ const targets = new Map<string, CompareSpec["target"]>([
   ["value", "value"],
   ["lease", "lease"],
 ]);
-/** A bracket ends the key outside of quotes alone. */
+/** Matches a comparison. A closing parenthesis ends the key only outside quotes. */
 const compareLine =
   /^[ \t]*(\w+)[ \t]*\(((?:"(?:[^"\\]|\\.)*"|'[^']*'|[^"')])*)\)[ \t]*(!=|=|<|>)(?!=)(.*)$/s;
 
 /**
- * Reads one comparison: `mod("key") > "0"`.
- *
- * @throws UsageError
+ * Parses one comparison, such as `mod("key") > "0"`.
+ * @throws UsageError if the line is not a valid comparison.
  */
 export function parseCompare(line: string): CompareSpec {
   const match = compareLine.exec(line);
@@ -72,23 +72,26 @@ export function parseCompare(line: string): CompareSpec {
   if (!match || target === undefined) {
     throw new UsageError(
       `not a comparison: ${line}`,
-      'write it like mod("key") > "0", with version, create, mod, value or lease',
+      'use the form mod("key") > "0", with version, create, mod, value or lease',
     );
   }
   if ([match[2]!, match[4]!].some((text) => /^[ \t]*`/.test(text)))
     throw new UsageError(
-      `backquotes are not known: ${line}`,
+      `backquotes are not supported: ${line}`,
       "put keys and values in single or double quotes",
     );
-  const [key, ...moreKeys] = splitWords(match[2]!, keptInside);
-  const [operand, ...moreOperands] = splitWords(match[4]!, keptInside);
+  const [key, ...moreKeys] = splitWords(match[2]!, unquotedWord);
+  const [operand, ...moreOperands] = splitWords(match[4]!, unquotedWord);
   if (key === undefined || operand === undefined || moreKeys.length > 0 || moreOperands.length > 0) {
-    throw new UsageError(`not a comparison: ${line}`, "put keys and values that hold spaces in quotes");
+    throw new UsageError(`not a comparison: ${line}`, "quote keys and values that contain spaces");
   }
   return { target, key, op: match[3] as CompareSpec["op"], operand };
 }
 
-/** The flags that operations of a transaction know; "value" ones take the next word or follow "=". */
+/**
+ * The flags of each transaction operation. A "switch" is boolean; a "value" flag takes the next word or the
+ * text after "=".
+ */
 const operationFlags = {
   get: {
     prefix: "switch",
@@ -112,27 +115,23 @@ const operationFlags = {
 type OperationName = keyof typeof operationFlags;
 
 /**
- * Reads one operation: `put key "a value" --lease 1f`, `get key --prefix`, `del a c`.
- *
- * @throws UsageError
+ * Parses one operation, such as `put key "a value" --lease 1f`, `get key --prefix` or `del a c`.
+ * @throws UsageError if the line is not a valid operation.
  */
 export function parseOperation(line: string): OperationSpec {
-  const [name, ...words] = splitWords(line, keptInside);
+  const [name, ...words] = splitWords(line, unquotedWord);
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
-    throw new UsageError(`not an operation: ${line}`, "begin it with get, put or del");
+    throw new UsageError(`not an operation: ${line}`, "start the line with get, put or del");
   }
   const { positional, flags } = splitFlags(name as OperationName, words);
   const has = (...names: string[]): boolean => names.some((flag) => flags.has(flag));
   const [key, second, ...rest] = positional;
   if (key === undefined || rest.length > 0) {
-    throw new UsageError(
-      `wrong number of arguments: ${line}`,
-      "put keys and values that hold spaces in quotes",
-    );
+    throw new UsageError(`wrong number of arguments: ${line}`, "quote keys and values that contain spaces");
   }
   if (name === "put") {
     if (second === undefined && !has("ignore-value"))
-      throw new UsageError(`no value: ${line}`, "put KEY VALUE");
+      throw new UsageError(`missing value: ${line}`, "put KEY VALUE");
     return {
       kind: "put",
       key,
@@ -177,21 +176,21 @@ function splitFlags(
     if (!word.startsWith("--")) {
       throw new UsageError(
         `${name} has no flag ${word}`,
-        `one of ${flagList(known)}; write -- before a key or value that begins with a dash`,
+        `use one of ${flagList(known)}; put -- before a key or value that starts with a dash`,
       );
     }
     const [flag, written] = splitOnce(word.slice(2), "=");
     const inline = written?.replace(/^(["'])(.*)\1$/, "$2");
     const kind = Object.hasOwn(known, flag) ? known[flag] : undefined;
     if (kind === undefined)
-      throw new UsageError(`${name} has no flag --${flag}`, `one of ${flagList(known)}`);
+      throw new UsageError(`${name} has no flag --${flag}`, `use one of ${flagList(known)}`);
     if (kind === "switch") {
       if (inline === undefined || parseBooleanFlag(`--${flag}`, inline)) flags.set(flag, "true");
       else flags.delete(flag);
       continue;
     }
     const value = inline ?? words[++index];
-    if (value === undefined) throw new UsageError(`--${flag} has no value`, `write it as --${flag}=...`);
+    if (value === undefined) throw new UsageError(`--${flag} requires a value`, `use --${flag}=VALUE`);
     flags.set(flag, value);
   }
   return { positional, flags };
@@ -217,25 +216,33 @@ const simpleEscapes = new Map([
   ['"', '"'],
 ]);
 
-/** No other white space: a no-break space is part of a key. A line end is none of ours, but YAML leaves one behind its texts. */
+/**
+ * Characters that separate words. Other white space, such as a no-break space, is part of a key. Newline is
+ * included because YAML block scalars end with one.
+ */
 const separators = " \t\n";
 
-/** For etcdctl a word that begins without a quote has quotes as all other characters: `put k {"a":1}`. */
-const keptInside = /[^ \t\n"'][^ \t\n]*/y;
+/**
+ * Matches a word that does not start with a quote. etcdctl treats quotes inside such a word as ordinary
+ * characters, as in `put k {"a":1}`.
+ */
+const unquotedWord = /[^ \t\n"'][^ \t\n]*/y;
 
 /**
- * Splits at blanks outside quotes. Double quotes know \n, \t, \r, \0, \\, \", \x1b, \033 and \u00e9; single quotes keep all as it is.
- *
- * @param kept the words that keep the quotes in them; by default none, as in a shell
- * @throws UsageError for a quote that is not closed, and for what double quotes do not know
+ * Splits a line into words at white space outside quotes. Double quotes support the escapes \n, \t, \r, \0,
+ * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal.
+ * @param literalWord - Matches the words whose inner quotes are kept. By default all quotes are removed, as
+ *   in a shell.
+ * @throws UsageError for an unterminated quote or an unknown escape.
  */
-export function splitWords(line: string, kept?: RegExp): string[] {
+export function splitWords(line: string, literalWord?: RegExp): string[] {
   const words: string[] = [];
   let word: string | undefined;
   let quote: string | undefined;
   for (let index = 0; index < line.length; index++) {
     const character = line[index]!;
-    const whole = word === undefined && kept !== undefined ? wordAt(line, index, kept) : undefined;
+    const whole =
+      word === undefined && literalWord !== undefined ? wordAt(line, index, literalWord) : undefined;
     if (whole !== undefined) {
       word = whole;
       index += whole.length - 1;
@@ -254,29 +261,41 @@ export function splitWords(line: string, kept?: RegExp): string[] {
       word = undefined;
     } else word = (word ?? "") + character;
   }
-  if (quote !== undefined) throw new UsageError(`a quote is not closed: ${line}`, `end it with ${quote}`);
+  if (quote !== undefined) throw new UsageError(`unterminated quote: ${line}`, `add the closing ${quote}`);
   if (word !== undefined) words.push(word);
   return words;
 }
 
-/** The word from there on, if it is one that `kept` matches. A single quote in it may have been meant to hold a blank: `del a" b"`. */
-function wordAt(line: string, index: number, kept: RegExp): string | undefined {
-  kept.lastIndex = index;
-  const word = kept.exec(line)?.[0];
+/**
+ * Returns the word at `index` if `literalWord` matches it. Rejects a word with an unbalanced quote, because
+ * the user probably meant to quote a space, as in `del a" b"`.
+ */
+function wordAt(line: string, index: number, literalWord: RegExp): string | undefined {
+  literalWord.lastIndex = index;
+  const word = literalWord.exec(line)?.[0];
   const open = ['"', "'"].find((quote) => word !== undefined && word.split(quote).length % 2 === 0);
   if (open === undefined) return word;
-  throw new UsageError(`a quote is not closed: ${line}`, `put the whole word in quotes: ${word}`);
+  throw new UsageError(`unterminated quote: ${line}`, `put the whole word in quotes: ${word}`);
 }
 
-/** \x1b, \033 and \u00e9; a capital U has more digits in etcdctl. From \ud800 to \udfff they would be halves of characters. */
+/**
+ * Matches numeric escapes such as \x1b, \033 and \u00e9. Excludes etcdctl's eight-digit \U and the surrogates
+ * \ud800 to \udfff.
+ */
 const numberedEscape = /^(?:x[0-7][\da-fA-F]|[01][0-7]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4})/;
-/** From \x80 on bytes are parts of characters: known where they make whole ones, as \xc2\x85 does. */
+/**
+ * Matches a sequence of byte escapes from \x80 up. It is accepted only if it forms valid UTF-8, as \xc2\x85
+ * does.
+ */
 const highBytes = /^x[89a-fA-F][\da-fA-F](?:\\x[89a-fA-F][\da-fA-F])*/;
 
-/** What stands behind a backslash, and how many characters that are. */
+/**
+ * Decodes the escape that follows a backslash. Returns its text and the number of input characters consumed.
+ */
 function escapeAt(line: string, index: number): { readonly text: string; readonly length: number } {
   const next = line[index];
-  if (next === undefined) throw new UsageError(`the line ends in a backslash: ${line}`, "write \\\\ for one");
+  if (next === undefined)
+    throw new UsageError(`the line ends in a backslash: ${line}`, "use \\\\ for a literal backslash");
   const code = numberedEscape.exec(line.slice(index, index + 5))?.[0];
   if (code !== undefined) {
     const number = /^\d/.test(code) ? Number.parseInt(code, 8) : Number.parseInt(code.slice(1), 16);
@@ -289,7 +308,7 @@ function escapeAt(line: string, index: number): { readonly text: string; readonl
   const simple = simpleEscapes.get(written);
   if (simple !== undefined) return { text: simple, length: 1 };
   throw new UsageError(
-    `\\${written} is not known between double quotes: ${line}`,
-    'known are \\n, \\t, \\r, \\0 (\\x00 before a digit), \\\\, \\", \\000 to \\177, bytes like \\x1b that make UTF-8, and the like of \\u00e9; write a backslash as \\\\, or take single quotes',
+    `unknown escape \\${written} in double quotes: ${line}`,
+    'supported escapes are \\n, \\t, \\r, \\0 (use \\x00 before a digit), \\\\, \\", \\000 to \\177, \\xNN bytes that form UTF-8, and \\uNNNN; for a literal backslash use \\\\ or single quotes',
   );
 }

@@ -2,7 +2,7 @@ import type { Alarm } from "../../client/index.ts";
 import { toHexId } from "./json-records.ts";
 import type { Output } from "./output.ts";
 
-/** Prints alarms: a line TYPE<TAB>MEMBER each, or their records. */
+/** Prints alarms as a table, as JSON, or as one TYPE<TAB>MEMBER line each. */
 export async function printAlarms(out: Output, alarms: readonly Alarm[]): Promise<void> {
   const rows = alarms.map(({ type, memberId }) => [type.toUpperCase(), toHexId(memberId)] as const);
   const records = rows.map(([type, memberId]) => ({ type, memberId }));

@@ -1,43 +1,45 @@
+/** Detects, without writing, that the process reading stdout has exited. Linux only: it polls /proc. */
+
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const pollIntervalMs = 250;
 
 /**
- * Calls `onGone` once nobody reads the pipe that stdout is any more, so that `watch | head -1` ends with its reader
- * and not with the next change: Node has no poll(2), and a write to find out would spoil the data.
+ * Calls `onGone` once no process is reading the stdout pipe, so that `watch | head -1` exits with its reader
+ * instead of at the next event. Node has no poll(2), and a test write would corrupt the output.
  *
- * Resolves when it has looked the reader up in /proc: what is printed before that may end a reader that nobody has seen.
- * Only one that was seen can be gone. Where none is (no /proc, stdout not a pipe, a reader of another user, or one outside of
- * the container that this runs in) it stays silent, and the next write notices.
+ * Resolves once the reader has been looked up in /proc. Await this before printing, because output may make
+ * the reader exit before it is found. If no reader is found (no /proc, stdout is not a pipe, or the reader
+ * belongs to another user or container), `onGone` is never called and the next write detects the closed pipe.
  */
 export async function watchForReaderGone(isOver: AbortSignal, onGone: () => void): Promise<void> {
-  const pipe = await target("/proc/self/fd/1");
+  const pipe = await linkTarget("/proc/self/fd/1");
   if (!pipe?.startsWith("pipe:")) return;
   const reader = await findReader(pipe);
   if (reader === undefined) return;
-  // Rejects when the command is over.
-  void follow(reader, pipe, isOver).then(onGone, () => undefined);
+  // The promise rejects when the command finishes.
+  void waitUntilClosed(reader, pipe, isOver).then(onGone, () => undefined);
 }
 
-/** Resolves when `reader` has gone, and whoever it has handed the pipe to. */
-async function follow(reader: string, pipe: string, isOver: AbortSignal): Promise<void> {
+/** Resolves when `reader` and every other visible reader have closed the pipe. */
+async function waitUntilClosed(reader: string, pipe: string, isOver: AbortSignal): Promise<void> {
   for (let next: string | undefined = reader; next !== undefined; next = await findReader(pipe)) {
     do await sleep(pollIntervalMs, undefined, { ref: false, signal: isOver });
-    while ((await target(next, pipe)) === pipe);
+    while ((await linkTarget(next, pipe)) === pipe);
   }
 }
 
-/** The path of a file descriptor that can read the pipe; undefined: there is none that we may see. */
+/** Returns the /proc path of a file descriptor that reads the pipe, or undefined if none is visible. */
 async function findReader(pipe: string): Promise<string | undefined> {
   const processes = (await readdir("/proc").catch(() => [])).filter((name) => /^\d+$/.test(name)).map(Number);
-  // A shell starts the commands of a pipeline one after the other: the nearest number is nearly always the reader's.
+  // A shell starts the commands of a pipeline in sequence, so the reader almost always has the nearest pid.
   processes.sort((a, b) => Math.abs(a - process.pid) - Math.abs(b - process.pid));
   for (const id of processes) {
     const folder = `/proc/${id}`;
     for (const descriptor of await readdir(`${folder}/fd`).catch(() => [])) {
       const path = `${folder}/fd/${descriptor}`;
-      if ((await target(path)) !== pipe) continue;
+      if ((await linkTarget(path)) !== pipe) continue;
       const info = await readFile(`${folder}/fdinfo/${descriptor}`, "utf8").catch(() => "");
       if (isReadable(info)) return path;
     }
@@ -45,14 +47,20 @@ async function findReader(pipe: string): Promise<string | undefined> {
   return undefined;
 }
 
-/** The access mode is in the last two bits of the octal flags: 0 reads, 1 writes, 2 does both. */
+/**
+ * Returns whether a /proc fdinfo file describes a readable descriptor. The access mode is in the lowest two
+ * bits of the flags: 0 is read, 1 is write, 2 is both.
+ */
 export function isReadable(fdinfo: string): boolean {
   const flags = /^flags:\s*([0-7]+)$/m.exec(fdinfo)?.[1];
   return flags !== undefined && (Number.parseInt(flags, 8) & 0b11) !== 1;
 }
 
-/** What the link at `path` names; `whenHidden` when it exists but belongs to another user now. */
-async function target(path: string, whenHidden?: string): Promise<string | undefined> {
+/**
+ * Returns the target of the symlink at `path`, `whenHidden` if permission is denied, or undefined if the link
+ * is gone.
+ */
+async function linkTarget(path: string, whenHidden?: string): Promise<string | undefined> {
   try {
     return await readlink(path);
   } catch (error) {

@@ -1,6 +1,10 @@
+/**
+ * Escapes keys, values and server messages, so that output stays parseable and cannot control the terminal.
+ */
+
 import { isUtf8 } from "node:buffer";
 
-/** A zero byte is \x00: \0 and the digits behind it would be read as one octal number. */
+/** Named escapes. NUL is written as \x00, because \0 followed by digits would be read as one octal escape. */
 const escapes = new Map([
   ["\\", "\\\\"],
   ["\t", "\\t"],
@@ -13,8 +17,9 @@ const unsafeCharacters = /[\u0000-\u001f\u007f-\u009f\\\u2028\u2029]/g;
 const unsafeBytes = /[^\u0020-\u007e]|\\/g;
 
 /**
- * Bytes as one line of text: UTF-8 as it is, with tab, newline, backslash and control characters escaped as in C,
- * so that a line of `KEY<TAB>VALUE` can always be taken apart. What is not UTF-8 gets \xNN per byte.
+ * Formats bytes as a single line. Tabs, newlines, backslashes and control characters are escaped as in C, so
+ * a `KEY<TAB>VALUE` line can always be split. If the bytes are not valid UTF-8, each non-ASCII byte becomes
+ * \xNN.
  */
 export function toLine(bytes: Buffer): string {
   if (isUtf8(bytes)) {
@@ -23,7 +28,7 @@ export function toLine(bytes: Buffer): string {
   return bytes.toString("latin1").replace(unsafeBytes, escapeByte);
 }
 
-/** A character as the bytes that it has in UTF-8, so that no two texts become one. */
+/** Escapes a character as its UTF-8 bytes, so that different inputs never produce the same output. */
 function escapeCharacter(character: string): string {
   return escapes.get(character) ?? [...Buffer.from(character, "utf8")].map(hexByte).join("");
 }
@@ -36,27 +41,33 @@ function hexByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
-/** What a terminal obeys, or what turns the direction of what follows; line ends and tabs are no such thing. */
-const obeyed =
+/**
+ * Characters that a terminal interprets: control characters other than tab and newline, and bidirectional
+ * formatting characters.
+ */
+const terminalControls =
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what must be escaped
   /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 
-/** Text of others for a terminal: all that it would obey is written out, as in \x1b[2J. */
-export function harmless(text: string): string {
-  return text.replace(obeyed, escapeCharacter);
+/** Makes untrusted text safe for a terminal by escaping control characters, as in \x1b[2J. */
+export function escapeControls(text: string): string {
+  return text.replace(terminalControls, escapeCharacter);
 }
 
-/** The same for JSON, which stays what it is. */
-export function harmlessJson(json: string): string {
-  return json.replace(obeyed, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
+/** Makes JSON safe for a terminal by using \uNNNN escapes, which leave its meaning unchanged. */
+export function escapeJsonControls(json: string): string {
+  return json.replace(
+    terminalControls,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }
 
-/** A value for a terminal, over as many lines as it has. */
+/** Formats a value for a terminal, keeping its line breaks if it is valid UTF-8. */
 export function toText(bytes: Buffer): string {
-  return isUtf8(bytes) ? harmless(bytes.toString("utf8")) : toLine(bytes);
+  return isUtf8(bytes) ? escapeControls(bytes.toString("utf8")) : toLine(bytes);
 }
 
-/** `{name: text}`, or `{nameB64: base64}` when the bytes are not UTF-8. */
+/** Returns the JSON field `{name: text}`, or `{nameB64: base64}` if the bytes are not valid UTF-8. */
 export function toJsonField<Name extends string>(name: Name, bytes: Buffer): Record<string, string> {
   return isUtf8(bytes) ? { [name]: bytes.toString("utf8") } : { [`${name}B64`]: bytes.toString("base64") };
 }

@@ -1,14 +1,16 @@
+/** The JSON records that commands print for keys and watch events. */
+
 import type { KeyValue, WatchEvent } from "../../client/index.ts";
 import { toJsonField } from "./escape.ts";
 
 export type JsonRecord = Record<string, unknown>;
 
-/** Ids are 64 bits wide and would be rounded as JSON numbers: hexadecimal text. */
+/** Formats a 64-bit id as hexadecimal text. As a JSON number it would lose precision. */
 export function toHexId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/** The record that get, watch and (later) export share, one line of jsonl each. */
+/** Converts a key-value pair to the record that both `get` and `watch` print. */
 export function toPutRecord(
   kv: Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision" | "version" | "lease">,
   fields: { readonly isKeysOnly?: boolean } = {},
@@ -20,7 +22,7 @@ export function toPutRecord(
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
-    // A server that is asked for keys alone does not tell their leases.
+    // The server does not report leases for a keys-only request.
     ...(fields.isKeysOnly ? {} : { lease: toHexId(kv.lease) }),
   };
 }

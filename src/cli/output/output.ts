@@ -1,5 +1,7 @@
+/** Prints a command's output in the selected format. */
+
 import { Chalk, type ChalkInstance } from "chalk";
-import { harmless, harmlessJson } from "./escape.ts";
+import { escapeControls, escapeJsonControls } from "./escape.ts";
 import type { JsonRecord } from "./json-records.ts";
 import { formatTable } from "./table.ts";
 
@@ -12,15 +14,18 @@ export interface OutputOptions {
   readonly isQuiet: boolean;
 }
 
-/** The part of a stream that output needs; process.stdout and process.stderr are two. */
+/** The subset of `process.stdout` and `process.stderr` that `Output` uses. */
 export interface OutputStream {
   readonly isTTY?: boolean;
   readonly columns?: number;
-  /** Whether it can take more at once; `onWritten` is called when it has written this, or has failed to. */
+  /**
+   * Returns false if the caller should wait before writing more. `onWritten` is called when the write has
+   * completed or failed.
+   */
   write(chunk: string | Uint8Array, onWritten?: () => void): boolean;
 }
 
-/** Data to stdout, everything else to stderr. */
+/** Writes data to stdout, and messages for the user to stderr. */
 export class Output {
   readonly format: OutputFormat;
   readonly #stdout: OutputStream;
@@ -40,12 +45,12 @@ export class Output {
     return this.#stdout.isTTY === true;
   }
 
-  /** Whether data is for programs: one JSON document or one per line. */
+  /** True if the format is json or jsonl. */
   get isJson(): boolean {
     return this.format === "json" || this.format === "jsonl";
   }
 
-  /** Bytes as they are. Resolves when stdout can take more, or nobody reads it any more. */
+  /** Writes bytes unchanged. Resolves when stdout can accept more data or has been closed. */
   async bytes(chunk: string | Uint8Array): Promise<void> {
     if (chunk.length === 0) return;
     await new Promise<void>((resolve) => {
@@ -53,55 +58,58 @@ export class Output {
     });
   }
 
-  /** Text; a terminal does not obey it, whoever wrote it. */
+  /** Writes a line of text, escaping control characters if stdout is a terminal. */
   line(text: string): Promise<void> {
-    return this.bytes(`${this.isTerminal ? harmless(text) : text}\n`);
+    return this.bytes(`${this.isTerminal ? escapeControls(text) : text}\n`);
   }
 
-  /** One document: indented for people, one line in a pipe and in jsonl. */
+  /** Writes one JSON document: indented on a terminal, and on one line in a pipe or with jsonl. */
   json(document: JsonRecord): Promise<void> {
     return this.#json(document, this.format === "json" && this.isTerminal);
   }
 
-  /** One line whatever the terminal: a stream has no end at which to close an indented document. */
+  /** Writes one record of a stream as a single line of JSON, even on a terminal. */
   record(record: JsonRecord): Promise<void> {
     return this.#json(record, false);
   }
 
   #json(document: JsonRecord, isIndented: boolean): Promise<void> {
     const text = JSON.stringify(document, undefined, isIndented ? 2 : undefined);
-    return this.bytes(`${this.isTerminal ? harmlessJson(text) : text}\n`);
+    return this.bytes(`${this.isTerminal ? escapeJsonControls(text) : text}\n`);
   }
 
   table(headers: readonly string[], rows: readonly (readonly string[])[]): Promise<void> {
     if (!this.isTerminal) return this.bytes(formatTable(headers, rows));
-    const cells = rows.map((row) => row.map(harmless));
-    // A terminal that nobody has told its size, as in many containers, says 0.
+    const cells = rows.map((row) => row.map(escapeControls));
+    // A terminal whose size was never set, as in many containers, reports 0 columns.
     return this.bytes(formatTable(headers, cells, this.#stdout.columns || undefined));
   }
 
-  /** A remark for the person at the terminal; absent from pipes and with --quiet. */
+  /**
+   * Prints a dimmed message to stderr. Suppressed if stdout is not a terminal, with `--quiet`, and with JSON
+   * output.
+   */
   remark(text: string): void {
     if (this.isTerminal && !this.#options.isQuiet && !this.isJson)
-      this.#stderr.write(`${this.#chalk.dim(harmless(text))}\n`);
+      this.#stderr.write(`${this.#chalk.dim(escapeControls(text))}\n`);
   }
 
   /**
-   * How far something has come, in one line of a terminal on stderr that the next call overwrites; undefined clears
-   * it. Absent elsewhere, with --quiet and in JSON.
+   * Shows a progress line on stderr, overwriting the previous one; undefined clears it. Suppressed if stderr
+   * is not a terminal, with `--quiet`, and with JSON output.
    */
   progress(text: string | undefined): void {
     if (this.#stderr.isTTY !== true || this.#options.isQuiet || this.isJson) return;
     this.#stderr.write(`\r${text === undefined ? "" : this.#chalk.dim(text)}\u001b[K`);
   }
 
-  /** News on stderr; absent with --quiet. */
+  /** Prints a message to stderr unless `--quiet` is set. */
   notice(text: string): void {
-    if (!this.#options.isQuiet) this.#stderr.write(`${harmless(text)}\n`);
+    if (!this.#options.isQuiet) this.#stderr.write(`${escapeControls(text)}\n`);
   }
 }
 
-/** Colours are for terminals that want them (no-color.org). */
+/** Returns whether to use colour: only on a terminal, and not with NO_COLOR (no-color.org) or TERM=dumb. */
 export function wantsColor(
   isTerminal: boolean,
   environment: Readonly<Record<string, string | undefined>>,

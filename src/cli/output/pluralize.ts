@@ -1,4 +1,7 @@
-/** "1 lease", "3 leases": `noun` is the singular of a word that takes an s. */
+/**
+ * Formats a count with its noun, such as "1 lease" or "3 leases". The plural of `noun` must be formed by
+ * adding "s".
+ */
 export function countText(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -1,4 +1,9 @@
-/** Columns wide enough for their cells, two spaces apart, no borders; the last column is not padded. */
+/** Formats tables and byte sizes for human-readable output. */
+
+/**
+ * Formats a table without borders, with two spaces between columns. Lines longer than `widthMax` are
+ * truncated.
+ */
 export function formatTable(
   headers: readonly string[],
   rows: readonly (readonly string[])[],
@@ -20,7 +25,7 @@ export function formatTable(
   return `${lines.join("\n")}\n`;
 }
 
-/** Characters, counting a surrogate pair as one. */
+/** Returns the length of the text in code points. */
 function width(text: string): number {
   return [...text].length;
 }
@@ -32,7 +37,10 @@ function truncate(text: string, widthMax: number): string {
 
 const sizeUnits = ["B", "kB", "MB", "GB", "TB"];
 
-/** "20 kB": decimal units with two significant digits below ten. */
+/**
+ * Formats a size in decimal units, such as "20 kB". Values below 10 kB, 10 MB and so on get one decimal
+ * place.
+ */
 export function formatSize(sizeBytes: number): string {
   let size = sizeBytes;
   let unit = 0;

@@ -3,7 +3,7 @@ import { toLine } from "./escape.ts";
 import { type JsonRecord, toEventRecord, toPutRecord } from "./json-records.ts";
 import type { Output } from "./output.ts";
 
-/** Prints what a watch sees: records as jsonl, or lines of TYPE<TAB>KEY<TAB>VALUE. */
+/** Prints the events of a watch as JSON lines or as TYPE<TAB>KEY<TAB>VALUE lines. */
 export class WatchPrinter {
   readonly #out: Output;
   readonly #hasControl: boolean;
@@ -13,7 +13,7 @@ export class WatchPrinter {
     this.#hasControl = hasControl;
   }
 
-  /** A pair that was there when the watch began. */
+  /** Prints a key-value pair that existed when the watch started. */
   async initial(kv: KeyValue): Promise<void> {
     if (this.#out.isJson) await this.#out.record(toPutRecord(kv));
     else await this.#out.line(`PUT\t${toLine(kv.key)}\t${toLine(kv.value)}`);
@@ -29,7 +29,7 @@ export class WatchPrinter {
     await this.#out.line(`${event.type.toUpperCase()}\t${toLine(event.kv.key)}${value}${previous}`);
   }
 
-  /** Lines about the watch itself, only with --control: sync, progress, reconnect. */
+  /** Prints a sync, progress or reconnect record if `--control` is set. */
   async control(record: JsonRecord): Promise<void> {
     if (!this.#hasControl) return;
     if (this.#out.isJson) await this.#out.record(record);

@@ -1,3 +1,8 @@
+/**
+ * The core of `metastore grpc-proxy`. It forwards gRPC calls without decoding them, and serves health checks
+ * and, optionally, MemberList itself.
+ */
+
 import type { Http2Session, IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { hostname } from "node:os";
 import { encodeMemberListResponse } from "../../codec/index.ts";
@@ -10,10 +15,16 @@ import type { MemberConnection, ProxyUpstream } from "./proxy-upstream.ts";
 export interface GrpcProxyOptions {
   readonly upstream: ProxyUpstream;
   readonly tls: ProxyTls | undefined;
-  /** What clients that ask for the members are told; undefined: the members' own addresses. */
+  /**
+   * The client URL that MemberList returns. If undefined, MemberList is forwarded and returns the members'
+   * own addresses.
+   */
   readonly advertisedUrl: string | undefined;
-  /** Why the members cannot be read; undefined: they can. */
-  readonly trouble: () => Promise<string | undefined>;
+  /**
+   * Checks that the cluster can serve a read. Resolves with the reason if it cannot, otherwise with
+   * undefined.
+   */
+  readonly checkHealth: () => Promise<string | undefined>;
   readonly warn: (message: string) => void;
 }
 
@@ -25,8 +36,8 @@ const END_STREAM = 1;
 const lostText = "the connection to the member was lost";
 
 /**
- * Hands each call on to a member, as it comes. Each client has a connection of its own there: limits, and what a slow reader may
- * leave unread, are counted for each connection.
+ * Forwards each gRPC call to a member. Each client connection gets its own upstream connection, because
+ * members enforce their limits, including the limit on unread response data, per connection.
  */
 export class GrpcProxy {
   readonly #options: GrpcProxyOptions;
@@ -44,8 +55,8 @@ export class GrpcProxy {
           `rejecting connections beyond the limit of ${connectionsMax}; run more proxies, or raise ulimit -n`,
         ),
       onCall: (call, headers, fields) => {
-        call.on("error", () => {}); // 'close' follows
-        this.#serve(call, headers, fields).catch((error: Error) => refuse(call, error.message));
+        call.on("error", () => {}); // A 'close' event follows.
+        this.#serve(call, headers, fields).catch((error: Error) => respondUnavailable(call, error.message));
       },
       onRequest: (request, response) => {
         void this.#health(request.url ?? "").then(({ status, text }) => {
@@ -55,7 +66,7 @@ export class GrpcProxy {
     });
   }
 
-  /** Rejects with the system's error (EADDRINUSE); answers the port. */
+  /** Starts listening and returns the bound port. Rejects with the system error, such as EADDRINUSE. */
   listen(host: string, port: number): Promise<number> {
     return this.#listener.listen(host, port);
   }
@@ -65,7 +76,7 @@ export class GrpcProxy {
     return this.#listener.setTls(tls);
   }
 
-  /** Ends the connections of clients, and with them those to the members. */
+  /** Closes all client connections, which also closes their upstream connections. */
   close(): void {
     this.#listener.close();
   }
@@ -79,18 +90,20 @@ export class GrpcProxy {
     const path = headers[":path"] ?? "";
     if (headers[":method"] === "GET") {
       const { status, text } = await this.#health(path);
-      if (!isAnswerable(call)) return;
+      if (!canRespond(call)) return;
       call.respond({ ":status": status, "content-type": "application/json" });
       call.end(text);
     } else if (path === memberListPath && advertisedUrl !== undefined) {
-      answerMembers(call, advertisedUrl);
+      respondWithMemberList(call, advertisedUrl);
     } else if (call.session !== undefined) {
       const connection = await this.#connectionOf(call.session);
-      if (isAnswerable(call)) handOn(call, fields, connection, upstream.hasChoice);
+      if (canRespond(call)) forwardCall(call, fields, connection, upstream.hasAlternatives);
     }
   }
 
-  /** Another one when the last is over. */
+  /**
+   * Returns the client's upstream connection, opening a new one if the previous one no longer accepts calls.
+   */
   #connectionOf(client: Http2Session): Promise<MemberConnection> {
     const known = this.#connections.get(client);
     if (known !== undefined) return known;
@@ -103,7 +116,7 @@ export class GrpcProxy {
       const close = (): void => connection.close();
       if (client.destroyed) close();
       client.once("close", close);
-      void connection.over.then(forget);
+      void connection.draining.then(forget);
       void connection.closed.then(() => client.off("close", close));
     }, forget);
     return connecting;
@@ -111,7 +124,7 @@ export class GrpcProxy {
 
   async #health(path: string): Promise<{ readonly status: number; readonly text: string }> {
     if (!healthPaths.has(path)) return { status: 404, text: "" };
-    const reason = await this.#options.trouble();
+    const reason = await this.#options.checkHealth();
     const health = reason === undefined ? "true" : "false";
     return {
       status: reason === undefined ? 200 : 503,
@@ -120,15 +133,21 @@ export class GrpcProxy {
   }
 }
 
-/** A call that its client has reset is closed before it is destroyed. */
-function isAnswerable(call: ServerHttp2Stream): boolean {
+/**
+ * Returns whether response headers can still be sent. A stream that the client has reset is closed before it
+ * is destroyed, so both are checked.
+ */
+function canRespond(call: ServerHttp2Stream): boolean {
   return !call.destroyed && !call.closed && !call.aborted && !call.headersSent;
 }
 
-/** Of the client's connection; the member is called by its own name. */
+/** Headers that describe the client's connection and are not forwarded. */
 const connectionFields = new Set([":authority", ":scheme", "host"]);
 
-/** A name that comes twice goes on twice: Node would make one value of them, which is another one where it is binary. */
+/**
+ * Builds the upstream headers from the raw header list, keeping repeated headers separate. Node would join
+ * them, which corrupts binary metadata.
+ */
 function headersOf(fields: readonly string[]): OutgoingHttpHeaders {
   const headers: Record<string, string | string[]> = {};
   for (let at = 0; at < fields.length; at += 2) {
@@ -140,70 +159,83 @@ function headersOf(fields: readonly string[]): OutgoingHttpHeaders {
   return headers;
 }
 
-/** The member says that it cannot serve, now or as a learner; a connection to it that was lost says so by itself. */
-function isWithoutService({ "grpc-status": status, "grpc-message": message }: IncomingHttpHeaders): boolean {
+/**
+ * Returns whether the member reported that it is unavailable or a learner. A lost connection is detected
+ * separately.
+ */
+function isUnavailableStatus({
+  "grpc-status": status,
+  "grpc-message": message,
+}: IncomingHttpHeaders): boolean {
   const isCutOff = status === String(grpcCode.unavailable) && String(message).startsWith("etcdserver");
   return isCutOff || message === errorTable.learner.text;
 }
 
-/** `hasChoice`: the next call may go to another member where this one does not serve. */
-function handOn(
+/**
+ * Pipes a call to a member and the response back to the client.
+ * @param hasAlternatives - Whether there are other members to switch to if this member cannot serve.
+ */
+function forwardCall(
   call: ServerHttp2Stream,
   fields: readonly string[],
   connection: MemberConnection,
-  hasChoice: boolean,
+  hasAlternatives: boolean,
 ): void {
   const startMs = performance.now();
   const member = connection.request(headersOf(fields));
-  const judge = (told: IncomingHttpHeaders): void => {
-    if (hasChoice && isWithoutService(told)) connection.leave();
+  const checkStatus = (received: IncomingHttpHeaders): void => {
+    if (hasAlternatives && isUnavailableStatus(received)) connection.drain();
   };
   let trailers: IncomingHttpHeaders = {
     "grpc-status": String(grpcCode.unavailable),
     "grpc-message": lostText,
   };
   member.on("response", (head, flags) => {
-    judge(head);
-    if (!isAnswerable(call)) return;
+    checkStatus(head);
+    if (!canRespond(call)) return;
     const isOver = (flags & END_STREAM) !== 0;
     call.respond(head, isOver ? { endStream: true } : { waitForTrailers: true });
     if (!isOver) member.pipe(call);
   });
-  member.on("trailers", (told) => {
-    trailers = told;
-    judge(told);
+  member.on("trailers", (received) => {
+    trailers = received;
+    checkStatus(received);
   });
-  member.on("error", () => {}); // 'close' follows
+  member.on("error", () => {}); // A 'close' event follows.
   member.on("close", () => {
-    // What the client still sends goes nowhere, and must not be kept.
+    // Discard anything that the client still sends, so that it is not buffered.
     call.unpipe(member);
     call.resume();
-    if (!call.headersSent) refuse(call, lostText);
+    if (!call.headersSent) respondUnavailable(call, lostText);
     else if (!call.writableEnded) call.end();
   });
   call.on("wantTrailers", () => {
     if (!call.closed && !call.destroyed) call.sendTrailers(trailers);
   });
-  const leave = (): void => {
-    if (hasChoice && call.aborted && !call.headersSent && !member.closed) connection.givenUp(startMs);
+  const cancel = (): void => {
+    if (hasAlternatives && call.aborted && !call.headersSent && !member.closed)
+      connection.recordCancellation(startMs);
     member.close(CANCEL);
     call.resume();
   };
-  call.on("aborted", leave);
-  call.on("close", leave);
+  call.on("aborted", cancel);
+  call.on("close", cancel);
   call.pipe(member);
 }
 
-function refuse(call: ServerHttp2Stream, message: string): void {
-  if (!isAnswerable(call)) return;
+function respondUnavailable(call: ServerHttp2Stream, message: string): void {
+  if (!canRespond(call)) return;
   const status = { "grpc-status": String(grpcCode.unavailable), "grpc-message": percentEncoded(message) };
   call.respond({ ...grpcType, ...status }, { endStream: true });
   call.resume();
 }
 
-/** Clients that look for the members find the proxy, and stay with it. */
-function answerMembers(call: ServerHttp2Stream, url: string): void {
-  if (!isAnswerable(call)) return;
+/**
+ * Responds to MemberList with the proxy as the only member, so that clients that sync their endpoints keep
+ * using the proxy.
+ */
+function respondWithMemberList(call: ServerHttp2Stream, url: string): void {
+  if (!canRespond(call)) return;
   const member = { id: 0n, name: hostname(), peerUrls: [], clientUrls: [url], isLearner: false };
   const message = encodeMemberListResponse({ header: undefined, members: [member] });
   const head = Buffer.alloc(5);

@@ -1,3 +1,8 @@
+/**
+ * Handles the flags of `etcd grpc-proxy` that this proxy does not implement. Harmless flags are ignored, and
+ * the others are rejected.
+ */
+
 import { Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 
@@ -9,35 +14,39 @@ const ignoredValues = [
 const ignoredSwitches = [
   ...["debug", "enable-pprof", "experimental-enable-grpc-logging", "permit-without-stream"],
 ] as const;
-/** Who gives one of these counts on what it does. */
-const missing = [
+/** Flags that are rejected, because ignoring them would silently drop behaviour that the user relies on. */
+const unsupportedFlags = [
   ...["auto-tls", "client-crl-file", "discovery-srv", "discovery-srv-name", "experimental-leasing-prefix"],
   ...["experimental-serializable-ordering", "insecure-discovery", "listen-cipher-suites", "namespace"],
   "resolver-prefix",
 ] as const;
 
-/** Those of etcd's proxy that do nothing here, so that units and scripts for it need no change. */
+/**
+ * Flags that are accepted and ignored, so that systemd units and scripts written for etcd's proxy work
+ * unchanged.
+ */
 export const ignoredFlags = {
   ...Object.fromEntries(ignoredValues.map((name) => [name, Flags.string({ hidden: true })])),
   ...Object.fromEntries(ignoredSwitches.map((name) => [name, Flags.boolean({ hidden: true })])),
 };
 
-export function ignoredOf(flags: Readonly<Record<string, unknown>>): string[] {
+export function ignoredFlagsIn(flags: Readonly<Record<string, unknown>>): string[] {
   return [...ignoredValues, ...ignoredSwitches].filter((name) => flags[name] !== undefined);
 }
 
 /**
- * Throws UsageError for a flag that would do something in etcd's proxy. Before the flags are read: it may have a value, or none.
- * One that is switched off, or empty, is left out of what is answered.
+ * Returns `argv` without the unsupported flags that are set to false or to an empty value. This runs before
+ * parsing, because such a flag may or may not have a value.
+ * @throws UsageError if an unsupported flag is enabled.
  */
-export function withoutMissing(argv: readonly string[]): string[] {
+export function dropUnsupportedFlags(argv: readonly string[]): string[] {
   return argv.filter((word) => {
     const [, name = "", value] = /^--?([a-z][a-z-]*)(?:=(.*))?$/s.exec(word) ?? [];
-    if (!(missing as readonly string[]).includes(name)) return true;
+    if (!(unsupportedFlags as readonly string[]).includes(name)) return true;
     if (value === "false" || value === "") return false;
     throw new UsageError(
-      `this proxy has no --${name}, and would not do what it is for`,
-      "leave it out, or have clients speak to the members themselves",
+      `this proxy does not support --${name}`,
+      "omit the flag, or connect clients directly to the members",
     );
   });
 }

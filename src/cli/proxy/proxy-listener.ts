@@ -1,3 +1,5 @@
+/** The client-facing listener of the gRPC proxy. */
+
 import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from "node:http";
 import {
   createServer as createHttp2Server,
@@ -23,16 +25,16 @@ import { SESSION_MEGABYTES_MAX } from "./proxy-upstream.ts";
 export interface ProxyTls {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Clients must have a certificate of these authorities. */
+  /** If set, clients must present a certificate signed by one of these CAs. */
   readonly ca: Buffer | undefined;
   readonly minVersion: SecureVersion;
   readonly maxVersion: SecureVersion;
 }
 
 export interface ProxyListenerOptions {
-  /** Undefined: it speaks plainly. */
+  /** TLS settings, or undefined for plaintext. */
   readonly tls: ProxyTls | undefined;
-  /** `fields`: names and values in turn, as they came. */
+  /** Called for each HTTP/2 stream. `fields` is the raw header list, with names and values alternating. */
   readonly onCall: (
     stream: ServerHttp2Stream,
     headers: IncomingHttpHeaders,
@@ -54,12 +56,12 @@ type StreamEvent = [
 
 const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967_295 };
 /**
- * So many calls may be cancelled at once, and so many a second, before the connection ends. A Node that does not know these options
- * ends one with a thousand, and its client connects again.
+ * Limits on cancelled calls (burst, and rate per second) before a connection is closed. Node versions without
+ * these options close it after a burst of 1,000, and the client reconnects.
  */
 const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
 
-/** File descriptors that are left for the process itself. */
+/** Number of file descriptors reserved for the process itself. */
 const RESERVED_DESCRIPTORS = 64;
 
 /** Returns the connection limit of a proxy. Each client takes two file descriptors, one of them for its connection to a member. */
@@ -70,7 +72,7 @@ export function proxyConnectionsMax(descriptors: number): number {
   );
 }
 
-/** HTTP/2 and HTTP/1.1 on one port. */
+/** Serves HTTP/2 and HTTP/1.1 on one port, choosing by ALPN with TLS and by the first bytes without it. */
 export class ProxyListener {
   readonly #http: HttpServer;
   readonly #http2: Http2Server;
@@ -95,7 +97,7 @@ export class ProxyListener {
     this.#server.once("drop", onLimitReached);
     this.#server.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
-      socket.on("error", () => {}); // 'close' follows
+      socket.on("error", () => {}); // A 'close' event follows.
       socket.once("close", () => this.#sockets.delete(socket));
     });
   }
@@ -136,7 +138,7 @@ export class ProxyListener {
     });
   }
 
-  /** Rejects with the system's error (EADDRINUSE); answers the port. */
+  /** Starts listening and returns the bound port. Rejects with the system error, such as EADDRINUSE. */
   listen(host: string, port: number): Promise<number> {
     return listenOn(this.#server, host, port);
   }

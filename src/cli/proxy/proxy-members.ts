@@ -2,7 +2,7 @@ import type { ConnectOptions, Endpoint, MetaStoreClient, TlsOptions } from "../.
 
 type ClientLibrary = Pick<typeof import("../../client/index.ts"), "connect" | "parseEndpoints">;
 
-/** What a proxy asks the members itself. */
+/** Makes the gRPC proxy's own requests to the cluster: health checks and member list updates. */
 export class ProxyMembers {
   readonly #library: ClientLibrary;
   readonly #options: ConnectOptions;
@@ -16,14 +16,17 @@ export class ProxyMembers {
     this.#known = endpoints.map(({ name }) => name);
   }
 
-  /** With these certificates from now on. */
+  /** Reconnects with new TLS options. */
   setTls(tls: TlsOptions | undefined): void {
     this.#client.close();
     this.#client = this.#library.connect({ ...this.#options, endpoints: this.#known, ...(tls && { tls }) });
   }
 
-  /** Why none can be read; undefined: one can. A refusal is an answer. */
-  async trouble(): Promise<string | undefined> {
+  /**
+   * Tries a read and returns the error message if the cluster is unavailable. Other errors, such as
+   * permission denied, show that the cluster responds and count as healthy.
+   */
+  async checkHealth(): Promise<string | undefined> {
     try {
       await this.#client.kv.get("health");
       return undefined;
@@ -34,11 +37,14 @@ export class ProxyMembers {
   }
 
   /**
-   * Where those are that serve, when that has changed: a learner, or a member that has not been started, would refuse.
-   *
-   * @param isProxy members may advertise the address of their proxy, which must not call itself
+   * Fetches the member list and returns the client endpoints if they have changed. Learners and unstarted
+   * members are excluded, because they cannot serve requests.
+   * @param isProxy - Identifies the proxy's own address, which members may advertise and which the proxy must
+   *   not connect to.
    */
-  async news(isProxy: (endpoint: Endpoint) => Promise<boolean>): Promise<readonly Endpoint[] | undefined> {
+  async refreshEndpoints(
+    isProxy: (endpoint: Endpoint) => Promise<boolean>,
+  ): Promise<readonly Endpoint[] | undefined> {
     const { members } = await this.#client.cluster.memberList();
     const serving = members.filter(({ name, isLearner }) => name !== "" && !isLearner);
     const urls: string[] = [];

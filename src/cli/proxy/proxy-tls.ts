@@ -1,10 +1,12 @@
+/** Loads, validates and periodically reloads the certificates of the gRPC proxy. */
+
 import { X509Certificate } from "node:crypto";
 import type { SecureVersion } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { ConnectOptions, TlsOptions } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { type ConnectionFlagValues, toConnectOptions } from "../flags.ts";
-import { readAuthorities, readPair } from "../input/pem-files.ts";
+import { readCaFile, readPair } from "../input/pem-files.ts";
 import type { GrpcProxy } from "./grpc-proxy.ts";
 import type { ProxyTls } from "./proxy-listener.ts";
 import type { ProxyMembers } from "./proxy-members.ts";
@@ -15,7 +17,7 @@ export const tlsVersions: Readonly<Record<string, SecureVersion>> = {
   "TLS1.3": "TLSv1.3",
 };
 
-const RENEWAL_MS = 5_000;
+const RELOAD_INTERVAL_MS = 5_000;
 const noInput = (): Promise<Buffer> => Promise.resolve(Buffer.alloc(0));
 
 export interface ListenerFlags {
@@ -30,17 +32,20 @@ export async function tlsOf(flags: ListenerFlags): Promise<ProxyTls | undefined>
   const { "cert-file": cert, "key-file": key, "trusted-ca-file": ca } = flags;
   if (cert === undefined || key === undefined) {
     if (cert === key && ca === undefined) return undefined;
-    throw new UsageError("TLS takes both --cert-file and --key-file", "name both, or none of the files");
+    throw new UsageError(
+      "TLS requires both --cert-file and --key-file",
+      "specify both, or omit all TLS files",
+    );
   }
   return {
     ...(await readPair(cert, key)),
-    ca: ca === undefined ? undefined : await readAuthorities(ca),
+    ca: ca === undefined ? undefined : await readCaFile(ca),
     minVersion: tlsVersions[flags["tls-min-version"]]!,
     maxVersion: tlsVersions[flags["tls-max-version"]]!,
   };
 }
 
-/** What is shown to clients, and to members. */
+/** The TLS settings for the client-facing listener and for the connections to members. */
 type Certificates = readonly [ProxyTls | undefined, TlsOptions | undefined];
 
 export interface CertificateUsers {
@@ -49,43 +54,51 @@ export interface CertificateUsers {
   readonly members: ProxyMembers;
 }
 
-/** Files that have changed since `first` was read count for new connections, as soon as they belong together. */
-export function renewCertificates(
+/**
+ * Periodically rereads the certificate files and applies them if they have changed. Files that fail
+ * validation, such as a key that does not match its certificate yet, are reported and the previous
+ * certificates stay in use.
+ */
+export function startCertificateReload(
   flags: ListenerFlags & ConnectionFlagValues,
   first: Certificates,
   { proxy, upstream, members }: CertificateUsers,
-  tell: (text: string) => void,
+  warn: (text: string) => void,
 ): NodeJS.Timeout {
-  let told = "";
+  let lastWarning = "";
   let last = first;
-  const renew = async (): Promise<void> => {
+  const reload = async (): Promise<void> => {
     const listening = await tlsOf(flags);
     const { tls: dialling } = await toConnectOptions(flags, process.env, noInput);
     if (isDeepStrictEqual([listening, dialling], last)) return;
-    if (dialling !== undefined) refuseNamed({ tls: dialling });
+    if (dialling !== undefined) assertNoCommonName({ tls: dialling });
     last = [listening, dialling];
     members.setTls(dialling);
-    told = "";
+    lastWarning = "";
     await Promise.all([listening && proxy.setTls(listening), upstream.setTls(dialling)]);
   };
   return setInterval(() => {
-    renew().catch(({ message }: Error) => {
-      if (message !== told) tell(`going on with the certificates of before: ${message}`);
-      told = message;
+    reload().catch(({ message }: Error) => {
+      if (message !== lastWarning)
+        warn(`certificate reload failed; keeping the previous certificates: ${message}`);
+      lastWarning = message;
     });
-  }, RENEWAL_MS);
+  }, RELOAD_INTERVAL_MS);
 }
 
-/** Where members know users by their certificates, all callers would be the user that this one names. */
-export function refuseNamed({ tls }: ConnectOptions): void {
-  if (tls?.cert === undefined || !hasName(tls.cert)) return;
+/**
+ * Rejects an upstream certificate that has a common name. Members that authenticate users by certificate
+ * would treat every client of the proxy as that user.
+ */
+export function assertNoCommonName({ tls }: ConnectOptions): void {
+  if (tls?.cert === undefined || !hasCommonName(tls.cert)) return;
   throw new UsageError(
-    "the certificate of --cert has a common name, and every caller would be that user",
-    "give the proxy a certificate without one",
+    "the --cert certificate has a common name, so every client of the proxy would be authenticated as that user",
+    "give the proxy a certificate without a common name",
   );
 }
 
-/** A common name, wherever in the subject it stands. */
-function hasName(cert: Buffer | string): boolean {
+/** Returns whether the certificate's subject has a common name in any position. */
+function hasCommonName(cert: Buffer | string): boolean {
   return [new X509Certificate(cert).toLegacyObject().subject?.CN].flat().some(Boolean);
 }

@@ -1,3 +1,5 @@
+/** Opens and monitors the gRPC proxy's HTTP/2 connections to the members. */
+
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -14,54 +16,65 @@ import { admitConnection, closeRejectedConnections, type Trust } from "../../tls
 
 const DIAL_TIMEOUT_MS = 2_000;
 /**
- * A member that lives answers a ping at once. It is asked only while calls run, and so long after its last answer: etcd ends
- * connections whose pings come within five seconds, and one may be late on its way.
+ * Interval between a ping's acknowledgement and the next keepalive ping. Pings are sent only while calls are
+ * in flight. etcd closes a connection whose pings are less than five seconds apart, and the extra second
+ * allows for network delay.
  */
 const PING_MS = 6_000;
 const PING_TIMEOUT_MS = 4_000;
-/** A member that did not serve comes last for so long, when another one is chosen. */
+/** How long a member that failed to serve is tried last for new connections. */
 const AVOIDED_MS = 10_000;
-/** A member that stands still keeps its clients waiting while others would serve them. */
-const PATIENCE_MS = 2_000;
+/**
+ * How long clients may keep cancelling calls that got no response before the proxy switches away from the
+ * member.
+ */
+const UNRESPONSIVE_TIMEOUT_MS = 2_000;
 const WATCH_PATH = "/etcdserverpb.Watch/Watch";
 const WINDOW_BYTES = 16 * 1_048_576;
 const STREAM_WINDOW_BYTES = 1_048_576;
-/** Node's default would refuse calls from some thousands on. */
+/**
+ * Memory limit of an HTTP/2 session. With Node's default, a session rejects calls once a few thousand are
+ * open.
+ */
 export const SESSION_MEGABYTES_MAX = 1_000;
 
 /** A connection to a member. */
 export interface MemberConnection {
   request(headers: OutgoingHttpHeaders): ClientHttp2Stream;
-  /** Resolves when no further call may begin on it; calls that run may go on until it is closed. */
-  readonly over: Promise<void>;
+  /** Resolves when the connection stops accepting new calls. Calls in flight may continue until it closes. */
+  readonly draining: Promise<void>;
   readonly closed: Promise<void>;
   /**
-   * No further call may begin on it, for its member does not serve; it closes with the last that runs. Watches end at once, to go
-   * on elsewhere: they would be silent.
+   * Stops new calls because the member cannot serve, and closes the connection once the calls in flight
+   * finish. Watches are cancelled immediately so that clients resume them on another member; they would
+   * otherwise receive no events.
    */
-  leave(): void;
-  /** A call that began at `startMs`, by performance.now(), was given up before the member said a word. Leaves when that goes on. */
-  givenUp(startMs: number): void;
+  drain(): void;
+  /**
+   * Records that a client cancelled a call before the member responded. Drains the connection if the member
+   * has been silent for too long. `startMs` is the call's start time from `performance.now()`.
+   */
+  recordCancellation(startMs: number): void;
   close(): void;
 }
 
-/** The members behind a proxy, in turn. */
+/** Connects to the members behind the proxy in round-robin order. */
 export class ProxyUpstream {
   #tls: TlsOptions | undefined;
   readonly #trust: { readonly rules: object; material: Trust };
   #endpoints: readonly Endpoint[];
-  #turn = 0;
-  /** Until when, by performance.now(). */
+  #nextIndex = 0;
+  /** For each failed endpoint, the `performance.now()` time until which it is tried last. */
   readonly #avoidedMs = new Map<Endpoint, number>();
 
-  /** `tls`: for endpoints that are not marked http://. */
+  /** `tls` applies to all endpoints that do not start with http://. */
   constructor(endpoints: readonly Endpoint[], tls: TlsOptions | undefined) {
     this.#endpoints = endpoints;
     this.#tls = tls;
     this.#trust = { rules: {}, material: { ca: tls?.ca } };
   }
 
-  /** Calls that run go on where they are. */
+  /** Replaces the endpoints for new connections. Existing connections are not affected. */
   setEndpoints(endpoints: readonly Endpoint[]): void {
     this.#endpoints = endpoints;
     this.#avoidedMs.clear();
@@ -75,18 +88,20 @@ export class ProxyUpstream {
     await closeRejectedConnections(this.#trust, previous, new SystemClock());
   }
 
-  /** There is another member for who leaves one. */
-  get hasChoice(): boolean {
+  /** True if there is more than one member to connect to. */
+  get hasAlternatives(): boolean {
     return this.#endpoints.length > 1;
   }
 
-  /** To the next member that speaks HTTP/2. Rejects with the last error when none does. */
+  /**
+   * Connects to the next member that completes an HTTP/2 handshake. Rejects with the last error if none does.
+   */
   async connect(): Promise<MemberConnection> {
-    let failure = new Error("no endpoint is named");
-    for (const endpoint of this.#inTurn()) {
+    let failure = new Error("no endpoints are configured");
+    for (const endpoint of this.#connectionOrder()) {
       try {
         const avoid = (): void => void this.#avoidedMs.set(endpoint, performance.now() + AVOIDED_MS);
-        return connectionOn(await this.#dial(endpoint), avoid);
+        return wrapSession(await this.#dial(endpoint), avoid);
       } catch (error) {
         failure = error as Error;
       }
@@ -94,8 +109,8 @@ export class ProxyUpstream {
     throw failure;
   }
 
-  #inTurn(): Endpoint[] {
-    const first = this.#turn++ % Math.max(this.#endpoints.length, 1);
+  #connectionOrder(): Endpoint[] {
+    const first = this.#nextIndex++ % Math.max(this.#endpoints.length, 1);
     const all = [...this.#endpoints.slice(first), ...this.#endpoints.slice(0, first)];
     const isAvoided = (endpoint: Endpoint): boolean =>
       (this.#avoidedMs.get(endpoint) ?? 0) > performance.now();
@@ -123,10 +138,11 @@ export class ProxyUpstream {
       if (reason !== undefined) session.destroy(new Error(reason));
     });
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => session.destroy(new Error(`${name} does not answer`)), DIAL_TIMEOUT_MS);
-      // The calls on it hear of it themselves.
+      const timer = setTimeout(() => session.destroy(new Error(`${name} did not respond`)), DIAL_TIMEOUT_MS);
+      // After the handshake this only prevents an unhandled error; each call gets its own error event.
       session.on("error", reject);
-      // The system takes connections for a process that stands still; its settings come from the process.
+      // Wait for the server's SETTINGS frame, because the kernel accepts TCP connections even for a frozen
+      // process.
       session.once("remoteSettings", () => {
         clearTimeout(timer);
         session.setLocalWindowSize(WINDOW_BYTES);
@@ -134,34 +150,36 @@ export class ProxyUpstream {
       });
       session.once("close", () => {
         clearTimeout(timer);
-        reject(new Error(`${name} has closed the connection`));
+        reject(new Error(`${name} closed the connection`));
       });
     });
   }
 }
 
-/** `onLeft`: its member does not serve. */
-function connectionOn(session: ClientHttp2Session, onLeft: () => void): MemberConnection {
+/**
+ * Wraps a session as a `MemberConnection`. `onDrain` is called if the member turns out to be unable to serve.
+ */
+function wrapSession(session: ClientHttp2Session, onDrain: () => void): MemberConnection {
   const calls = new Set<ClientHttp2Stream>();
   const watches = new Set<ClientHttp2Stream>();
-  stayAwake(session, () => calls.size > 0);
+  startKeepalive(session, () => calls.size > 0);
   const closed = new Promise<void>((resolve) => session.once("close", resolve));
-  const left = createDeferred<void>();
-  session.once("goaway", () => left.resolve());
-  /** The start of the first call that was given up since the member last said something. */
+  const drainStarted = createDeferred<void>();
+  session.once("goaway", () => drainStarted.resolve());
+  /** Start time of the first call that was cancelled without a response since the member last responded. */
   let silentSinceMs: number | undefined;
-  const leave = (): void => {
-    onLeft();
-    left.resolve();
+  const drain = (): void => {
+    onDrain();
+    drainStarted.resolve();
     session.close();
     for (const watch of watches) watch.close(constants.NGHTTP2_CANCEL);
   };
   return {
-    ...{ closed, over: Promise.race([closed, left.promise]) },
-    leave,
-    givenUp: (startMs) => {
+    ...{ closed, draining: Promise.race([closed, drainStarted.promise]) },
+    drain,
+    recordCancellation: (startMs) => {
       silentSinceMs ??= startMs;
-      if (performance.now() - silentSinceMs > PATIENCE_MS) leave();
+      if (performance.now() - silentSinceMs > UNRESPONSIVE_TIMEOUT_MS) drain();
     },
     request: (headers) => {
       const stream = session.request(headers, { endStream: false });
@@ -177,11 +195,11 @@ function connectionOn(session: ClientHttp2Session, onLeft: () => void): MemberCo
   };
 }
 
-/** Destroys a session whose member is silent while calls run. */
-function stayAwake(session: ClientHttp2Session, isCalled: () => boolean): void {
+/** Sends keepalive pings while calls are in flight, and destroys the session if a ping times out. */
+function startKeepalive(session: ClientHttp2Session, hasCalls: () => boolean): void {
   let timer: NodeJS.Timeout | undefined;
   const ping = (): void => {
-    if (!isCalled()) {
+    if (!hasCalls()) {
       timer = setTimeout(ping, PING_MS);
       return;
     }

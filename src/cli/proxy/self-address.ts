@@ -1,3 +1,5 @@
+/** Detects endpoints that point back at the gateway or proxy itself, which would cause a forwarding loop. */
+
 import { lookup } from "node:dns/promises";
 import { BlockList, isIPv6, SocketAddress } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -7,14 +9,17 @@ import { parseListenAddress } from "../input/listen-address.ts";
 
 type Address = ReturnType<typeof parseListenAddress>;
 
-/** Where a connection to no address in particular goes. */
+/** The loopback address that a connection to each wildcard address goes to. */
 const loopbacks = new Map([
   ["0.0.0.0", "127.0.0.1"],
   ["::", "::1"],
 ]);
 
-/** Whether a connection to the IP address `dialled` comes to who listens at `bound` on the same port. */
-export function comesTo(bound: string, dialled: string): boolean {
+/**
+ * Returns whether a connection to the IP address `dialled` reaches a listener bound to `bound` on the same
+ * port.
+ */
+export function reachesListener(bound: string, dialled: string): boolean {
   const own = new BlockList();
   const add = (address: string): void => own.addAddress(address, familyOf(address));
   if (loopbacks.has(bound)) {
@@ -26,29 +31,36 @@ export function comesTo(bound: string, dialled: string): boolean {
   return own.check(address, familyOf(address));
 }
 
-/** Whether the endpoint is who listens at `listen`, however each is spelt. A name without an address is nobody. */
-export async function isOwn({ name, target }: Endpoint, listen: Address): Promise<boolean> {
+/**
+ * Returns whether the endpoint resolves to the listen address, however each is written. A name that does not
+ * resolve does not match.
+ */
+export async function isSelfEndpoint({ name, target }: Endpoint, listen: Address): Promise<boolean> {
   if (target.startsWith("unix:")) return false;
   const { host, port } = parseListenAddress(name);
   if (port !== listen.port) return false;
   const [[bound], dialled] = await Promise.all([addressesOf(listen.host), addressesOf(host)]);
-  return bound !== undefined && dialled.some((address) => comesTo(bound, address));
+  return bound !== undefined && dialled.some((address) => reachesListener(bound, address));
 }
 
-/** Who hands connections on to itself does so until no descriptor is left (CVE-2020-15114). Throws UsageError. */
-export async function refuseOwn(endpoints: readonly Endpoint[], listen: Address): Promise<void> {
+/**
+ * Rejects endpoints that point at the listen address. A proxy that forwards to itself loops until it runs out
+ * of file descriptors (CVE-2020-15114).
+ * @throws UsageError if there is such an endpoint.
+ */
+export async function assertNoSelfEndpoint(endpoints: readonly Endpoint[], listen: Address): Promise<void> {
   for (const endpoint of endpoints) {
-    if (!(await isOwn(endpoint, listen))) continue;
+    if (!(await isSelfEndpoint(endpoint, listen))) continue;
     throw new UsageError(
-      `the endpoint ${endpoint.name} is where this process would listen itself`,
-      "name members in --endpoints, or choose another --listen-addr",
+      `the endpoint ${endpoint.name} is this process's own listen address`,
+      "list only members in --endpoints, or choose another --listen-addr",
     );
   }
 }
 
 async function addressesOf(host: string): Promise<string[]> {
   const found = await lookup(host, { all: true }).catch(() => []);
-  // An IPv6 address is handed back as it was written.
+  // Normalise the addresses, because `lookup` returns an IPv6 literal exactly as it was written.
   return found.map(({ address }) => new SocketAddress({ address, family: familyOf(address) }).address);
 }
 

@@ -1,18 +1,23 @@
+/**
+ * The core of `metastore gateway`, a TCP proxy that gives clients one stable address for a cluster, like
+ * `etcd gateway`.
+ */
+
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { listenOn } from "../input/listen-address.ts";
-import { comesTo } from "./self-address.ts";
+import { reachesListener } from "./self-address.ts";
 
-/** Where connections go: a server, by address or by the path of its socket. */
+/** A server to forward connections to: a TCP address or a Unix socket path. */
 export type GatewayTarget = { readonly host: string; readonly port: number } | { readonly path: string };
 
 export interface TcpGatewayOptions {
   readonly targets: readonly GatewayTarget[];
-  /** So long a server that did not answer comes after all others. */
+  /** How long a server that failed is tried last, in milliseconds. */
   readonly retryMs: number;
   /** How long a client waits for a silent server before the other servers are probed. */
   readonly greetingTimeoutMs?: number;
-  readonly onAway: (target: GatewayTarget, reason: string) => void;
+  readonly onUnavailable: (target: GatewayTarget, reason: string) => void;
 }
 
 const DIAL_TIMEOUT_MS = 2_000;
@@ -26,19 +31,22 @@ function greetingIn(first: Buffer): Buffer | undefined {
   return first.toString("latin1", 0, 3) === "PRI" ? HTTP2_GREETING : undefined;
 }
 
-/** Hands each connection on to one of the servers, in turn, byte by byte: what is said on it is theirs, TLS too. */
+/**
+ * Forwards each TCP connection to one of the servers, in round-robin order. Bytes are passed through
+ * unchanged, so TLS is end to end.
+ */
 export class TcpGateway {
   readonly #options: TcpGatewayOptions;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
-  readonly #awayUntilMs = new Map<GatewayTarget, number>();
-  #turn = 0;
+  readonly #unavailableUntilMs = new Map<GatewayTarget, number>();
+  #nextIndex = 0;
 
   constructor(options: TcpGatewayOptions) {
     this.#options = options;
     this.#server = createServer({ allowHalfOpen: true, noDelay: true, pauseOnConnect: true }, (socket) => {
       this.#track(socket);
-      this.#serve(socket, this.#inTurn());
+      this.#serve(socket, this.#connectionOrder());
     });
     // A client takes one descriptor, and about one more for each server while they are probed. The process needs some for itself.
     this.#server.maxConnections = Math.max(
@@ -47,7 +55,7 @@ export class TcpGateway {
     );
   }
 
-  /** Rejects with the system's error (EADDRINUSE); answers the port. */
+  /** Starts listening and returns the bound port. Rejects with the system error, such as EADDRINUSE. */
   listen(host: string, port: number): Promise<number> {
     return listenOn(this.#server, host, port);
   }
@@ -57,16 +65,19 @@ export class TcpGateway {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Those that answered last come first; the others are still tried when none does. */
-  #inTurn(): GatewayTarget[] {
+  /** Returns the servers in round-robin order, with recently failed servers last. */
+  #connectionOrder(): GatewayTarget[] {
     const { targets } = this.#options;
-    const first = this.#turn++ % targets.length;
+    const first = this.#nextIndex++ % targets.length;
     const rotated = [...targets.slice(first), ...targets.slice(0, first)];
-    return [...rotated.filter((target) => !this.#isAway(target)), ...rotated.filter(this.#isAway)];
+    return [
+      ...rotated.filter((target) => !this.#isUnavailable(target)),
+      ...rotated.filter(this.#isUnavailable),
+    ];
   }
 
-  readonly #isAway = (target: GatewayTarget): boolean =>
-    (this.#awayUntilMs.get(target) ?? 0) > performance.now();
+  readonly #isUnavailable = (target: GatewayTarget): boolean =>
+    (this.#unavailableUntilMs.get(target) ?? 0) > performance.now();
 
   #serve(client: Socket, [target, ...others]: readonly GatewayTarget[]): void {
     if (target === undefined || client.destroyed) {
@@ -75,23 +86,24 @@ export class TcpGateway {
     }
     const server = connect({ ...target, allowHalfOpen: true, noDelay: true });
     this.#track(server);
-    server.setTimeout(DIAL_TIMEOUT_MS, () => server.destroy(new Error("it does not answer")));
-    // A name may have come to mean the gateway since its start.
+    server.setTimeout(DIAL_TIMEOUT_MS, () => server.destroy(new Error("the connection timed out")));
+    // DNS may have changed since start-up so that the name now resolves to the gateway.
     server.on("lookup", (error, address) => {
-      if (!error && this.#isOwn(target, address)) server.destroy(new Error("it is the gateway itself"));
+      if (!error && this.#isSelf(target, address))
+        server.destroy(new Error("the name resolves to the gateway itself"));
     });
-    const onRefused = (error: Error): void => {
-      this.#leaveOut(target, error.message);
+    const onConnectError = (error: Error): void => {
+      this.#markUnavailable(target, error.message);
       this.#serve(client, others);
     };
-    server.once("error", onRefused);
+    server.once("error", onConnectError);
     server.once("connect", () => {
-      server.off("error", onRefused);
+      server.off("error", onConnectError);
       server.setTimeout(0);
-      this.#awayUntilMs.delete(target);
+      this.#unavailableUntilMs.delete(target);
       server.once("close", () => client.destroy());
       client.once("close", () => server.destroy());
-      client.once("data", (first: Buffer) => this.#expectAnswer(first, server, target));
+      client.once("data", (first: Buffer) => this.#expectResponse(first, server, target));
       client.pipe(server);
       server.pipe(client);
     });
@@ -101,7 +113,7 @@ export class TcpGateway {
    * Disconnects the client of a silent server as soon as another server responds to a probe. A member that is starting or frozen
    * accepts connections but sends nothing. The client has to reconnect by itself, because it may already have sent a write.
    */
-  #expectAnswer(first: Buffer, server: Socket, target: GatewayTarget): void {
+  #expectResponse(first: Buffer, server: Socket, target: GatewayTarget): void {
     const greeting = greetingIn(first);
     if (greeting === undefined) return;
     const { targets, greetingTimeoutMs = DIAL_TIMEOUT_MS } = this.#options;
@@ -111,13 +123,13 @@ export class TcpGateway {
       socket.write(greeting);
       socket.once("timeout", () => socket.destroy());
       socket.on("lookup", (error, address) => {
-        if (!error && this.#isOwn(other, address)) socket.destroy();
+        if (!error && this.#isSelf(other, address)) socket.destroy();
       });
       socket.once("data", () => {
         socket.destroy();
-        this.#awayUntilMs.delete(other);
+        this.#unavailableUntilMs.delete(other);
         if (server.destroyed || server.bytesRead > 0) return;
-        this.#leaveOut(target, "it accepts connections but does not respond");
+        this.#markUnavailable(target, "it accepts connections but does not respond");
         server.destroy();
       });
     };
@@ -128,19 +140,19 @@ export class TcpGateway {
     server.once("close", () => clearInterval(timer));
   }
 
-  #leaveOut(target: GatewayTarget, reason: string): void {
-    this.#awayUntilMs.set(target, performance.now() + this.#options.retryMs);
-    this.#options.onAway(target, reason);
+  #markUnavailable(target: GatewayTarget, reason: string): void {
+    this.#unavailableUntilMs.set(target, performance.now() + this.#options.retryMs);
+    this.#options.onUnavailable(target, reason);
   }
 
-  #isOwn(target: GatewayTarget, address: string): boolean {
+  #isSelf(target: GatewayTarget, address: string): boolean {
     const own = this.#server.address() as AddressInfo | null;
-    return "port" in target && target.port === own?.port && comesTo(own.address, address);
+    return "port" in target && target.port === own?.port && reachesListener(own.address, address);
   }
 
   #track(socket: Socket): void {
     this.#sockets.add(socket);
-    socket.on("error", () => {}); // 'close' follows
+    socket.on("error", () => {}); // A 'close' event follows.
     socket.once("close", () => this.#sockets.delete(socket));
   }
 }

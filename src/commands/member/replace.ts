@@ -13,7 +13,7 @@ import {
   shellWord,
   toHexId,
   toMemberRecord,
-  typeable,
+  withProgramName,
 } from "../../cli/index.ts";
 import type { Member, MemberList, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -60,7 +60,7 @@ Start the new member, with an empty data directory, while this command waits. In
     if (old !== undefined) {
       const rest = `metastore member add ${shellWord(name)} --peer-urls ${shellWord(peerUrls.join(","))} --learner`;
       const news = `removed ${memberLabel(old)}; if this is interrupted run it again, and where ${args.member} is unknown then:`;
-      out.notice(typeable(`${news} ${rest}`));
+      out.notice(withProgramName(`${news} ${rest}`));
     }
     const added =
       begun === undefined
@@ -76,7 +76,9 @@ Start the new member, with an empty data directory, while this command waits. In
       if (note !== undefined) out.notice(note);
     }
     if (old?.isLearner) return;
-    out.notice(typeable(`waiting until ${name} has caught up; after Ctrl-C: metastore member promote ${id}`));
+    out.notice(
+      withProgramName(`waiting until ${name} has caught up; after Ctrl-C: metastore member promote ${id}`),
+    );
     const promoted = await until(() => promote(cluster, added.member.id), isNotReady);
     const now = promoted.members.find((member) => member.id === added.member.id) ?? added.member;
     if (out.isJson) await out.json({ promoted: toMemberRecord(now) });

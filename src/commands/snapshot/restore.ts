@@ -11,7 +11,7 @@ import {
   shellWord,
   takeStdin,
   toHexId,
-  wholeFlag,
+  wholeNumberFlag,
 } from "../../cli/index.ts";
 import { clientFlagsAmong } from "../../lib/client-flags.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -76,7 +76,7 @@ Clients may have seen revisions later than the backup, and would take new ones f
       helpValue: "<dir>",
     }),
     ...memberFlags,
-    "bump-revision": wholeFlag(
+    "bump-revision": wholeNumberFlag(
       `How many revisions to leave out; ${revisionsLeftOut} unless set. 0 keeps the history`,
       "<count>",
     ),

@@ -4,13 +4,13 @@ import { normalizeBooleanFlags } from "../../../src/cli/dispatch/boolean-flags.t
 import { suggest } from "../../../src/cli/dispatch/suggestion.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../../../src/cli/errors/exit-codes.ts";
-import { defaultFormat, formatOf, switchesOf, toConnectOptions } from "../../../src/cli/flags.ts";
+import { defaultFormat, flagsFromEnvironment, formatOf, toConnectOptions } from "../../../src/cli/flags.ts";
 import { formatDuration, parseDuration } from "../../../src/cli/input/duration.ts";
-import { parseWhole, targetFlags, toTarget } from "../../../src/cli/input/key-range-flags.ts";
+import { parseWholeNumber, targetFlags, toTarget } from "../../../src/cli/input/key-range-flags.ts";
 import { parseLeaseId } from "../../../src/cli/input/lease-id.ts";
 import { linesOf, readAll, readInput } from "../../../src/cli/input/stdin.ts";
 import { isReadable } from "../../../src/cli/output/broken-pipe.ts";
-import { typeable } from "../../../src/cli/program-name.ts";
+import { withProgramName } from "../../../src/cli/program-name.ts";
 import { between, CompactedError, fromKey, MetaStoreError, prefix } from "../../../src/client/index.ts";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts";
@@ -31,12 +31,17 @@ describe("flags", () => {
     const etcdctl = { METASTORE_ENDPOINTS: "", ETCDCTL_ENDPOINTS: "c:1" };
     assert.equal((await toConnectOptions(noFlags, etcdctl, noInput)).endpoints, "c:1");
     assert.equal((await toConnectOptions(noFlags, {}, noInput)).endpoints, "127.0.0.1:2379");
-    assert.deepEqual(switchesOf({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" }), ["--insecure-skip-tls-verify"]);
+    assert.deepEqual(flagsFromEnvironment({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" }), [
+      "--insecure-skip-tls-verify",
+    ]);
     const off = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "false", ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" };
     for (const none of [{}, off, { METASTORE_INSECURE_SKIP_TLS_VERIFY: "" }])
-      assert.deepEqual(switchesOf(none), []);
+      assert.deepEqual(flagsFromEnvironment(none), []);
     const unfit = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "yes" };
-    assert.throws(() => switchesOf(unfit), /environment's INSECURE_SKIP_TLS_VERIFY is neither .* "yes"/);
+    assert.throws(
+      () => flagsFromEnvironment(unfit),
+      /environment's INSECURE_SKIP_TLS_VERIFY is neither .* "yes"/,
+    );
   });
 
   it("take a password from the name, a file or the environment, and never ask for one", async () => {
@@ -84,9 +89,9 @@ describe("flags", () => {
     assert.equal(parseLeaseId("694d5765fc71500b"), 0x694d5765fc71500bn);
     assert.equal(parseLeaseId("0xffffffffffffffff"), -1n);
     for (const text of ["", "xyz", "1".repeat(17)]) assert.throws(() => parseLeaseId(text), UsageError);
-    assert.equal(parseWhole("42", "N"), 42);
+    assert.equal(parseWholeNumber("42", "N"), 42);
     for (const text of ["", "-1", "1.5", "9007199254740993"]) {
-      assert.throws(() => parseWhole(text, "N"), UsageError);
+      assert.throws(() => parseWholeNumber(text, "N"), UsageError);
     }
   });
 
@@ -202,9 +207,9 @@ describe("errors", () => {
 
   it("suggest npx with our own package name when npm started the program", () => {
     const hint = "metastore get a, or npx metastore-kv serve --data-dir n1.metastore in n1.metastore";
-    assert.equal(typeable(hint, {}), hint);
+    assert.equal(withProgramName(hint, {}), hint);
     assert.equal(
-      typeable(hint, { npm_command: "exec" }),
+      withProgramName(hint, { npm_command: "exec" }),
       hint.replace("metastore get", "npx metastore-kv get"),
     );
   });

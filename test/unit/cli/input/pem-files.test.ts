@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { readAuthorities, readPair } from "../../../../src/cli/input/pem-files.ts";
+import { readCaFile, readPair } from "../../../../src/cli/input/pem-files.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
 const pem = (name: string): string =>
@@ -19,10 +19,7 @@ describe("The files of --cacert, --cert and --key", () => {
   it("are refused by name when they hold something else", async () => {
     const refused = (message: RegExp) => (error: unknown) =>
       error instanceof UsageError && message.test(error.message);
-    await assert.rejects(
-      readAuthorities(key),
-      refused(/^--cacert: .*localhost.key.pem holds no certificate$/),
-    );
+    await assert.rejects(readCaFile(key), refused(/^--cacert: .*localhost.key.pem holds no certificate$/));
     await assert.rejects(readPair(key, key), refused(/^--cert: .* holds no certificate$/));
     await assert.rejects(readPair(cert, cert), refused(/^--key: .* holds no private key/));
     await assert.rejects(readPair(cert, join(folder, "none")), refused(/^cannot read .*none/));

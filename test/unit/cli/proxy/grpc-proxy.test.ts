@@ -39,7 +39,7 @@ describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
       upstream,
       tls,
       advertisedUrl: undefined,
-      trouble: async () => undefined,
+      checkHealth: async () => undefined,
       warn: assert.fail,
     });
     client = connect(`https://127.0.0.1:${await proxy.listen("127.0.0.1", 0)}`, { ...leaf, ca: root.cert });

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { networkInterfaces } from "node:os";
 import { parseListenAddress } from "../../../../src/cli/input/listen-address.ts";
-import { isOwn } from "../../../../src/cli/proxy/self-address.ts";
+import { isSelfEndpoint } from "../../../../src/cli/proxy/self-address.ts";
 import { parseEndpoint } from "../../../../src/client/transport/endpoint.ts";
 
-const owns = (listen: string, endpoint: string) => isOwn(parseEndpoint(endpoint), parseListenAddress(listen));
+const owns = (listen: string, endpoint: string) =>
+  isSelfEndpoint(parseEndpoint(endpoint), parseListenAddress(listen));
 
 describe("An endpoint of a gateway or proxy", () => {
   it("is known to be itself by its address, however that is spelt (CVE-2020-15114)", async () => {

@@ -34,7 +34,11 @@ describe("The gateway", () => {
     const [a = 0, b = 0] = await freePorts(2);
     const away: GatewayTarget[] = [];
     const targets = [a, b].map((port) => ({ host, port }));
-    const gateway = new TcpGateway({ targets, retryMs: 60_000, onAway: (target) => away.push(target) });
+    const gateway = new TcpGateway({
+      targets,
+      retryMs: 60_000,
+      onUnavailable: (target) => away.push(target),
+    });
     const port = await gateway.listen(host, 0);
     const servers = [await named("a", a)];
     try {
@@ -79,7 +83,7 @@ describe("The gateway", () => {
         targets,
         retryMs,
         greetingTimeoutMs,
-        onAway: (target) => away.push(target),
+        onUnavailable: (target) => away.push(target),
       });
       open.push(gateway);
       return gateway.listen(host, 0);
@@ -140,7 +144,11 @@ describe("The gateway", () => {
       { host: "localhost", port: own },
       { host, port: a },
     ];
-    const gateway = new TcpGateway({ targets, retryMs: 1, onAway: (_, reason) => reasons.push(reason) });
+    const gateway = new TcpGateway({
+      targets,
+      retryMs: 1,
+      onUnavailable: (_, reason) => reasons.push(reason),
+    });
     const server = await named("a", a);
     try {
       assert.equal(await ask(await gateway.listen(host, own), "1"), "a:1");
@@ -153,7 +161,7 @@ describe("The gateway", () => {
 
   it("ends a connection when no server answers", async () => {
     const [dead = 0] = await freePorts(1);
-    const gateway = new TcpGateway({ targets: [{ host, port: dead }], retryMs: 1, onAway: () => {} });
+    const gateway = new TcpGateway({ targets: [{ host, port: dead }], retryMs: 1, onUnavailable: () => {} });
     try {
       assert.equal(await ask(await gateway.listen(host, 0), "1").catch(() => ""), "");
     } finally {
