@@ -1,10 +1,10 @@
-import { createWireTransport, type TransportFactory } from "../../src/server/api/index.ts";
+import { createGrpcServer, type TransportFactory } from "../../src/server/api/index.ts";
 import { createGrpcTransport } from "./grpc-js/index.ts";
 
 /** The transports that the tools of this folder can drive, by the name that `--transport` takes. */
 export const transports: Readonly<Record<string, TransportFactory>> = {
   "grpc-js": createGrpcTransport,
-  wire: createWireTransport,
+  wire: createGrpcServer,
 };
 
 export function transportNamed(name: string): TransportFactory {

@@ -1,21 +1,24 @@
-/** The services of the etcd API, and the transports that carry them. */
+/**
+ * Entry point of the client API layer: the services of the etcd API and the transports that carry them. See
+ * DESIGN.md.
+ */
 
 export type { AuthenticationSettings } from "./credentials/credentials.ts";
 export { AuditEntry, type AuditSink } from "./dispatch/audit-entry.ts";
 export { createMethodTable, type MethodTableOptions } from "./dispatch/method-table.ts";
 export type { CallObserver } from "./dispatch/observed-call.ts";
 export { type MethodKind, type RpcRow, rpcTable } from "./dispatch/rpc-table.ts";
-export { tellingSlowRequests } from "./dispatch/slow-requests.ts";
-export { createWireTransport } from "./grpc/index.ts";
+export { withSlowRequestLog } from "./dispatch/slow-requests.ts";
+export { createGrpcServer } from "./grpc/index.ts";
 export { Operations, type OperationsOptions } from "./operations.ts";
 export { BackupSpace } from "./services/shared/spill-files.ts";
 export { StreamLimit, streamsMaxOf } from "./stream-limit.ts";
 export {
-  ConnectionRoom,
+  ConnectionLimiter,
   clientConnectionsMax,
   metricsConnectionsMax,
 } from "./transport/connection-limiter.ts";
 export { headerDebugText, isHeaderDebugOn } from "./transport/header-debug.ts";
-export { EarlyPort } from "./transport/startup-listener.ts";
+export { StartupListener } from "./transport/startup-listener.ts";
 export * from "./transport/transport.ts";
 export { ETCD_API_VERSION, PRODUCT_VERSION } from "./version.ts";

@@ -1,12 +1,15 @@
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { ServerNode } from "../node/index.ts";
 
-/** Looks without a leader in a row after which streams that require one are cancelled (etcd's count). */
-const LOOKS_WITHOUT_LEADER_MAX = 3;
+/**
+ * Number of consecutive checks without a leader after which streams that require a leader are cancelled (the
+ * same as etcd's).
+ */
+const CHECKS_WITHOUT_LEADER_MAX = 3;
 
 /**
- * Cancels the streams that carry `hasleader: true` when the member has had no leader at three looks in a row, one
- * election timeout apart (semantics-watch-lease A1). It looks only while there are such streams.
+ * Cancels the streams that carry the metadata `hasleader: true` when the member has had no leader at three
+ * consecutive checks, one election timeout apart. The timer runs only while such streams exist.
  */
 export class LeaderMonitor {
   readonly #node: Pick<ServerNode, "leaderId">;
@@ -14,7 +17,7 @@ export class LeaderMonitor {
   readonly #electionTimeoutMs: number;
   readonly #cancels = new Set<() => void>();
   #timer: Timer | undefined;
-  #looksWithoutLeader = 0;
+  #checksWithoutLeader = 0;
 
   constructor(node: Pick<ServerNode, "leaderId">, clock: Clock, electionTimeoutMs: number) {
     this.#node = node;
@@ -22,19 +25,21 @@ export class LeaderMonitor {
     this.#electionTimeoutMs = electionTimeoutMs;
   }
 
-  /** Runs `cancel` at most once; the answer takes it back. */
+  /**
+   * Registers `cancel` to run at most once, when the leader is lost. Returns a function that unregisters it.
+   */
   watch(cancel: () => void): () => void {
     this.#cancels.add(cancel);
-    this.#timer ??= this.#clock.every(this.#electionTimeoutMs, () => this.#look());
+    this.#timer ??= this.#clock.every(this.#electionTimeoutMs, () => this.#checkLeader());
     return () => {
       this.#cancels.delete(cancel);
       this.#stopWhenIdle();
     };
   }
 
-  #look(): void {
-    this.#looksWithoutLeader = this.#node.leaderId === 0n ? this.#looksWithoutLeader + 1 : 0;
-    if (this.#looksWithoutLeader < LOOKS_WITHOUT_LEADER_MAX) return;
+  #checkLeader(): void {
+    this.#checksWithoutLeader = this.#node.leaderId === 0n ? this.#checksWithoutLeader + 1 : 0;
+    if (this.#checksWithoutLeader < CHECKS_WITHOUT_LEADER_MAX) return;
     const cancels = [...this.#cancels];
     this.#cancels.clear();
     for (const cancel of cancels) cancel();
@@ -45,6 +50,6 @@ export class LeaderMonitor {
     if (this.#cancels.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#looksWithoutLeader = 0;
+    this.#checksWithoutLeader = 0;
   }
 }

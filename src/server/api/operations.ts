@@ -1,3 +1,8 @@
+/**
+ * The protocol-independent entry point for client operations on keys, leases and members. The gRPC services
+ * and the HTTP APIs decode a request, call `Operations`, and encode the result.
+ */
+
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -40,105 +45,127 @@ import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
 import type { Command } from "../state/index.ts";
 import { type AuthenticationSettings, Credentials } from "./credentials/credentials.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
-import { Guard, type GuardOptions } from "./request-checks.ts";
+import { type GuardOptions, RequestGuard } from "./request-checks.ts";
 import type { CallContext } from "./transport/transport.ts";
 
-/** What the log will say. A promise where more than the log is waited for. */
+/**
+ * The eventual result of a proposed command. It is a Promise if the request also waits for something else,
+ * such as authorization.
+ */
 export type ProposalResult<T> = Pending<T> | Promise<T>;
 
-/** The answer, with what `convert` makes of it. */
+/** Returns the result of applying `convert` to a proposal's result. */
 export function mapResult<T, U>(
-  answer: ProposalResult<T>,
+  result: ProposalResult<T>,
   convert: (value: T) => MaybePromise<U>,
 ): Pending<MaybePromise<U>> | Promise<U> {
-  return answer instanceof Promise ? answer.then(convert) : answer.map(convert);
+  return result instanceof Promise ? result.then(convert) : result.map(convert);
 }
 
 export interface OperationsOptions extends GuardOptions {
   readonly authentication: AuthenticationSettings;
-  /** Operations per list of a transaction (--max-txn-ops). */
+  /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
   readonly txnOpsMax: number;
 }
 
 /**
- * The one door to keys, leases and members for whatever speaks with clients: gRPC and plain HTTP decode, ask here, and encode. Each
- * request passes the guard, the quota, the rules of its shape (errors.md section 2) and what its caller may do, then goes to the
- * log or the local store. Answers have the revision alone in their header (`completeHeader`). Failures are RequestError or StatusError.
+ * Checks and executes client requests.
+ *
+ * The checks run in etcd's order: preconditions (`RequestGuard`), storage quota, validation, then
+ * authorization. A write is then proposed to Raft, and a read is served from the local store. Response
+ * headers contain only the revision; `completeHeader` adds the rest. Failures are RequestError or
+ * StatusError.
  */
 export class Operations {
   readonly node: ServerNode;
-  readonly guard: Guard;
+  readonly guard: RequestGuard;
   readonly credentials: Credentials;
   readonly #txnOpsMax: number;
   readonly #clock: Clock;
 
-  /** Throws UsageError for keys of tokens that are of no use. */
+  /** Throws UsageError if the JWT keys are unusable. */
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
-    this.guard = new Guard(node, options);
+    this.guard = new RequestGuard(node, options);
     this.credentials = Credentials.of(node, options.authentication, options.clock);
     this.#txnOpsMax = options.txnOpsMax;
     this.#clock = options.clock;
   }
 
-  /** `read` answers from the local store, once that may be done. */
+  /**
+   * Checks a Range request and calls `read`, which reads the local store. A linearizable request first waits
+   * for a read barrier.
+   */
   range<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     call.audit?.setRequest(request);
-    this.guard.admit(call, request.serializable);
+    this.guard.checkPreconditions(call, request.serializable);
     assertValidRange(request);
-    const permitted = () => this.read(request, call, read);
-    return request.serializable ? this.#readHere(permitted) : this.node.readBarrier().then(permitted);
+    const authorizedRead = () => this.authorizeRead(request, call, read);
+    return request.serializable
+      ? this.#readSerializable(authorizedRead)
+      : this.node.readBarrier().then(authorizedRead);
   }
 
-  /** As `read`, for one part of a RangeStream. A serializable request waits for its revision, as in `range`. */
+  /**
+   * Like `authorizeRead`, for one part of a RangeStream. A serializable request waits for its revision, as in
+   * `range`.
+   */
   readPart<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
-    const permitted = () => this.read(request, call, read);
-    return request.serializable ? this.#readHere(permitted) : permitted();
+    const authorizedRead = () => this.authorizeRead(request, call, read);
+    return request.serializable ? this.#readSerializable(authorizedRead) : authorizedRead();
   }
 
-  /** `read`, for a caller who may read the range. */
-  read<T>(range: KeyRange, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
+  /** Calls `read` if the caller has permission to read the range. */
+  authorizeRead<T>(range: KeyRange, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const { authorizer } = this.node;
-    return this.credentials.admit(call, (caller) => authorizer.assertRead(range, caller), read);
+    return this.credentials.authorize(call, (caller) => authorizer.assertRead(range, caller), read);
   }
 
+  /** Checks a Put request and proposes it. */
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
     call.audit?.setRequest(request);
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const command = { kind: "put", request } as const;
-    const refusal = this.guard.refuseByQuota(putCost(request), () => this.#assertCommand(command, call));
-    if (refusal !== undefined) return refusal;
+    const rejection = this.guard.rejectIfOverQuota(putCost(request), () =>
+      this.#authorizeCommand(command, call),
+    );
+    if (rejection !== undefined) return rejection;
     assertValidPut(request);
     return this.propose<"put">(command, call);
   }
 
   deleteRange(request: DeleteRangeRequest, call: CallContext): ProposalResult<DeleteRangeResponse> {
     call.audit?.setRequest(request);
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     assertValidDeleteRange(request);
     return this.propose<"deleteRange">({ kind: "deleteRange", request }, call);
   }
 
-  /** One that only reads is answered by `read`, as a range is; `answer` makes the same of what a write has come to. */
+  /**
+   * Checks and executes a transaction. A read-only transaction is served by `read`, like a range. Any other
+   * is proposed, and `convert` is applied to its response.
+   */
   txn<T>(
     request: TxnRequest,
     call: CallContext,
     read: () => MaybePromise<T>,
-    answer: (response: TxnResponse) => MaybePromise<T>,
+    convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     call.audit?.setRequest(request);
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const command = { kind: "txn", request } as const;
-    const refusal = this.guard.refuseByQuota(txnCost(request), () => this.#assertCommand(command, call));
-    if (refusal !== undefined) return refusal;
+    const rejection = this.guard.rejectIfOverQuota(txnCost(request), () =>
+      this.#authorizeCommand(command, call),
+    );
+    if (rejection !== undefined) return rejection;
     assertValidTxn(request, this.#txnOpsMax);
     if (!isReadOnlyTxn(request)) {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
-      return mapResult(this.propose<"txn">(command, call, assertAffordable), answer);
+      return mapResult(this.propose<"txn">(command, call, assertAffordable), convert);
     }
     const { authorizer } = this.node;
-    const permitted = () =>
-      this.credentials.admit(
+    const authorizedRead = () =>
+      this.credentials.authorize(
         call,
         (caller) => authorizer.assertReadTxn(request, caller),
         () => {
@@ -146,10 +173,17 @@ export class Operations {
           return read();
         },
       );
-    return isSerializableTxn(request) ? this.#readHere(permitted) : this.node.readBarrier().then(permitted);
+    return isSerializableTxn(request)
+      ? this.#readSerializable(authorizedRead)
+      : this.node.readBarrier().then(authorizedRead);
   }
 
-  /** The answer of the log to a command that its caller may give. `assertPossible` tells of the keys, and is asked for them alone. */
+  /**
+   * Authorizes a command, proposes it to Raft, and returns the result of applying it.
+   *
+   * @param assertPossible - An extra check whose outcome reveals something about the keys, so it runs only
+   *   after authorization.
+   */
   propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     call: CallContext,
@@ -161,8 +195,9 @@ export class Operations {
       const proposal = this.node.submitCommand<K>(command, undefined, call);
       return call.audit?.track(proposal) ?? proposal;
     }
-    // Here to spare the log what it would refuse; what counts is what it says itself.
-    return this.credentials.admit(
+    // This check only keeps forbidden commands out of the log. The authoritative check runs when the command
+    // is applied.
+    return this.credentials.authorize(
       call,
       (caller) => authorizer.assertCommand(command, caller),
       (caller): MaybePromise<ApplyResults[K]> => {
@@ -173,25 +208,25 @@ export class Operations {
     ) as ProposalResult<ApplyResults[K]>;
   }
 
-  #assertCommand(command: Command, call: CallContext): MaybePromise<void> {
+  #authorizeCommand(command: Command, call: CallContext): MaybePromise<void> {
     const { authorizer } = this.node;
-    return this.credentials.admit(
+    return this.credentials.authorize(
       call,
       (caller) => authorizer.assertCommand(command, caller),
       () => undefined,
     );
   }
 
-  /** Throws leaseTtlTooLarge and noSpace before anything is proposed. */
+  /** Grants a lease. Throws `leaseTtlTooLarge` or `noSpace` before anything is proposed. */
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
     call.audit?.setRequest({ id, ttl });
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const check = (caller: Caller | undefined): void => this.node.authorizer.assertKnown(caller);
-    await this.guard.refuseByQuota(leaseCostBytes, () =>
-      this.credentials.admit(call, check, () => undefined),
+    await this.guard.rejectIfOverQuota(leaseCostBytes, () =>
+      this.credentials.authorize(call, check, () => undefined),
     );
     if (ttl > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
-    const lease = await this.credentials.admit(call, check, (caller) =>
+    const lease = await this.credentials.authorize(call, check, (caller) =>
       this.node.leaseGrant(id, ttl, caller, call),
     );
     if (call.audit !== undefined) call.audit.result = { id: String(lease.id) };
@@ -200,7 +235,7 @@ export class Operations {
 
   leaseRevoke(request: LeaseRevokeRequest, call: CallContext): ProposalResult<LeaseRevokeResponse> {
     call.audit?.setRequest(request);
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     return this.propose<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
   }
 
@@ -209,95 +244,113 @@ export class Operations {
     call: CallContext,
   ): Promise<LeaseTimeToLiveResponse> {
     call.audit?.setRequest({ id, keys });
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const response = await this.node.leaseTimeToLive(id, keys);
-    // The answer may have come from the leader, with keys that this member has not seen yet.
-    await this.#assertOverTurns(call, (caller) => this.node.authorizer.assertReadKeys(response.keys, caller));
+    // The response may come from the leader and list keys that this member has not applied yet.
+    await this.#authorizeInSlices(call, (caller) =>
+      this.node.authorizer.assertReadKeys(response.keys, caller),
+    );
     return response;
   }
 
-  /** The ids of all leases, for a caller who may read all their keys. */
+  /**
+   * Returns the ids of all leases. The caller must have permission to read all keys that are attached to
+   * them.
+   */
   async leases(call: CallContext): ReturnType<ServerNode["leases"]> {
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const ids = await this.node.leases();
-    await this.#assertOverTurns(call, (caller) => this.node.authorizer.assertReadLeases(ids, caller));
+    await this.#authorizeInSlices(call, (caller) => this.node.authorizer.assertReadLeases(ids, caller));
     return ids;
   }
 
-  /** Holds who calls against permissions, which may take many turns. */
-  async #assertOverTurns(
+  /** Runs a potentially long permission check in time slices, yielding to the event loop between them. */
+  async #authorizeInSlices(
     call: CallContext,
     check: (caller: Caller | undefined) => Steps<void>,
   ): Promise<void> {
-    const caller = await this.credentials.callerOf(call);
+    const caller = await this.credentials.identifyCaller(call);
     await runSliced(check(caller), () => yieldToEventLoop(this.#clock));
   }
 
-  /** KvReader.lastChange, linearizable. */
+  /** Returns the result of `KvReader.lastChange` as a linearizable read. */
   async lastChange(key: ByteString, call: CallContext): Promise<LastChange | undefined> {
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     await this.node.readBarrier();
-    return await this.read({ key, rangeEnd: EMPTY }, call, () => this.node.kv.lastChange(key));
+    return await this.authorizeRead({ key, rangeEnd: EMPTY }, call, () => this.node.kv.lastChange(key));
   }
 
-  /** As the whole cluster's: of a caller who is root. */
+  /** Adds a member. Like every membership change, this requires the root role. */
   async memberAdd({ peerUrls, isLearner }: MemberAddRequest, call: CallContext): Promise<MemberAdded> {
     call.audit?.setRequest({ peerUrls, isLearner });
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const urls = parsePeerUrls(peerUrls);
     return await this.asRoot(call, () => this.node.memberAdd(urls, isLearner, call));
   }
 
   async memberRemove(id: bigint, call: CallContext): Promise<Member[]> {
     call.audit?.setRequest({ id });
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     return await this.asRoot(call, () => this.node.memberRemove(id, call));
   }
 
-  /** etcd takes any text for a URL here, and is then unable to reach the member. */
+  /**
+   * Changes a member's peer URLs. They are validated here, whereas etcd accepts any text and then cannot
+   * reach the member.
+   */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
     call.audit?.setRequest({ id, peerUrls });
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     const urls = parsePeerUrls(peerUrls);
     return await this.asRoot(call, () => this.node.memberUpdate(id, urls, call));
   }
 
   async memberPromote(id: bigint, call: CallContext): Promise<Member[]> {
     call.audit?.setRequest({ id });
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     return await this.asRoot(call, () => this.node.memberPromote(id, call));
   }
 
-  /** For any user. Unless `isLinearizable`, as this member knows them. */
+  /**
+   * Returns the members to any authenticated user. Unless `isLinearizable`, the list is this member's local
+   * view.
+   */
   async members(isLinearizable: boolean, call: CallContext): Promise<readonly Member[]> {
-    this.guard.admit(call, false);
+    this.guard.checkPreconditions(call, false);
     if (isLinearizable) await this.node.readBarrier();
-    return await this.credentials.admit(
+    return await this.credentials.authorize(
       call,
       (caller) => this.node.authorizer.assertKnown(caller),
       () => this.node.members(),
     );
   }
 
-  /** For what does not go through the log, where it would be held against permissions: by what this member knows of them. */
+  /**
+   * Calls `work` if the caller has the root role according to this member's state. Used for operations that
+   * are not authorized when they are applied.
+   */
   asRoot<T>(call: CallContext, work: () => MaybePromise<T>): MaybePromise<T> {
-    return this.credentials.admit(call, (caller) => this.node.authorizer.assertRoot(caller), work);
+    return this.credentials.authorize(call, (caller) => this.node.authorizer.assertRoot(caller), work);
   }
 
   /**
-   * A read without a quorum. A client that has its revision from another member is not wrong, this member is behind:
-   * it is a future one only if a quorum says so, or none answers.
+   * Runs a serializable read, which needs no quorum.
+   *
+   * The client may have its revision from a member that is further ahead. `futureRevision` is therefore
+   * returned only if a second attempt also fails, after a read barrier has succeeded or failed.
    */
-  #readHere<T>(read: () => MaybePromise<T>): MaybePromise<T> {
+  #readSerializable<T>(read: () => MaybePromise<T>): MaybePromise<T> {
     try {
-      const answer = read();
-      return answer instanceof Promise ? answer.catch((error) => this.#readBehind(error, read)) : answer;
+      const result = read();
+      return result instanceof Promise
+        ? result.catch((error) => this.#retryFutureRevision(error, read))
+        : result;
     } catch (error) {
-      return this.#readBehind(error, read);
+      return this.#retryFutureRevision(error, read);
     }
   }
 
-  #readBehind<T>(error: unknown, read: () => MaybePromise<T>): Promise<T> {
+  #retryFutureRevision<T>(error: unknown, read: () => MaybePromise<T>): Promise<T> {
     if (!(error instanceof RequestError && error.code === "futureRevision")) throw error;
     return this.node.readBarrier().then(read, read);
   }

@@ -1,3 +1,5 @@
+/** Validates the peer URLs in MemberAdd and MemberUpdate requests. */
+
 import { isIP } from "node:net";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -6,10 +8,12 @@ const socketPattern = /^unixs?:\/\/[^\s\0]+$/;
 const peerUrlPattern = /^(https?):\/\/(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/;
 
 /**
- * The peer URLs of a member to be: http or https, host and port, no path, or a unix socket; at least one, none twice
- * (semantics-cluster A3). Sorted, as every member keeps them.
+ * Returns the URLs trimmed and sorted, which is how every member stores them.
  *
- * Throws RequestError memberUrlsTooMany and memberUrlsInvalid.
+ * There must be at least one URL and no duplicates. Each is either an http or https URL with a host, a port
+ * and no path, or a Unix socket URL.
+ *
+ * @throws RequestError `memberUrlsTooMany` or `memberUrlsInvalid`.
  */
 export function parsePeerUrls(urls: readonly string[]): string[] {
   if (urls.length > limits.peerUrlsMax || urls.some((url) => url.length > limits.peerUrlCharactersMax))

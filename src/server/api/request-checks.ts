@@ -9,7 +9,7 @@ import type { ServerNode } from "../node/index.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import type { CallContext, ServerStream } from "./transport/transport.ts";
 
-const nothing = (): void => {};
+const noop = (): void => {};
 
 export interface GuardOptions {
   readonly electionTimeoutMs: number;
@@ -18,10 +18,10 @@ export interface GuardOptions {
 }
 
 /**
- * What is checked before a request's own content, in etcd's order (errors.md section 2): learner, client API
- * version, leader, then quota for what writes. Who calls is found out later (credentials/).
+ * Runs the checks that precede the validation of a request, in etcd's order: learner, client API version,
+ * leader and, for writes, the storage quota. Authentication comes later (see `credentials/`).
  */
-export class Guard {
+export class RequestGuard {
   readonly #node: ServerNode;
   readonly #log: Log;
   readonly #leaderMonitor: LeaderMonitor;
@@ -34,10 +34,12 @@ export class Guard {
   }
 
   /**
-   * Whether the call may go on to its content. `isServedByLearner`: Status and serializable ranges.
-   * Throws RequestError learner, invalidClientApiVersion or noLeader.
+   * Checks that this member can serve the call.
+   *
+   * @param isServedByLearner - True for the requests that a learner serves: Status and serializable ranges.
+   * @throws RequestError `learner`, `invalidClientApiVersion` or `noLeader`.
    */
-  admit(context: CallContext, isServedByLearner: boolean): void {
+  checkPreconditions(context: CallContext, isServedByLearner: boolean): void {
     if (this.#node.isLearner && !isServedByLearner) throw new RequestError("learner");
     const { metadata } = context;
     const version = metadata.get("client-api-version");
@@ -48,12 +50,15 @@ export class Guard {
   }
 
   /**
-   * The same for a stream. One that requires a leader is ended with noLeader, after `onLost` has run, when there is
-   * none for three election timeouts; the answer stops that, and must be called when the stream ends otherwise.
+   * Like `checkPreconditions`, for a stream. If the stream requires a leader and there is none for three
+   * election timeouts, `onLost` runs and the stream ends with `noLeader`.
+   *
+   * @returns A function that stops the monitoring. It must be called when the stream ends for any other
+   *   reason.
    */
-  admitStream(stream: ServerStream, onLost: () => void): () => void {
-    this.admit(stream.context, false);
-    if (stream.context.metadata.get("hasleader") !== "true") return nothing;
+  checkStreamPreconditions(stream: ServerStream, onLost: () => void): () => void {
+    this.checkPreconditions(stream.context, false);
+    if (stream.context.metadata.get("hasleader") !== "true") return noop;
     return this.#leaderMonitor.watch(() => {
       onLost();
       stream.end(new RequestError("noLeader"));
@@ -61,18 +66,23 @@ export class Guard {
   }
 
   /**
-   * Undefined when `costBytes` more fit in the quota. Otherwise the refusal: it raises the NOSPACE alarm through
-   * the log, so that every member refuses from then on, and rejects with noSpace (semantics-kv-mvcc 10). First `assertPermitted` is
-   * asked, and what it throws is the refusal: all writes are not to stop at the word of who may not write.
+   * Returns undefined if `costBytes` more fit in the storage quota.
+   *
+   * Otherwise returns a promise that raises the NOSPACE alarm through Raft, so that every member rejects
+   * writes, and then rejects with `noSpace`. `assertPermitted` runs first and its error takes precedence, so
+   * that a client without write permission cannot block all writes.
    */
-  refuseByQuota(costBytes: number, assertPermitted: () => MaybePromise<void>): Promise<never> | undefined {
+  rejectIfOverQuota(
+    costBytes: number,
+    assertPermitted: () => MaybePromise<void>,
+  ): Promise<never> | undefined {
     if (costBytes === 0 || this.#node.fitsQuota(costBytes)) return undefined;
-    return this.#refuse(assertPermitted);
+    return this.#rejectWithNoSpace(assertPermitted);
   }
 
-  async #refuse(assertPermitted: () => MaybePromise<void>): Promise<never> {
+  async #rejectWithNoSpace(assertPermitted: () => MaybePromise<void>): Promise<never> {
     await assertPermitted();
-    // One proposal at a time, whatever the number of refused writes.
+    // Concurrent rejected writes share one alarm proposal.
     this.#raisingAlarm ??= this.#raiseNoSpace().finally(() => {
       this.#raisingAlarm = undefined;
     });
@@ -89,11 +99,11 @@ export class Guard {
     try {
       const request = { action: alarmAction.activate, memberId, alarm: alarmType.noSpace };
       await this.#node.propose({ kind: "alarm", request }, memberItself);
-      this.#log.warn("the storage quota is used up: raised the NOSPACE alarm", {
+      this.#log.warn("storage quota exceeded; raised the NOSPACE alarm", {
         quotaBytes: this.#node.quotaBytes,
       });
     } catch (error) {
-      // The write is refused all the same; the next one tries again.
+      // The write is rejected anyway, and the next write tries to raise the alarm again.
       this.#log.error("could not raise the NOSPACE alarm", { error });
     }
   }

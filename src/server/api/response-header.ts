@@ -1,17 +1,20 @@
+/** Builds the `ResponseHeader` that every etcd response carries. */
+
 import type { ResponseHeader } from "../../codec/index.ts";
 import type { ServerNode } from "../node/index.ts";
 
-/** What every header says of the member that answers. */
+/** The properties of the responding member that appear in every header. */
 export type HeaderSource = Pick<ServerNode, "clusterId" | "memberId" | "term">;
 
-/** A complete header: the member that answers, its term, and `revision` (0 for Cluster.*). */
+/** Returns a header with this member's ids and term and the given revision (0 for the Cluster service). */
 export function headerAt(revision: number, node: HeaderSource): ResponseHeader {
   return { clusterId: node.clusterId, memberId: node.memberId, revision, raftTerm: node.term };
 }
 
 /**
- * Fills what apply and the store leave open of the outermost header; inner headers of a transaction stay as they
- * are (semantics-kv-mvcc 5.5). Returns the response.
+ * Adds the cluster id, member id and term to a response's top-level header, and returns the response. A
+ * missing header is created with the current revision. The headers nested in a transaction's response are
+ * left unchanged, as in etcd.
  */
 export function completeHeader<T extends { header: ResponseHeader | undefined }>(
   response: T,

@@ -1,3 +1,5 @@
+/** The process-wide limit on open client streams, which bounds the memory that pending requests can hold. */
+
 import type { Clock } from "../../lib/clock.ts";
 import { IntMap } from "../../lib/collections/int-map.ts";
 import { limits } from "../../lib/limits.ts";
@@ -46,12 +48,13 @@ interface Holder {
 /**
  * Limits the open gRPC streams and HTTP requests of all client connections together.
  *
- * Rejecting every new stream at the limit would let one anonymous client lock out all others. Instead the cost falls on the
- * host that has the most streams, and there on the connection that has the most. That connection's new streams are rejected,
- * and it is closed if any other connection needs room.
+ * Rejecting every new stream at the limit would let one anonymous client lock out all others. Instead the
+ * cost falls on the host that has the most streams, and there on the connection that has the most. That
+ * connection's new streams are rejected, and it is closed if any other connection needs capacity.
  *
- * Connections that have authenticated are exempt unless they fill nearly the whole limit themselves. Exempting them even then
- * would let one user lock out all new connections, including logins and health checks.
+ * Connections that have authenticated are exempt unless they fill nearly the whole limit themselves.
+ * Exempting them even then would let one user lock out all new connections, including logins and health
+ * checks.
  */
 export class StreamLimit {
   readonly #streamsMax: number;

@@ -8,7 +8,7 @@ import { HttpServer, jsonBytesMax, keyOperationsOf, lazyListener, loadHttpApp } 
 import {
   AuditEntry,
   type AuditSink,
-  ConnectionRoom,
+  ConnectionLimiter,
   ETCD_API_VERSION,
   type MethodTable,
   metricsConnectionsMax,
@@ -31,7 +31,7 @@ export interface HttpDoorsOptions {
   readonly metrics: ServerMetrics;
   readonly tls: TlsSource | undefined;
   /** That all connections of clients share. */
-  readonly room: ConnectionRoom;
+  readonly room: ConnectionLimiter;
   readonly streamLimit: StreamLimit;
   readonly clock: Clock;
   readonly log: Log;
@@ -42,14 +42,14 @@ const LOAD_DELAY_MS = 500;
 /** The HTTP endpoints of a member. Express is loaded late: it takes a quarter of what a start does. */
 export class HttpDoors {
   readonly #options: HttpDoorsOptions;
-  readonly #metricsRoom: ConnectionRoom;
+  readonly #metricsRoom: ConnectionLimiter;
   readonly #loads: (() => Promise<void>)[] = [];
   #loading: Timer | undefined;
 
   constructor(options: HttpDoorsOptions) {
     this.#options = options;
     const countMax = metricsConnectionsMax(descriptorsMax());
-    this.#metricsRoom = new ConnectionRoom(countMax, options.clock, options.log, "any");
+    this.#metricsRoom = new ConnectionLimiter(countMax, options.clock, options.log, "any");
   }
 
   /** `at`: undefined for the port of gRPC, which hands its HTTP/1.1 connections over. */

@@ -8,20 +8,20 @@ import type { TlsSource } from "../../tls/index.ts";
 import type { HttpServer } from "../api/http/index.ts";
 import {
   BackupSpace,
-  ConnectionRoom,
+  ConnectionLimiter,
   clientConnectionsMax,
+  createGrpcServer,
   createMethodTable,
-  createWireTransport,
-  EarlyPort,
   headerDebugText,
   Operations,
+  StartupListener,
   StreamLimit,
   streamsMaxOf,
   type Transport,
   type ListenAddress as TransportAddress,
   type TransportOptions,
-  tellingSlowRequests,
-  type WritesAnswered,
+  type WaitForPendingWrites,
+  withSlowRequestLog,
 } from "../api/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
 import { AuditLog } from "../logging/index.ts";
@@ -45,7 +45,7 @@ export interface Listeners {
   /** The ports in use, in the order of Config.clientListeners. */
   readonly clientPorts: readonly number[];
   /** Takes nothing new, lets what runs end within `graceMs`, and what is written then until `writesAnswered`. */
-  close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void>;
+  close(graceMs: number, writesAnswered?: WaitForPendingWrites): Promise<void>;
 }
 
 export interface ListenersOptions {
@@ -63,13 +63,13 @@ export interface ListenersOptions {
 }
 
 /** In the order of Config.clientListeners; undefined where one is not open yet. */
-export type EarlyPorts = readonly (EarlyPort | undefined)[];
+export type EarlyPorts = readonly (StartupListener | undefined)[];
 
 /** Opens the TCP ports of gRPC, at which clients wait for openListeners. */
 export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Log): Promise<EarlyPorts> {
-  const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
+  const room = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   return Promise.all(
-    clientListeners.map((at) => (at.path === undefined ? EarlyPort.open(at, room, clock) : undefined)),
+    clientListeners.map((at) => (at.path === undefined ? StartupListener.open(at, room, clock) : undefined)),
   );
 }
 
@@ -79,7 +79,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const { electionTimeoutMs, txnOpsMax } = config;
   const authentication = await readAuthentication(fs, config.authentication);
   const operations = new Operations(node, { electionTimeoutMs, txnOpsMax, authentication, clock, log });
-  const room = new ConnectionRoom(clientConnectionsMax(descriptorsMax()), clock, log);
+  const room = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
   const auditLog = openAuditLog(options);
   const methods = createMethodTable(operations, {
@@ -95,7 +95,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     ...{ at, surface, port: at.port },
     endpoint: doors.open(surface, at),
   }));
-  const close = async (graceMs: number, writesAnswered?: WritesAnswered): Promise<void> => {
+  const close = async (graceMs: number, writesAnswered?: WaitForPendingWrites): Promise<void> => {
     doors.close();
     await Promise.all([
       transport.close(graceMs, writesAnswered),
@@ -154,7 +154,7 @@ function createTransport(
   beside: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
-  return createWireTransport(methods, {
+  return createGrpcServer(methods, {
     ...addressesOf(config, tls, earlyPorts),
     messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
     headerBytesMax: limits.headerBytesMax,
@@ -162,12 +162,12 @@ function createTransport(
     keepalive: config.keepalive,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: beside === undefined ? undefined : (socket) => beside.serve(socket),
-    observer: tellingSlowRequests(metrics.transport, {
+    observer: withSlowRequestLog(metrics.transport, {
       slowMs: config.slowRequestMs,
       isUnary: (path) => methods.get(path)?.kind === "unary",
       ...{ clock, log },
     }),
-    ...{ room, streamLimit, clock, log },
+    ...{ connectionLimiter: room, streamLimit, clock, log },
   });
 }
 

@@ -4,7 +4,7 @@
  */
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { createWireTransport, type MethodTable } from "../../../src/server/api/index.ts";
+import { createGrpcServer, type MethodTable } from "../../../src/server/api/index.ts";
 import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
 import { Message } from "../../support/harness/index.ts";
 
@@ -16,7 +16,7 @@ const methods: MethodTable = new Map([
   ["/etcdserverpb.KV/Range", { kind: "unary", handle: () => answer }],
 ]);
 
-const createTransport = process.argv[3] === "grpc-js" ? createGrpcTransport : createWireTransport;
+const createTransport = process.argv[3] === "grpc-js" ? createGrpcTransport : createGrpcServer;
 const transport = createTransport(methods, {
   host: "127.0.0.1",
   port: Number(process.argv[2]),

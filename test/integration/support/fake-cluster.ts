@@ -1,6 +1,6 @@
 import {
+  createGrpcServer,
   createMethodTable,
-  createWireTransport,
   Operations,
   type Transport,
 } from "../../../src/server/api/index.ts";
@@ -19,7 +19,7 @@ const running: { node: FakeNode; transport: Transport }[] = [];
 /** Ids of its members: 2n, 9n and the default; names m2, m9 and so on. */
 export async function startFakeMember(memberId?: bigint): Promise<FakeMember> {
   const node = new FakeNode(memberId);
-  const transport = createWireTransport(createMethodTable(new Operations(node, tableOptions), tableOptions), {
+  const transport = createGrpcServer(createMethodTable(new Operations(node, tableOptions), tableOptions), {
     ...transportOptions,
     messageBytesMax: 2_097_152,
   });

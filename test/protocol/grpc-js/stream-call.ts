@@ -103,7 +103,7 @@ export class StreamCall extends GrpcCall implements DuplexStream {
     this.#backlog.add(length);
     this.options.observer?.sent(this.path, length);
     this.base.sendMessage(message, () => this.#backlog.remove(length, this.isFinished));
-    return this.#backlog.hasRoom();
+    return this.#backlog.hasCapacity();
   }
 
   onMessage(fn: (message: Buffer) => void): void {

@@ -5,7 +5,7 @@ import type { Clock } from "../../../src/lib/clock.ts";
 import type { Log } from "../../../src/lib/logger.ts";
 import { lazyListener } from "../../../src/server/api/http/lazy-listener.ts";
 import {
-  ConnectionRoom,
+  ConnectionLimiter,
   clientConnectionsMax,
 } from "../../../src/server/api/transport/connection-limiter.ts";
 import type { SimFs } from "../environment/disk.ts";
@@ -34,8 +34,8 @@ export class ClientConnections {
 
   constructor(fs: SimFs, clock: Clock, log: Log) {
     this.#server.on("connection", () => {});
-    const room = new ConnectionRoom(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
-    room.guard(this.#server as Server);
+    const room = new ConnectionLimiter(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
+    room.attach(this.#server as Server);
     fs.areDescriptorsTaken = () => this.#open > DESCRIPTORS_MAX - OWN_DESCRIPTORS;
     // What serves HTTP is read from disk when it is first needed.
     this.#http = lazyListener(async () => {

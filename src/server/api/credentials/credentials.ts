@@ -15,9 +15,9 @@ const TOKEN_KEY_BYTES = 32;
 const QUEUED_NAME_LENGTH_MAX = 256;
 
 export interface AuthenticationSettings {
-  /** JSON Web Tokens; undefined: simple ones. */
+  /** Settings for JSON Web Tokens. If undefined, simple tokens are used. */
   readonly jwt: JwtSettings | undefined;
-  /** Of simple tokens, from their last use on. */
+  /** Lifetime of a simple token after its last use, in milliseconds. */
   readonly tokenTtlMs: number;
   readonly bcryptCost: number;
   readonly passwordLengthMin: number;
@@ -28,13 +28,22 @@ interface CredentialsOptions {
   readonly node: Pick<ServerNode, "authorizer" | "readBarrier" | "propose">;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
-  /** Characters of a new one (--password-min-length). */
+  /** Minimum length of a new password, in characters (--password-min-length). */
   readonly passwordLengthMin: number;
-  /** Who shows a certificate and no token is the user that it names (--client-cert-auth). */
+  /**
+   * Whether a client with a certificate and no token is authenticated as the certificate's common name
+   * (--client-cert-auth).
+   */
   readonly isCertificateUser: boolean;
 }
 
-/** Tells who calls, and holds it against what the cluster permits (node.access). */
+/**
+ * Authenticates the caller of a request by token or client certificate, and runs permission checks for that
+ * caller.
+ *
+ * Users, roles and permissions are replicated state (`node.access`). This member's copy can lag, so a
+ * rejection is confirmed after a read barrier before it is returned.
+ */
 export class Credentials {
   readonly #options: CredentialsOptions;
 
@@ -42,7 +51,9 @@ export class Credentials {
     this.#options = options;
   }
 
-  /** Throws UsageError for keys that are of no use. */
+  /**
+   * Creates the credentials for the configured token type. Throws UsageError if the JWT keys are unusable.
+   */
   static of(
     node: CredentialsOptions["node"],
     { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser }: AuthenticationSettings,
@@ -55,11 +66,15 @@ export class Credentials {
   }
 
   /**
-   * Undefined: the call names nobody, or authentication is off as far as this member knows. Throws or rejects with
-   * authTokenInvalid; where the token may be one that this member has yet to hear of, after a read barrier, and with what that
-   * rejects with.
+   * Returns the authenticated caller, or undefined if the call has no credentials or authentication is
+   * disabled on this member.
+   *
+   * A token that looks invalid may depend on entries that this member has not applied yet, so it is checked
+   * again after a read barrier.
+   *
+   * @throws RequestError `authTokenInvalid`, or the error of the read barrier.
    */
-  callerOf(
+  identifyCaller(
     call: Pick<CallContext, "metadata" | "commonName" | "audit" | "markAuthenticated">,
   ): MaybePromise<Caller | undefined> {
     const { audit } = call;
@@ -76,14 +91,14 @@ export class Credentials {
     const token = tokenOf(call.metadata);
     if (token === undefined) {
       const name = isCertificateUser ? call.commonName : undefined;
-      // A certificate is its user's for as long as it is good, whatever becomes of the password.
+      // A certificate authenticates its user for as long as it is valid, even if the password changes.
       return name ? { user: name, checkedAt: Number.MAX_SAFE_INTEGER } : undefined;
     }
-    const known = tokens.recall(token);
-    return known !== undefined && this.#isCurrent(known) ? known : this.#verified(token);
+    const known = tokens.findCached(token);
+    return known !== undefined && this.#isCurrent(known) ? known : this.#verifyToken(token);
   }
 
-  async #verified(token: string): Promise<Caller | undefined> {
+  async #verifyToken(token: string): Promise<Caller | undefined> {
     const { node, tokens } = this.#options;
     const caller = await tokens.verify(token);
     if (caller !== undefined && this.#isCurrent(caller)) return caller;
@@ -94,27 +109,30 @@ export class Credentials {
     return later;
   }
 
-  /** Whether the user is there, with the password that the token was given for. */
+  /** Returns whether the user exists and still has the password that the token was issued for. */
   #isCurrent({ user, checkedAt }: Caller): boolean {
     const since = this.#options.node.authorizer.users.user(user)?.since;
     return since !== undefined && since <= checkedAt;
   }
 
   /**
-   * What `next` gives, once `check` lets who calls pass: at once, or after a read barrier, since what this member refuses may have
-   * been permitted by now. Throws and rejects with what `check` throws.
+   * Identifies the caller, runs the permission `check`, and returns the result of `next`.
+   *
+   * If `check` throws a RequestError, it runs once more after a read barrier, because the permission may have
+   * been granted by an entry that this member has not applied yet. An error from that second check is passed
+   * on.
    */
-  admit<T>(
+  authorize<T>(
     call: CallContext,
     check: (caller: Caller | undefined) => void,
     next: (caller: Caller | undefined) => MaybePromise<T>,
   ): MaybePromise<T> {
     if (!this.#options.node.authorizer.users.isEnabled) return next(undefined);
-    return andThen(this.callerOf(call), (caller) => {
+    return andThen(this.identifyCaller(call), (caller) => {
       try {
         check(caller);
       } catch (error) {
-        return this.#admitLater(error, () => {
+        return this.#reauthorizeAfterBarrier(error, () => {
           check(caller);
           return next(caller);
         });
@@ -123,18 +141,20 @@ export class Credentials {
     });
   }
 
-  async #admitLater<T>(refusal: unknown, admitted: () => MaybePromise<T>): Promise<T> {
-    if (!(refusal instanceof RequestError)) throw refusal;
-    // Without a quorum this member's word is the last.
+  async #reauthorizeAfterBarrier<T>(rejection: unknown, retry: () => MaybePromise<T>): Promise<T> {
+    if (!(rejection instanceof RequestError)) throw rejection;
+    // Without a quorum, the local rejection stands.
     await this.#options.node.readBarrier().catch(() => {
-      throw refusal;
+      throw rejection;
     });
-    return await admitted();
+    return await retry();
   }
 
   /**
-   * Returns a token if the password is right. Rejects with authNotEnabled, authFailed, StatusError for a user without a password
-   * or a cancelled call, and as a read barrier does.
+   * Verifies a user's password and returns a new token.
+   *
+   * @throws RequestError `authNotEnabled` or `authFailed`, or the error of the read barrier.
+   * @throws StatusError if the user has no password or the call is cancelled.
    */
   async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
     const { node, tokens, passwords } = this.#options;
@@ -142,9 +162,9 @@ export class Credentials {
     const { users } = node.authorizer;
     for (;;) {
       if (!users.isEnabled) throw new RequestError("authNotEnabled");
-      // Those that came with a backup of etcd have none.
+      // State that was restored from an etcd backup has authentication enabled but no token key.
       if (users.tokenKey === EMPTY)
-        await node.propose<"auth">({ kind: "auth", change: enabling() }, memberItself);
+        await node.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
       const user = users.user(name);
       // An unknown name can be megabytes long and must not wait in the queue.
       if (user === undefined && name.length > QUEUED_NAME_LENGTH_MAX) throw new RequestError("authFailed");
@@ -155,15 +175,19 @@ export class Credentials {
         throw new StatusError(grpcCode.unknown, text);
       }
       if (!isRight || user === undefined) throw new RequestError("authFailed");
-      // It may have been changed meanwhile.
+      // If the password changed during the comparison, the loop compares again.
       if (users.user(name)?.since === user.since) return await tokens.issue({ user: name, checkedAt });
     }
   }
 
-  /** For a user's new password. Rejects with StatusError for one that is too short, and as Passwords.hash. */
+  /**
+   * Returns the hash of a new password. Rejects with StatusError if the password is too short, and like
+   * `Passwords.hash`.
+   */
   async hash(password: string, call: PasswordCall): Promise<string> {
     const { passwords, passwordLengthMin } = this.#options;
-    // A character is two units at most, and the whole may be a megabyte.
+    // Only a prefix is counted, because the password can be a megabyte long. A character is at most two
+    // UTF-16 code units.
     if ([...password.slice(0, 2 * passwordLengthMin)].length < passwordLengthMin) {
       const text = `etcdserver: a password must have ${passwordLengthMin} characters or more (--password-min-length)`;
       throw new StatusError(grpcCode.invalidArgument, text);
@@ -176,8 +200,8 @@ export class Credentials {
   }
 }
 
-/** The change that switches authentication on, with a key for tokens. */
-export function enabling(): AuthChange {
+/** Returns the change that enables authentication, with a new random key for signing tokens. */
+export function enableAuthChange(): AuthChange {
   return authChange("enable", { tokenKey: fromBytes(secretBytes(TOKEN_KEY_BYTES)) });
 }
 

@@ -2,11 +2,11 @@ import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } fr
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, StatusError, UsageError } from "../../../lib/errors.ts";
 import type { Caller } from "../../auth/index.ts";
-import { KnownTokens, type Tokens } from "./tokens.ts";
+import { TokenCache, type Tokens } from "./tokens.ts";
 
-/** What --auth-token=jwt,... says, with the files read. */
+/** The options of --auth-token=jwt,..., with the contents of the key files. */
 export interface JwtSettings {
-  /** "RS256", "ES384", "EdDSA" ...: a token that names another is none of ours. */
+  /** Signing algorithm, such as "RS256", "ES384" or "EdDSA". A token with any other algorithm is rejected. */
   readonly signMethod: string;
   readonly publicKey: Buffer | undefined;
   readonly privateKey: Buffer | undefined;
@@ -15,29 +15,34 @@ export interface JwtSettings {
 
 interface JwtKeys {
   readonly verifying: KeyObject;
-  /** Undefined: tokens come from elsewhere. */
+  /** Undefined if this member only verifies tokens that are issued elsewhere. */
   readonly signing: KeyObject | undefined;
 }
 
 const keyHint =
-  "Name PEM files by pub-key= and priv-key=; for HS256 and its like priv-key= is any secret file.";
+  "Set pub-key= and priv-key= to PEM files. For HS256, HS384 and HS512, set priv-key= to a file that contains the secret.";
 
-/** JSON Web Tokens (--auth-token=jwt,...), with etcd's claims: username, revision and exp. */
+/**
+ * Issues and verifies JSON Web Tokens (RFC 7519, --auth-token=jwt,...) with etcd's claims: `username`,
+ * `revision` and `exp`.
+ */
 export class JwtTokens implements Tokens {
   readonly #settings: JwtSettings;
   readonly #clock: Clock;
   readonly #keys: JwtKeys;
-  readonly #known = new KnownTokens();
+  readonly #cache = new TokenCache();
 
-  /** Throws UsageError for keys that cannot be read, or do not belong together. */
+  /**
+   * Throws UsageError if a key is missing or cannot be parsed, or if the public and private key do not match.
+   */
   constructor(settings: JwtSettings, clock: Clock) {
     this.#settings = settings;
     this.#clock = clock;
     this.#keys = keysOf(settings);
   }
 
-  recall(token: string): Caller | undefined {
-    return this.#known.get(token, this.#clock.nowMs())?.caller;
+  findCached(token: string): Caller | undefined {
+    return this.#cache.get(token, this.#clock.nowMs())?.caller;
   }
 
   async verify(token: string): Promise<Caller | undefined> {
@@ -53,10 +58,10 @@ export class JwtTokens implements Tokens {
       if (typeof username !== "string" || !Number.isSafeInteger(revision) || Number(revision) < 0)
         return undefined;
       const caller = { user: username, checkedAt: Number(revision) };
-      this.#known.add(token, { caller, untilMs: this.#clock.nowMs() + exp * 1_000 - wallMs });
+      this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + exp * 1_000 - wallMs });
       return caller;
     } catch {
-      // Whatever it is, it is no good token.
+      // Any failure means that the token is invalid.
       return undefined;
     }
   }
@@ -75,7 +80,7 @@ export class JwtTokens implements Tokens {
 
 function keysOf({ signMethod, publicKey, privateKey }: JwtSettings): JwtKeys {
   if (signMethod.startsWith("HS")) {
-    if (privateKey === undefined || privateKey.length === 0) throw unusable("it has no key");
+    if (privateKey === undefined || privateKey.length === 0) throw keyError("no key is configured");
     const secret = createSecretKey(privateKey);
     return { verifying: secret, signing: secret };
   }
@@ -83,15 +88,16 @@ function keysOf({ signMethod, publicKey, privateKey }: JwtSettings): JwtKeys {
     const signing = privateKey === undefined ? undefined : createPrivateKey(privateKey);
     const given = publicKey === undefined ? undefined : createPublicKey(publicKey);
     const verifying = signing === undefined ? given : createPublicKey(signing);
-    if (verifying === undefined) throw unusable("it has no key");
-    if (given !== undefined && !given.equals(verifying)) throw unusable("its keys do not belong together");
+    if (verifying === undefined) throw keyError("no key is configured");
+    if (given !== undefined && !given.equals(verifying))
+      throw keyError("the public key does not match the private key");
     return { verifying, signing };
   } catch (error) {
     if (error instanceof UsageError) throw error;
-    throw unusable((error as Error).message);
+    throw keyError((error as Error).message);
   }
 }
 
-function unusable(reason: string): UsageError {
+function keyError(reason: string): UsageError {
   return new UsageError(`--auth-token=jwt: ${reason}`, keyHint);
 }

@@ -1,7 +1,8 @@
 import { parentPort } from "node:worker_threads";
 import { compareSync, hashSync } from "bcryptjs";
 
-// A thread for what would stop all others for 100 ms (passwords.ts). JavaScript, since no loader follows into a thread.
+// Worker thread for passwords.ts. It runs bcrypt, which would block the event loop for about 100 ms per
+// password. The file is plain JavaScript because TypeScript loaders are not inherited by worker threads.
 parentPort?.on("message", ({ password, hash, cost }) => {
   parentPort?.postMessage(
     hash === undefined

@@ -9,26 +9,35 @@ import { secretBytes } from "../../../lib/secure-random.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { FairQueue } from "./fair-queue.ts";
 
-/** bcrypt looks at no more. */
+/** Maximum length of a new password, in bytes. bcrypt ignores the bytes after these. */
 const PASSWORD_BYTES_MAX = 72;
-/** In characters, of what is compared: etcd took longer ones than can be looked at, but nobody has a megabyte. */
+/**
+ * Maximum length of a password that is compared, in characters. It exceeds bcrypt's limit because etcd used
+ * to accept longer passwords.
+ */
 const PASSWORD_LENGTH_MAX = 1_024;
-/** One that can be compared with, within seconds: each step of the cost doubles them. */
+/**
+ * Matches a bcrypt hash whose cost is low enough (at most 16) to compare within seconds. Each step of the
+ * cost doubles the time.
+ */
 const usableHash = /^\$2[aby]\$(0[4-9]|1[0-6])\$[./A-Za-z0-9]{53}$/;
-/** Behind the cost: of a password that nobody has. */
-const NOBODYS = "$2/Q/Uuo/HvFoFSX1CuM4Y./0BTRqmxXXJIPQC24Cic/HGH.CpMts2";
+/**
+ * Salt and digest of a hash that no user has. Comparing with it takes as long as comparing with a real hash.
+ */
+const DUMMY_HASH_SUFFIX = "$2/Q/Uuo/HvFoFSX1CuM4Y./0BTRqmxXXJIPQC24Cic/HGH.CpMts2";
 
-// Beside this file in src/, and in dist/ where this file is part of another.
+// The worker is in the same directory as this file in src/, and as the bundle that contains this file in
+// dist/.
 const workerPath = join(dirname(fileURLToPath(import.meta.url)), "password-worker.js");
 
-/** With `hash`: whether it is that of the password. With `cost`: a hash is to be made. */
+/** A task for the worker: compare the password with `hash`, or create a new hash with `cost`. */
 interface PasswordTask {
   readonly password: string;
   readonly hash?: string;
   readonly cost?: number;
 }
 
-interface PasswordAnswer {
+interface PasswordResult {
   readonly isRight: boolean;
   readonly hash: string;
 }
@@ -36,36 +45,36 @@ interface PasswordAnswer {
 /** The request that a password arrived in. */
 export type PasswordCall = Pick<CallContext, "peer" | "isCancelled">;
 
-interface Waiting {
+interface QueuedTask {
   readonly task: PasswordTask;
   /** Identifies a comparison in the cache of results. Undefined if the task makes a new hash. */
   readonly digest: string | undefined;
   /** The client's host, the user's hash and the client's connection. */
   readonly path: readonly string[];
   readonly call: PasswordCall;
-  readonly result: Deferred<PasswordAnswer>;
+  readonly result: Deferred<PasswordResult>;
 }
 
 /**
- * Makes and compares bcrypt hashes, which take about 100 ms each, one at a time in a worker thread.
+ * Creates and compares bcrypt hashes, which take about 100 ms each, one at a time in a worker thread.
  *
- * No task is rejected because others are waiting. Hosts take turns, so do the users of one host, and so do the connections of
- * one user. Each waiting task belongs to an open request, so the limit on streams also bounds the queue.
+ * No task is rejected because others are waiting. Tasks are scheduled round-robin by host, then by user, then
+ * by connection. Each waiting task belongs to an open request, so the limit on streams also bounds the queue.
  *
- * Results are cached, so identical comparisons share one bcrypt run. A comparison reads the cache only when its turn has come,
- * and a miss then occupies the thread even if the caller cancels. An earlier lookup would let an attacker send thousands of
- * guesses and see which one returns first.
+ * Results are cached, so identical comparisons share one bcrypt run. A comparison reads the cache only when
+ * it reaches the front of the queue, and a miss then occupies the thread even if the caller cancels. An
+ * earlier lookup would let an attacker send thousands of guesses and see which one returns first.
  */
 export class Passwords {
   readonly #cost: number;
   #worker: Worker | undefined;
-  readonly #queue = new FairQueue<Waiting>();
-  #running: Waiting | undefined;
+  readonly #queue = new FairQueue<QueuedTask>();
+  #running: QueuedTask | undefined;
   readonly #secret = secretBytes(32);
   /** Whether the password was right, by the digest of the comparison. */
   readonly #results = new Map<string, boolean>();
 
-  /** `cost`: of a new hash (flag --bcrypt-cost). */
+  /** @param cost - The bcrypt cost of new hashes (--bcrypt-cost). */
   constructor(cost: number) {
     this.#cost = cost;
   }
@@ -85,7 +94,7 @@ export class Passwords {
   async isRight(name: string, password: string, hash: string, call: PasswordCall): Promise<boolean> {
     if (password.length > PASSWORD_LENGTH_MAX) return false;
     const isUsable = usableHash.test(hash);
-    const compared = isUsable ? hash : `$2b$${String(this.#cost).padStart(2, "0")}${NOBODYS}`;
+    const compared = isUsable ? hash : `$2b$${String(this.#cost).padStart(2, "0")}${DUMMY_HASH_SUFFIX}`;
     const digest = createHmac("sha256", this.#secret)
       .update(JSON.stringify([name, compared, password]), "utf8")
       .digest("base64");
@@ -93,21 +102,24 @@ export class Passwords {
     return isUsable && isRight;
   }
 
-  /** Nothing is asked for after it. */
+  /** Stops the worker and rejects all pending tasks. No other method may be called afterwards. */
   close(): void {
     void this.#worker?.terminate();
-    this.#end(new RequestError("stopped"));
+    this.#failAll(new RequestError("stopped"));
   }
 
-  #enqueue(task: PasswordTask, digest: string | undefined, call: PasswordCall): Promise<PasswordAnswer> {
+  #enqueue(task: PasswordTask, digest: string | undefined, call: PasswordCall): Promise<PasswordResult> {
     const path = [call.peer.replace(/:\d+$/, ""), task.hash ?? "", call.peer];
-    const result = createDeferred<PasswordAnswer>();
+    const result = createDeferred<PasswordResult>();
     this.#queue.add(path, { task, digest, path, call, result });
     this.#runNext();
     return result.promise;
   }
 
-  /** Resolves tasks from the cache until one needs the thread. A cached result does not use up a turn. */
+  /**
+   * Resolves tasks from the cache until a task needs the thread. A cached result does not advance the
+   * round-robin order.
+   */
   #runNext(): void {
     while (this.#running === undefined) {
       const next = this.#queue.take();
@@ -117,19 +129,19 @@ export class Passwords {
         next.result.resolve({ isRight, hash: "" });
         continue;
       }
-      this.#worker ??= this.#start();
+      this.#worker ??= this.#startWorker();
       this.#worker.postMessage(next.task);
       this.#running = next;
     }
   }
 
-  #answered(answer: PasswordAnswer): void {
+  #onResult(outcome: PasswordResult): void {
     const finished = this.#running;
     if (finished === undefined) return;
     this.#running = undefined;
     if (this.#results.size >= limits.tokensCachedMax) this.#results.clear();
-    if (finished.digest !== undefined) this.#results.set(finished.digest, answer.isRight);
-    finished.result.resolve(answer);
+    if (finished.digest !== undefined) this.#results.set(finished.digest, outcome.isRight);
+    finished.result.resolve(outcome);
     this.#queue.endTurn(finished.path);
     // Polled instead of using onCancel, which would also end the login of an HTTP client that half-closes and still reads.
     const cancelled = new StatusError(grpcCode.canceled, "context canceled");
@@ -137,20 +149,20 @@ export class Passwords {
     this.#runNext();
   }
 
-  #start(): Worker {
+  #startWorker(): Worker {
     const worker = new Worker(workerPath);
     const end = (error: Error): void => {
-      // It may have been replaced by now.
-      if (this.#worker === worker) this.#end(error);
+      // Ignore events from a worker that has already been replaced.
+      if (this.#worker === worker) this.#failAll(error);
     };
     worker.unref();
-    worker.on("message", (answer: PasswordAnswer) => this.#answered(answer));
+    worker.on("message", (outcome: PasswordResult) => this.#onResult(outcome));
     worker.on("error", end);
     worker.on("exit", () => end(new RequestError("stopped")));
     return worker;
   }
 
-  #end(error: Error): void {
+  #failAll(error: Error): void {
     this.#worker = undefined;
     this.#running?.result.reject(error);
     this.#running = undefined;

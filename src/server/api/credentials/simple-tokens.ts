@@ -3,24 +3,28 @@ import { type ByteString, EMPTY, toBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
-import { KnownTokens, type Tokens } from "./tokens.ts";
+import { TokenCache, type Tokens } from "./tokens.ts";
 
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
 
 /**
- * Tokens that live as long as they are used (--auth-token=simple), on each member for itself. etcd writes them to its log and keeps
- * them in memory; these are signed with a key that all members have from their log, so any of them knows one that it has not seen,
- * after a restart too. They end with the key, which goes when authentication is switched off.
+ * Issues and verifies simple tokens (--auth-token=simple). Each member extends a token's lifetime whenever
+ * the token is used on that member.
  *
- * The signature also covers the user's password hash, which has a random salt. The key is stored in the data directory, so a copy of
- * the directory can sign tokens for a user, but only until that user's password changes.
+ * etcd replicates each simple token through its log and keeps it in memory. These tokens are instead signed
+ * with a replicated key, so any member can verify a token that it has not seen, even after a restart.
+ * Disabling authentication deletes the key, which invalidates all tokens.
+ *
+ * The signature also covers the user's password hash, which has a random salt. The key is stored in the data
+ * directory, so a copy of the directory can sign tokens for a user, but only until that user's password
+ * changes.
  */
 export class SimpleTokens implements Tokens {
   readonly #users: Users;
   readonly #clock: Clock;
   readonly #ttlMs: number;
-  readonly #known = new KnownTokens();
-  /** With which the known ones were signed. */
+  readonly #cache = new TokenCache();
+  /** The key that signed the cached tokens. */
   #key = EMPTY;
 
   constructor(users: Users, clock: Clock, ttlMs: number) {
@@ -29,29 +33,32 @@ export class SimpleTokens implements Tokens {
     this.#ttlMs = ttlMs;
   }
 
-  recall(token: string): Caller | undefined {
-    this.#takeKey();
+  findCached(token: string): Caller | undefined {
+    this.#refreshKey();
     const nowMs = this.#clock.nowMs();
-    const known = this.#known.get(token, nowMs);
-    if (known !== undefined) known.untilMs = nowMs + this.#ttlMs;
+    const known = this.#cache.get(token, nowMs);
+    if (known !== undefined) known.expiresAtMs = nowMs + this.#ttlMs;
     return known?.caller;
   }
 
   async verify(token: string): Promise<Caller | undefined> {
-    const key = this.#takeKey();
+    const key = this.#refreshKey();
     const end = token.lastIndexOf(".");
     const [name = "", checkedAt, issuedSeconds] = token.split(".", 3);
     const caller = { user: Buffer.from(name, "base64url").toString("utf8"), checkedAt: Number(checkedAt) };
     const passwordHash = this.#passwordHashOf(caller.user);
-    const isSigned = isSame(token.slice(end + 1), signature(key, passwordHash, token.slice(0, end)));
+    const isSigned = isEqualInConstantTime(
+      token.slice(end + 1),
+      signature(key, passwordHash, token.slice(0, end)),
+    );
     // A user without a password is never issued a token, and has no password that could be changed to revoke a forged one.
     if (!isSigned || key === EMPTY || passwordHash === "") return undefined;
-    // A future revision would keep a remembered token, or an open stream, valid across the next password change.
+    // A future revision would keep a cached token, or an open stream, valid across the next password change.
     if (!(caller.checkedAt <= this.#users.revision)) return undefined;
     const ageMs = this.#clock.wallMs() - Number(issuedSeconds) * 1_000;
-    // Another member's clock may be ahead.
+    // The age can be negative if the clock of the issuing member is ahead.
     if (Math.abs(ageMs) >= this.#ttlMs) return undefined;
-    this.#known.add(token, { caller, untilMs: this.#clock.nowMs() + this.#ttlMs });
+    this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + this.#ttlMs });
     return caller;
   }
 
@@ -59,15 +66,15 @@ export class SimpleTokens implements Tokens {
     return this.#users.user(name)?.passwordHash ?? "";
   }
 
-  /** What was signed with another key is forgotten. */
-  #takeKey(): ByteString {
+  /** Returns the current signing key, and clears the cache if the key has changed. */
+  #refreshKey(): ByteString {
     const { tokenKey } = this.#users;
-    if (this.#key !== tokenKey) this.#known.clear();
+    if (this.#key !== tokenKey) this.#cache.clear();
     this.#key = tokenKey;
     return tokenKey;
   }
 
-  /** Rejects with authNotEnabled where there is no key. */
+  /** Returns a new token. Rejects with `authNotEnabled` if there is no signing key. */
   async issue({ user, checkedAt }: Caller): Promise<string> {
     const key = this.#users.tokenKey;
     if (key === EMPTY) throw new RequestError("authNotEnabled");
@@ -83,7 +90,7 @@ function signature(key: ByteString, passwordHash: string, text: string): string 
     .digest("base64url");
 }
 
-function isSame(given: string, right: string): boolean {
+function isEqualInConstantTime(given: string, right: string): boolean {
   const [left, other] = [Buffer.from(given, "utf8"), Buffer.from(right, "utf8")];
   return left.length === other.length && timingSafeEqual(left, other);
 }

@@ -1,34 +1,42 @@
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
 
-/** What a user shows in place of the password, on any member. */
+/**
+ * Issues and verifies authentication tokens. A client presents a token instead of its password, and any
+ * member accepts it.
+ */
 export interface Tokens {
-  /** Whom a token belongs to that has come before, and is still good. */
-  recall(token: string): Caller | undefined;
-  /** Undefined: it is none of ours, or too old. */
+  /** Returns the caller of a token that was verified earlier and has not expired, or undefined. */
+  findCached(token: string): Caller | undefined;
+  /** Verifies a token and returns its caller, or undefined if the token is invalid or has expired. */
   verify(token: string): Promise<Caller | undefined>;
-  /** Rejects with StatusError where this member can only verify. */
+  /**
+   * Returns a new token for the caller. Rejects with StatusError if this member has only a verification key.
+   */
   issue(caller: Caller): Promise<string>;
 }
 
-interface KnownToken {
+interface CachedToken {
   readonly caller: Caller;
-  untilMs: number;
+  expiresAtMs: number;
 }
 
-/** Tokens that were found good, so that a call costs a look-up. The one that came first goes first. */
-export class KnownTokens {
-  readonly #tokens = new Map<string, KnownToken>();
+/**
+ * Cache of verified tokens, so that most requests need only a lookup. When the cache is full, the oldest
+ * entry is evicted.
+ */
+export class TokenCache {
+  readonly #tokens = new Map<string, CachedToken>();
 
-  /** One that is good at that moment (Clock.nowMs). */
-  get(token: string, nowMs: number): KnownToken | undefined {
+  /** Returns the token's entry unless it has expired at `nowMs` (a time from `Clock.nowMs`). */
+  get(token: string, nowMs: number): CachedToken | undefined {
     const known = this.#tokens.get(token);
-    if (known === undefined || known.untilMs > nowMs) return known;
+    if (known === undefined || known.expiresAtMs > nowMs) return known;
     this.#tokens.delete(token);
     return undefined;
   }
 
-  add(token: string, known: KnownToken): void {
+  add(token: string, known: CachedToken): void {
     const [first] = this.#tokens.keys();
     if (first !== undefined && this.#tokens.size >= limits.tokensCachedMax) this.#tokens.delete(first);
     this.#tokens.set(token, known);

@@ -1,3 +1,8 @@
+/**
+ * Converts decoded requests to the JSON that the audit log shows. Stored values are omitted, and the size of
+ * a line is bounded.
+ */
+
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { TxnRequest, TxnResponse } from "../../../codec/index.ts";

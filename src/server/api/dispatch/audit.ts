@@ -1,3 +1,5 @@
+/** Connects gRPC method handlers to the audit log (--audit-log). */
+
 import type { Clock } from "../../../lib/clock.ts";
 import { codeNameOf, grpcCode } from "../../../lib/errors.ts";
 import type { CallContext, MethodHandler } from "../transport/transport.ts";

@@ -1,3 +1,9 @@
+/**
+ * Builds the table from gRPC method path to handler that the gRPC server dispatches on. Each handler comes
+ * from a service in `services/` and is wrapped with the access check from `rpc-table.ts`, the audit log and
+ * tracing.
+ */
+
 import { AssertionError, assert } from "../../../lib/assert.ts";
 import type { Caller } from "../../auth/index.ts";
 import type { Operations } from "../operations.ts";
@@ -21,13 +27,16 @@ export type MethodTableOptions = Pick<
   ServiceContext,
   "clock" | "log" | "requestBytesMax" | "txnOpsMax" | "backupSpace"
 > & {
-  /** Where each call is written down (--audit-log). */
+  /** Destination of the audit log (--audit-log). */
   readonly auditLog?: AuditSink | undefined;
-  /** Makes the observer of the calls of a path (--enable-distributed-tracing). */
+  /** Creates the tracing observer for the calls of one method (--enable-distributed-tracing). */
   readonly tracer?: ((path: string) => CallObserver) | undefined;
 };
 
-/** Every RPC of dispatch/rpc-table.ts with its handler. AssertionError when table and services disagree. */
+/**
+ * Returns a handler for every RPC in `rpc-table.ts`. Throws AssertionError if that table and the services
+ * disagree.
+ */
 export function createMethodTable(operations: Operations, options: MethodTableOptions): MethodTable {
   const context: ServiceContext = {
     node: operations.node,
@@ -41,40 +50,51 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     backupSpace: options.backupSpace,
   };
   const served = new Map<string, MethodHandler>([
-    ...under("etcdserverpb.KV", createKvService(context)),
-    ...under("etcdserverpb.Watch", createWatchService(context)),
-    ...under("etcdserverpb.Lease", createLeaseService(context)),
-    ...under("etcdserverpb.Cluster", createClusterService(context)),
-    ...under("etcdserverpb.Maintenance", createMaintenanceService(context)),
-    ...under("etcdserverpb.Auth", createAuthService(context)),
-    ...under("v3lockpb.Lock", createLockService(context)),
-    ...under("v3electionpb.Election", createElectionService(context)),
-    ...under("grpc.health.v1.Health", createHealthService()),
+    ...methodsOfService("etcdserverpb.KV", createKvService(context)),
+    ...methodsOfService("etcdserverpb.Watch", createWatchService(context)),
+    ...methodsOfService("etcdserverpb.Lease", createLeaseService(context)),
+    ...methodsOfService("etcdserverpb.Cluster", createClusterService(context)),
+    ...methodsOfService("etcdserverpb.Maintenance", createMaintenanceService(context)),
+    ...methodsOfService("etcdserverpb.Auth", createAuthService(context)),
+    ...methodsOfService("v3lockpb.Lock", createLockService(context)),
+    ...methodsOfService("v3electionpb.Election", createElectionService(context)),
+    ...methodsOfService("grpc.health.v1.Health", createHealthService()),
   ]);
   const { auditLog, tracer } = options;
   const methods = new Map(
     rpcTable.map((row) => {
-      const handler = guarded(row, handlerFor(row, served.get(row.path)), operations);
-      const told = auditLog === undefined ? handler : audited(row.path, handler, auditLog, options.clock);
-      return [row.path, tracer === undefined ? told : observedCall(told, tracer(row.path))];
+      const handler = withAccessCheck(row, handlerFor(row, served.get(row.path)), operations);
+      const withAudit =
+        auditLog === undefined ? handler : audited(row.path, handler, auditLog, options.clock);
+      return [row.path, tracer === undefined ? withAudit : observedCall(withAudit, tracer(row.path))];
     }),
   );
-  assert(served.size === rpcTable.length, "every served method has a row");
+  assert(served.size === rpcTable.length, "every service method must have a row in the RPC table");
   return methods;
 }
 
-function under(service: string, methods: Record<string, MethodHandler>): [string, MethodHandler][] {
+function methodsOfService(
+  service: string,
+  methods: Record<string, MethodHandler>,
+): [string, MethodHandler][] {
   return Object.entries(methods).map(([method, handler]) => [`/${service}/${method}`, handler]);
 }
 
 function handlerFor({ path, kind }: RpcRow, served: MethodHandler | undefined): MethodHandler {
-  assert(served !== undefined, `${path}: a service has it`);
-  assert(served.kind === kind, `${path}: table and service agree on its kind`);
+  assert(served !== undefined, `${path}: no service implements this method`);
+  assert(served.kind === kind, `${path}: the RPC table and the service disagree on the kind of method`);
   return served;
 }
 
-/** The handler, for those who may call it whatever they ask for. */
-function guarded({ path, access }: RpcRow, handler: MethodHandler, operations: Operations): MethodHandler {
+/**
+ * Wraps the handler of a method that requires an authenticated user or the root role, regardless of the
+ * request's content.
+ */
+function withAccessCheck(
+  { path, access }: RpcRow,
+  handler: MethodHandler,
+  operations: Operations,
+): MethodHandler {
   if (access === "anyone" || access === "request") return handler;
   const { node, credentials } = operations;
   const check = (caller: Caller | undefined): void => {
@@ -87,7 +107,7 @@ function guarded({ path, access }: RpcRow, handler: MethodHandler, operations: O
         kind: "unary",
         handle: (request, call) => {
           if (!node.authorizer.users.isEnabled) return handler.handle(request, call);
-          return Promise.resolve(credentials.admit(call, check, () => undefined)).then(
+          return Promise.resolve(credentials.authorize(call, check, () => undefined)).then(
             async () => await await handler.handle(request, call),
           );
         },
@@ -101,11 +121,11 @@ function guarded({ path, access }: RpcRow, handler: MethodHandler, operations: O
             return;
           }
           Promise.resolve()
-            .then(() => credentials.admit(stream.context, check, () => handler.handle(request, stream)))
+            .then(() => credentials.authorize(stream.context, check, () => handler.handle(request, stream)))
             .catch((error: Error) => stream.end(error));
         },
       };
     case "duplex":
-      throw new AssertionError(`${path}: who may call it depends on each of its requests`);
+      throw new AssertionError(`${path}: a bidirectional stream must authorize each request itself`);
   }
 }

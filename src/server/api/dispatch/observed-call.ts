@@ -1,21 +1,26 @@
+/** Wraps method handlers so that the audit log and tracing see when each call starts and how it ends. */
+
 import { type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/logger.ts";
 import { toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler, ServerStream, UnaryHandler } from "../transport/transport.ts";
 
-/** Told of a call as it begins; what it answers is told how the call has ended. */
+/** Called when a call starts. The returned function is called with the status code when the call ends. */
 export type CallObserver = (request: Buffer, call: CallContext) => (code: GrpcCode) => void;
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_REQUEST = Buffer.alloc(0);
 
-/** The handler, under observation. `request`: empty for a call whose messages come later. */
-export function observedCall(handler: MethodHandler, begun: CallObserver): MethodHandler {
+/**
+ * Returns a handler that reports each call to `onStart`. For a bidirectional stream, the reported request is
+ * empty.
+ */
+export function observedCall(handler: MethodHandler, onStart: CallObserver): MethodHandler {
   switch (handler.kind) {
     case "unary":
       return {
         kind: "unary",
         handle: (bytes, call) => {
-          const end = begun(bytes, call);
+          const end = onStart(bytes, call);
           try {
             return reported(handler.handle(bytes, call), end);
           } catch (error) {
@@ -26,12 +31,13 @@ export function observedCall(handler: MethodHandler, begun: CallObserver): Metho
     case "serverStream":
       return {
         kind: "serverStream",
-        handle: (bytes, stream) => handler.handle(bytes, ending(stream, begun(bytes, stream.context))),
+        handle: (bytes, stream) =>
+          handler.handle(bytes, observedStream(stream, onStart(bytes, stream.context))),
       };
     case "duplex":
       return {
         kind: "duplex",
-        handle: (stream) => handler.handle(ending(stream, begun(NOTHING, stream.context))),
+        handle: (stream) => handler.handle(observedStream(stream, onStart(EMPTY_REQUEST, stream.context))),
       };
   }
 }
@@ -48,8 +54,8 @@ async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode)
   }
 }
 
-/** The stream, which tells how it ended. */
-function ending<T extends ServerStream>(stream: T, end: (code: GrpcCode) => void): T {
+/** Returns a proxy of the stream that calls `end` once, when the stream ends or is cancelled. */
+function observedStream<T extends ServerStream>(stream: T, end: (code: GrpcCode) => void): T {
   let isOver = false;
   const endOnce = (code: GrpcCode): void => {
     if (!isOver) end(code);

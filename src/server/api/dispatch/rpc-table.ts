@@ -1,10 +1,13 @@
+/** Lists every RPC of the API with its streaming kind and the access that it requires. */
+
 import type { MethodHandler } from "../transport/transport.ts";
 
 export type MethodKind = MethodHandler["kind"];
 
 /**
- * Who may call it once authentication is on: "anyone", any "user", a "root" user; or it depends on the "request", and the service
- * asks.
+ * The access that an RPC requires when authentication is enabled: none ("anyone"), any authenticated "user",
+ * or the "root" role. With "request", the permission depends on the request's content and the service checks
+ * it.
  */
 export type RpcAccess = "anyone" | "user" | "root" | "request";
 
@@ -17,7 +20,7 @@ export interface RpcRow {
 
 type ServiceRow = readonly [method: string, kind: MethodKind, access: RpcAccess];
 
-/** Every service of proto/ and every method of it; a test holds this table to the proto files. */
+/** Every service and method in proto/. A test compares this table with the proto files. */
 const services: Readonly<Record<string, readonly ServiceRow[]>> = {
   "etcdserverpb.KV": [
     ["Range", "unary", "request"],

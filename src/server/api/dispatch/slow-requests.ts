@@ -1,27 +1,31 @@
+/** Logs a warning for unary calls that take longer than --warning-unary-request-duration. */
+
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import type { Log } from "../../../lib/logger.ts";
 import type { TransportObserver } from "../transport/transport.ts";
 
-/** Where all calls are slow, a line for each would make them slower. */
+/**
+ * Minimum interval between warnings. If all calls are slow, logging each one would slow them down further.
+ */
 const PERIOD_MS = 100;
 
 export interface SlowRequestsOptions {
-  /** From here on a call is slow, in milliseconds. */
+  /** Duration from which a call counts as slow, in milliseconds. */
   readonly slowMs: number;
-  /** Whether the method answers one request with one answer: a stream is not slow, but open. */
+  /** Returns whether the method is unary. Streams are long-lived by design and never count as slow. */
   readonly isUnary: (path: string) => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** `observer`, and a warning about calls that take long (--warning-unary-request-duration), at most ten a second. */
-export function tellingSlowRequests(
+/** Returns an observer that forwards to `observer` and also logs slow unary calls, at most ten per second. */
+export function withSlowRequestLog(
   observer: TransportObserver,
   { slowMs, isUnary, clock, log }: SlowRequestsOptions,
 ): TransportObserver {
-  let toldAtMs = Number.NEGATIVE_INFINITY;
-  let untold = 0;
+  let loggedAtMs = Number.NEGATIVE_INFINITY;
+  let suppressedCount = 0;
   return {
     started: (path, metadata) => observer.started(path, metadata),
     received: (path, bytes) => observer.received(path, bytes),
@@ -30,14 +34,14 @@ export function tellingSlowRequests(
       observer.handled(path, code, tookMs);
       if (tookMs < slowMs || !isUnary(path)) return;
       const nowMs = clock.nowMs();
-      if (nowMs - toldAtMs < PERIOD_MS) {
-        untold += 1;
+      if (nowMs - loggedAtMs < PERIOD_MS) {
+        suppressedCount += 1;
         return;
       }
       const status = Object.entries(grpcCode).find(([, number]) => number === code)?.[0];
-      log.warn("request stats", { method: path, status, tookMs, slowOnesBefore: untold });
-      toldAtMs = nowMs;
-      untold = 0;
+      log.warn("request stats", { method: path, status, tookMs, slowOnesBefore: suppressedCount });
+      loggedAtMs = nowMs;
+      suppressedCount = 0;
     },
   };
 }

@@ -1,3 +1,8 @@
+/**
+ * The part of "gRPC over HTTP2" (doc/PROTOCOL-HTTP2.md in the gRPC repository) that all kinds of call share:
+ * length-prefixed messages, request compression, deadlines, cancellation and the final status.
+ */
+
 import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
 import { AssertionError } from "../../../lib/assert.ts";
@@ -7,29 +12,29 @@ import { type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";
 import type { CallContext, TransportOptions } from "../transport/transport.ts";
-import { crowded, oversized, trailersOf, trailersOnly, unexpectedEnd } from "./grpc-status.ts";
+import { oversized, tooManyRequests, trailersOf, trailersOnly, unexpectedEnd } from "./grpc-status.ts";
 import { timeoutMsOf } from "./grpc-timeout.ts";
 import type { RequestHead } from "./http2/request-head.ts";
-import { MESSAGE_PREFIX_BYTES, usual } from "./http2/sender.ts";
-import { type StreamHost, WireStream } from "./http2/stream.ts";
+import { grpcOkFields, MESSAGE_PREFIX_BYTES } from "./http2/sender.ts";
+import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 import { MessageReader, type MessageSink } from "./message-reader.ts";
 
-/** Of all connections of the process. */
-const openedRequests = new ByteSemaphore(limits.decompressedRequestBytesMax);
+/** Process-wide memory budget for decompressed requests. */
+const decompressionBudget = new ByteSemaphore(limits.decompressedRequestBytesMax);
 
-const openers = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
+const decompressors = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
 
 /**
- * One gRPC call: stream of the connection, context for its handler, sink of its messages, all in one object, since a
- * call is made for every request.
+ * Base class of `UnaryCall` and `StreamCall`. One object is the HTTP/2 stream, the handler's context and the
+ * sink of the message reader, to keep the allocations per request low.
  */
-export abstract class GrpcCall extends WireStream implements CallContext, MessageSink {
+export abstract class GrpcCall extends Http2Stream implements CallContext, MessageSink {
   readonly path: string;
   timeoutMs: number | undefined;
   isCancelled = false;
 
   protected readonly options: TransportOptions;
-  /** A status was sent, or never will be. */
+  /** True once the status has been sent, or the stream has closed without one. */
   protected isFinished = false;
   readonly #head: RequestHead;
   readonly #startedAtMs: number;
@@ -40,15 +45,17 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
   #cancelListeners: (() => void)[] | undefined;
   #reader: MessageReader | undefined;
   #isPausedByHandler = false;
-  #isInflating = false;
-  #isWaitingForPeer = false;
+  #isDecompressing = false;
+  #isWaitingUntilWritable = false;
   #isHalfClosed = false;
-  /** Nothing that still comes matters. */
-  #isReadOut = false;
-  /** What its opened request takes of the budget. */
-  #openedBytes = 0;
-  /** Bytes of DATA that a pause holds back: the peer has no credit for them yet. */
-  #heldBytes = 0;
+  /** True if further request data is discarded. */
+  #isDiscardingInput = false;
+  /** Bytes of the decompression budget that this call holds. */
+  #decompressedBytes = 0;
+  /**
+   * Bytes of DATA received while paused. The client gets flow-control credit for them when the call resumes.
+   */
+  #withheldCreditBytes = 0;
 
   constructor(host: StreamHost, id: number, head: RequestHead, options: TransportOptions) {
     super(host, id, head.declaredBytes);
@@ -86,7 +93,7 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     else this.#cancelListeners.push(fn);
   }
 
-  override begin(): void {
+  override onOpen(): void {
     this.options.observer?.started(this.path, this.#head.metadata);
     const { timeout } = this.#head;
     if (timeout !== undefined) {
@@ -102,133 +109,142 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
         this.#deadline = clock.after(timeoutMs, () => this.endByTransport(deadlineExceeded));
       }
     }
-    this.start();
+    this.onStart();
   }
 
   override get isInMessage(): boolean {
     return this.#reader?.isInMessage === true;
   }
 
-  override onData(source: Buffer, start: number, end: number, frameBytes: number): void {
-    if (this.isFinished || this.#isReadOut) {
+  override onData(source: Buffer, onStart: number, end: number, frameBytes: number): void {
+    if (this.isFinished || this.#isDiscardingInput) {
       this.host.consumed(this, frameBytes);
       return;
     }
-    if (this.host.isChoked && !this.#isWaitingForPeer) this.#waitForPeer();
-    if (this.#reader === undefined && isOneMessage(source, start, end, this.options.messageBytesMax)) {
-      this.#credit(frameBytes);
-      this.takeMessage(source.subarray(start + MESSAGE_PREFIX_BYTES, end), false);
+    if (this.host.hasBackpressure && !this.#isWaitingUntilWritable) this.#waitUntilWritable();
+    if (this.#reader === undefined && isOneMessage(source, onStart, end, this.options.messageBytesMax)) {
+      this.#returnCredit(frameBytes);
+      this.onRequestMessage(source.subarray(onStart + MESSAGE_PREFIX_BYTES, end), false);
       return;
     }
-    this.#reader ??= this.#makeReader();
-    this.#reader.push(source, start, end);
-    this.#credit(frameBytes);
+    this.#reader ??= this.#createReader();
+    this.#reader.push(source, onStart, end);
+    this.#returnCredit(frameBytes);
   }
 
   override onRemoteEnd(): void {
     this.#isHalfClosed = true;
-    this.#halfClose();
+    this.#deliverHalfClose();
   }
 
-  override onGone(): void {
+  override onClose(): void {
     this.#deadline?.cancel();
     this.#reader?.stop();
     if (!this.isFinished) {
       this.isFinished = true;
-      this.#giveOpened();
-      this.#observe(grpcCode.canceled);
+      this.#releaseDecompressed();
+      this.#reportHandled(grpcCode.canceled);
     }
-    // The connection goes on without it: what a pause held back is out of the way.
-    if (this.#heldBytes > 0) this.#credit(0);
+    // Return the credit that a pause withheld, because the connection's window outlives the stream.
+    if (this.#withheldCreditBytes > 0) this.#returnCredit(0);
     this.#cancel();
   }
 
-  override peerHasTaken(): void {
-    this.#isWaitingForPeer = false;
-    this.#setPause();
+  override onWritable(): void {
+    this.#isWaitingUntilWritable = false;
+    this.#updatePause();
   }
 
-  takeMessage(message: Buffer, isCompressed: boolean): void {
+  onRequestMessage(message: Buffer, isCompressed: boolean): void {
     if (this.isFinished) return;
-    if (isCompressed) void this.#inflate(message);
-    else this.#deliver(message);
+    if (isCompressed) void this.#decompress(message);
+    else this.#deliverMessage(message);
   }
 
-  refuseOversized(bytes: number): void {
+  rejectOversized(bytes: number): void {
     this.endByTransport(oversized(bytes, this.options.messageBytesMax));
   }
 
-  /** What others have begun to send takes all the room: it may be sent again. */
-  refuseCrowded(): void {
-    this.endByTransport(crowded);
+  /**
+   * Ends the call because the memory budget for partially received messages is exhausted. The client may
+   * retry.
+   */
+  rejectOverBudget(): void {
+    this.endByTransport(tooManyRequests);
   }
 
-  keepBytes(bytes: number): boolean {
-    return this.host.keep(bytes);
+  trackPartialBytes(bytes: number): boolean {
+    return this.host.trackPartialBytes(bytes);
   }
 
-  /** What its handler was given is in use until the call is answered. */
+  /**
+   * Whether the handler uses the request until the call ends, so that a decompressed request keeps its share
+   * of the budget.
+   */
   protected get keepsRequest(): boolean {
     return false;
   }
 
-  /** The call has begun. */
-  protected abstract start(): void;
-  protected abstract receive(message: Buffer): void;
-  /** The peer will send no more. */
-  protected abstract halfClosed(): void;
+  /** Called once after the request headers, unless `grpc-timeout` is malformed. */
+  protected abstract onStart(): void;
+  /** Passes one complete, decompressed request message to the handler. */
+  protected abstract handleRequestMessage(message: Buffer): void;
+  /** Called when the client has half-closed the stream and all of its messages have been delivered. */
+  protected abstract onRequestEnd(): void;
 
-  protected holdMessages(isHeld: boolean): void {
+  protected setPausedByHandler(isHeld: boolean): void {
     this.#isPausedByHandler = isHeld;
-    this.#setPause();
+    this.#updatePause();
   }
 
-  /** Whatever the peer sends from now on is let pass. */
+  /** Discards all further request data. */
   protected stopReading(): void {
-    this.#isReadOut = true;
+    this.#isDiscardingInput = true;
     this.#reader?.stop();
   }
 
-  onError(error: unknown): void {
+  /** Ends the call with the gRPC status that corresponds to `error`. */
+  fail(error: unknown): void {
     this.finish(toStatus(error, this.options.log));
   }
 
+  /** Ends the call with a status on behalf of the handler. */
   protected finish(status: CallStatus): void {
     if (this.isFinished) return;
     this.#isEndedByHandler = true;
-    this.#conclude(status);
+    this.#sendStatus(status);
   }
 
-  /** Headers, where none were sent. */
-  protected open(): void {
+  /** Sends the response headers unless they have already been sent. */
+  protected sendHeaders(): void {
     if (this.#hasSentHeaders) return;
     this.#hasSentHeaders = true;
-    this.host.sender.headers(this, usual);
+    this.host.sender.sendHeaders(this, grpcOkFields);
   }
 
-  /** The one answer of a call that went well. */
-  onValue(message: Buffer): void {
+  /** Ends a successful unary call by sending the headers, the response message and OK trailers. */
+  protected respond(message: Buffer): void {
     if (this.isFinished) return;
     this.options.observer?.sent(this.path, message.length);
     this.isFinished = true;
-    this.#giveOpened();
+    this.#releaseDecompressed();
     this.#isEndedByHandler = true;
-    this.#observe(grpcCode.ok);
+    this.#reportHandled(grpcCode.ok);
     this.#deadline?.cancel();
-    this.host.sender.answer(this, message);
+    this.host.sender.sendUnaryResponse(this, message);
   }
 
-  #deliver(message: Buffer): void {
+  #deliverMessage(message: Buffer): void {
     this.options.observer?.received(this.path, message.length);
     try {
-      this.receive(message);
+      this.handleRequestMessage(message);
     } catch (error) {
-      this.onError(error);
+      this.fail(error);
     }
   }
 
-  /** Messages wait for the one before them, as they do on the wire. */
-  async #inflate(message: Buffer): Promise<void> {
+  /** Decompresses a message and delivers it. Reading is paused meanwhile, so messages stay in order. */
+  async #decompress(message: Buffer): Promise<void> {
     const encoding = this.#head.encoding ?? "identity";
     if (encoding !== "gzip" && encoding !== "deflate") {
       this.endByTransport(
@@ -241,81 +257,86 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
       );
       return;
     }
-    this.#isInflating = true;
-    this.#setPause();
+    this.#isDecompressing = true;
+    this.#updatePause();
     const { messageBytesMax } = this.options;
-    // What it opens to is not known before.
-    await openedRequests.acquire(messageBytesMax);
+    // The decompressed size is not known in advance, so reserve the maximum.
+    await decompressionBudget.acquire(messageBytesMax);
     let unusedBytes = messageBytesMax;
     try {
       if (this.isFinished) return;
-      const opened = await openers[encoding](message, { maxOutputLength: messageBytesMax });
+      const decompressed = await decompressors[encoding](message, { maxOutputLength: messageBytesMax });
       if (this.isFinished) return;
-      unusedBytes -= opened.length;
-      this.#openedBytes = opened.length;
-      this.#deliver(opened);
+      unusedBytes -= decompressed.length;
+      this.#decompressedBytes = decompressed.length;
+      this.#deliverMessage(decompressed);
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       this.endByTransport(
         isOutputTooLarge(error)
-          ? { code: grpcCode.resourceExhausted, text: tooLargeOpened(messageBytesMax) }
+          ? { code: grpcCode.resourceExhausted, text: decompressedTooLargeText(messageBytesMax) }
           : { code: grpcCode.internal, text: "grpc: failed to decompress the received message" },
       );
       return;
     } finally {
-      openedRequests.release(unusedBytes);
+      decompressionBudget.release(unusedBytes);
     }
-    if (!this.keepsRequest) this.#giveOpened();
-    this.#isInflating = false;
-    this.#setPause();
+    if (!this.keepsRequest) this.#releaseDecompressed();
+    this.#isDecompressing = false;
+    this.#updatePause();
   }
 
-  /** Its request is of no more use. */
-  #giveOpened(): void {
-    if (this.#openedBytes === 0) return;
-    openedRequests.release(this.#openedBytes);
-    this.#openedBytes = 0;
+  /** Returns the decompressed request's bytes to the budget. */
+  #releaseDecompressed(): void {
+    if (this.#decompressedBytes === 0) return;
+    decompressionBudget.release(this.#decompressedBytes);
+    this.#decompressedBytes = 0;
   }
 
-  /** So that a peer that asks and does not take the answers keeps its requests, not our memory. */
-  #waitForPeer(): void {
-    this.#isWaitingForPeer = true;
-    this.#setPause();
-    this.host.waitForPeer(this);
+  /**
+   * Applies backpressure: a client that does not read its responses cannot have further requests processed.
+   */
+  #waitUntilWritable(): void {
+    this.#isWaitingUntilWritable = true;
+    this.#updatePause();
+    this.host.waitUntilWritable(this);
   }
 
-  #makeReader(): MessageReader {
+  #createReader(): MessageReader {
     const reader = new MessageReader(this, this.options.messageBytesMax);
     reader.isPaused = this.#isPaused;
     return reader;
   }
 
   get #isPaused(): boolean {
-    return this.#isPausedByHandler || this.#isInflating || this.#isWaitingForPeer;
+    return this.#isPausedByHandler || this.#isDecompressing || this.#isWaitingUntilWritable;
   }
 
-  #setPause(): void {
+  #updatePause(): void {
     if (this.#isPaused) {
-      this.#reader ??= this.#makeReader();
+      this.#reader ??= this.#createReader();
       this.#reader.isPaused = true;
       return;
     }
     this.#reader?.resume();
     if (this.#isPaused) return;
-    this.#credit(0);
-    this.#halfClose();
+    this.#returnCredit(0);
+    this.#deliverHalfClose();
   }
 
-  /** Credit for a frame, unless a pause holds it back; then with all that was held when the pause is over. */
-  #credit(frameBytes: number): void {
-    this.#heldBytes += frameBytes;
+  /**
+   * Returns flow-control credit for a frame. While the call is paused, credit accumulates and is returned on
+   * resuming.
+   */
+  #returnCredit(frameBytes: number): void {
+    this.#withheldCreditBytes += frameBytes;
     if (this.#isPaused && !this.isFinished) return;
-    const bytes = this.#heldBytes;
-    this.#heldBytes = 0;
+    const bytes = this.#withheldCreditBytes;
+    this.#withheldCreditBytes = 0;
     this.host.consumed(this, bytes);
   }
 
-  #halfClose(): void {
+  #deliverHalfClose(): void {
     if (!this.#isHalfClosed || this.isFinished || this.#isPaused) return;
     if ((this.#reader?.waitingBytes ?? 0) > 0) {
       this.endByTransport(unexpectedEnd);
@@ -323,29 +344,29 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     }
     this.#isHalfClosed = false;
     try {
-      this.halfClosed();
+      this.onRequestEnd();
     } catch (error) {
-      this.onError(error);
+      this.fail(error);
     }
   }
 
-  /** The call ends with a status that its handler does not know of: it is told of it as of a cancel. */
+  /** Ends the call with a status that did not come from the handler. The handler sees a cancellation. */
   protected endByTransport(status: CallStatus): void {
     if (this.isFinished) return;
-    this.#conclude(status);
+    this.#sendStatus(status);
     this.#cancel();
   }
 
-  #conclude(status: CallStatus): void {
+  #sendStatus(status: CallStatus): void {
     this.isFinished = true;
-    this.#giveOpened();
-    this.#observe(status.code);
+    this.#releaseDecompressed();
+    this.#reportHandled(status.code);
     this.#deadline?.cancel();
     const { sender } = this.host;
-    if (!this.#hasSentHeaders) sender.end(this, trailersOnly(status));
-    else sender.end(this, status.code === grpcCode.ok ? usual : trailersOf(status));
-    // Behind the status, so that the credit finds the stream in the state that the status leaves.
-    if (this.#heldBytes > 0) this.#credit(0);
+    if (!this.#hasSentHeaders) sender.endStream(this, trailersOnly(status));
+    else sender.endStream(this, status.code === grpcCode.ok ? grpcOkFields : trailersOf(status));
+    // Credit is returned after the status, so that a stream that the status has closed gets no WINDOW_UPDATE.
+    if (this.#withheldCreditBytes > 0) this.#returnCredit(0);
   }
 
   #cancel(): void {
@@ -356,13 +377,13 @@ export abstract class GrpcCall extends WireStream implements CallContext, Messag
     if (listeners !== undefined) for (const listener of listeners) listener();
   }
 
-  #observe(code: GrpcCode): void {
+  #reportHandled(code: GrpcCode): void {
     const { observer, clock } = this.options;
     observer?.handled(this.path, code, clock.nowMs() - this.#startedAtMs);
   }
 }
 
-/** Whether the frame is exactly one message, not compressed and not too large. */
+/** Returns whether the frame holds exactly one uncompressed message within the size limit. */
 function isOneMessage(source: Buffer, start: number, end: number, messageBytesMax: number): boolean {
   const length = end - start - MESSAGE_PREFIX_BYTES;
   return (
@@ -377,6 +398,6 @@ function isOutputTooLarge(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "ERR_BUFFER_TOO_LARGE";
 }
 
-function tooLargeOpened(bytesMax: number): string {
+function decompressedTooLargeText(bytesMax: number): string {
   return `grpc: message after decompression larger than max (${bytesMax})`;
 }

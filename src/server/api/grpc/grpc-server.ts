@@ -5,60 +5,78 @@ import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { Listeners } from "../transport/listener.ts";
-import { unreadAnswers } from "../transport/response-budget.ts";
-import type { MethodTable, Transport, TransportOptions, WritesAnswered } from "../transport/transport.ts";
+import { responseBudget } from "../transport/response-budget.ts";
+import type {
+  MethodTable,
+  Transport,
+  TransportOptions,
+  WaitForPendingWrites,
+} from "../transport/transport.ts";
 import { unknownPathText } from "../transport/unknown-path.ts";
-import { foreignType } from "./grpc-status.ts";
+import { invalidContentType } from "./grpc-status.ts";
 import { HttpStream } from "./http-stream.ts";
 import { Connection, type ConnectionHooks } from "./http2/connection.ts";
-import { Turn } from "./http2/fair-scheduler.ts";
+import { FairScheduler } from "./http2/fair-scheduler.ts";
 import type { RequestHead } from "./http2/request-head.ts";
-import type { StreamHost, WireStream } from "./http2/stream.ts";
-import { roomForMessages } from "./message-reader.ts";
-import { RefusedCall } from "./rejected-call.ts";
+import type { Http2Stream, StreamHost } from "./http2/stream.ts";
+import { partialMessageBudget } from "./message-reader.ts";
+import { RejectedCall } from "./rejected-call.ts";
 import { StreamCall } from "./stream-call.ts";
 import { UnaryCall } from "./unary-call.ts";
 
-/** How long the answer to a PING waits for another to leave with; the shortest that a timer waits. */
+/**
+ * How long a PING acknowledgement may wait to be written together with other frames. This is the shortest
+ * timer delay.
+ */
 const LATE_FLUSH_MS = 1;
 
-/** While memory is short, what peers have read is looked at this often. */
-const HOARD_LOOK_MS = 1_000;
-/** After so many looks at which somebody waited for room, those go too who read slowly. */
-const LOOKS_IN_NEED_MAX = 10;
+/**
+ * Interval between checks for slow readers, which are disconnected while the response budget is exhausted.
+ */
+const SLOW_READER_CHECK_MS = 1_000;
+/**
+ * Number of consecutive checks with a response waiting for the budget, after which clients that read slowly
+ * are disconnected too.
+ */
+const CONTENDED_CHECKS_MAX = 10;
 
-/** Our own HTTP/2 as a Transport: DESIGN.md. */
-export class WireTransport implements Transport, ConnectionHooks {
-  readonly turn: Turn;
+/**
+ * The gRPC server, built on this project's own HTTP/2 implementation (see DESIGN.md).
+ *
+ * It owns the listeners and connections, creates a call object for each request, batches socket writes per
+ * event-loop iteration, and enforces the memory limits that span connections.
+ */
+export class GrpcServer implements Transport, ConnectionHooks {
+  readonly scheduler: FairScheduler;
   readonly #methods: MethodTable;
   readonly #services: ReadonlySet<string>;
   readonly #options: TransportOptions;
   readonly #listeners: Listeners;
-  /** By their numbers; no Set, for the reason that IntMap gives. */
+  /** Open connections by number. See IntMap for why this is not a Set. */
   readonly #connections = new IntMap<Connection>();
   #lastNumber = 0;
   #toFlush: Connection[] = [];
   #toFlushLate: Connection[] = [];
-  #sweep: Timer | undefined;
-  #hoardLook: Timer | undefined;
-  /** Looks, one after the other, at which somebody waited for room. */
-  #looksInNeed = 0;
-  /** Of messages that have not come whole, over all connections. */
-  #keptBytes = 0;
+  #sweepTimer: Timer | undefined;
+  #slowReaderTimer: Timer | undefined;
+  /** Number of consecutive slow-reader checks at which a response was waiting for the budget. */
+  #contendedChecks = 0;
+  /** Bytes buffered for partially received messages, over all connections. */
+  #partialMessageBytes = 0;
   #isClosing = false;
   #onAllClosed: () => void = () => {};
 
   constructor(methods: MethodTable, options: TransportOptions) {
     this.#methods = methods;
     this.#options = options;
-    this.turn = new Turn(options.clock, () => this.#flush());
+    this.scheduler = new FairScheduler(options.clock, () => this.#flush());
     this.#services = new Set([...methods.keys()].map((path) => path.slice(1, path.lastIndexOf("/"))));
     this.#listeners = new Listeners(
       options,
       (socket) => this.connect(socket, `${socket.remoteAddress ?? "unknown"}:${socket.remotePort ?? 0}`),
-      () => this.#noteClosed(),
+      () => this.#notifyIfAllClosed(),
     );
-    options.room?.onFull(() => this.#closeIdle());
+    options.connectionLimiter?.onFull(() => this.#closeIdle());
   }
 
   get ports(): readonly number[] {
@@ -69,7 +87,9 @@ export class WireTransport implements Transport, ConnectionHooks {
     return this.#listeners.listen();
   }
 
-  /** Serves a connection of HTTP/2 that somebody else accepted; its preface is still to come. */
+  /**
+   * Serves an HTTP/2 connection that has already been accepted. The connection preface must still be unread.
+   */
   connect(socket: Duplex, peer: string): void {
     if (this.#isClosing) {
       socket.destroy();
@@ -78,32 +98,35 @@ export class WireTransport implements Transport, ConnectionHooks {
     const { clock, keepalive } = this.#options;
     const number = ++this.#lastNumber;
     this.#connections.set(number, new Connection(number, socket, peer, this.#options, this));
-    this.#sweep ??= clock.every(Math.min(limits.livenessCheckIntervalMsMax, keepalive.intervalMs), () => {
-      for (const connection of this.#connections.values()) connection.sweep();
-    });
-    this.#hoardLook ??= clock.every(HOARD_LOOK_MS, () => this.#endHoarders());
+    this.#sweepTimer ??= clock.every(
+      Math.min(limits.livenessCheckIntervalMsMax, keepalive.intervalMs),
+      () => {
+        for (const connection of this.#connections.values()) connection.sweep();
+      },
+    );
+    this.#slowReaderTimer ??= clock.every(SLOW_READER_CHECK_MS, () => this.#closeSlowReaders());
   }
 
-  async close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void> {
+  async close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void> {
     this.#isClosing = true;
     this.#listeners.stopAccepting();
     for (const connection of this.#connections.values()) connection.goAway();
     if (graceMs > 0) {
       await this.#allClosed(graceMs);
-      if (!this.#isEmpty) await writesAnswered?.();
+      if (!this.#isEmpty) await waitForPendingWrites?.();
       for (const connection of this.#connections.values())
-        if (!connection.giveUpCalls()) connection.destroy();
+        if (!connection.cancelUnfinishedCalls()) connection.destroy();
       await this.#allClosed(limits.stopResponsesMsMax);
     }
-    this.#sweep?.cancel();
-    this.#sweep = undefined;
-    this.#hoardLook?.cancel();
-    this.#hoardLook = undefined;
+    this.#sweepTimer?.cancel();
+    this.#sweepTimer = undefined;
+    this.#slowReaderTimer?.cancel();
+    this.#slowReaderTimer = undefined;
     for (const connection of this.#connections.values()) connection.destroy();
     this.#listeners.closeConnections();
   }
 
-  /** Resolves when no connection is left, of HTTP/1.1 neither, or after `msMax`. */
+  /** Resolves when all connections, including HTTP/1.1 connections, have closed, or after `msMax`. */
   async #allClosed(msMax: number): Promise<void> {
     if (this.#isEmpty) return;
     const allClosed = createDeferred<void>();
@@ -117,20 +140,24 @@ export class WireTransport implements Transport, ConnectionHooks {
     return this.#connections.size === 0 && this.#listeners.openConnections === 0;
   }
 
-  accept(host: StreamHost, id: number, head: RequestHead): WireStream | undefined {
+  /**
+   * Routes a request by content type and path, and returns its stream. Returns undefined if the stream must
+   * be refused.
+   */
+  createStream(host: StreamHost, id: number, head: RequestHead): Http2Stream | undefined {
     const options = this.#options;
     options.onHead?.(head);
     if (!head.isGrpc) {
       if (head.contentType?.startsWith("application/grpc") === true)
-        return new RefusedCall(host, id, head, foreignType(head.contentType));
-      if (options.onHttp1 === undefined) return new RefusedCall(host, id, head, [":status", "415"]);
+        return new RejectedCall(host, id, head, invalidContentType(head.contentType));
+      if (options.onHttp1 === undefined) return new RejectedCall(host, id, head, [":status", "415"]);
       if (host.plainRequests >= limits.http2PlainRequestsMax) return undefined;
       return new HttpStream(host, id, head, options.onHttp1, options.clock, options.log);
     }
     const handler = this.#methods.get(head.path);
-    // Not observed: the path is the caller's invention and would become a label of the metrics.
+    // The observer does not see this call, because the client-chosen path would become a metric label.
     if (handler === undefined) {
-      return RefusedCall.withStatus(host, id, head, {
+      return RejectedCall.withStatus(host, id, head, {
         code: grpcCode.unimplemented,
         text: unknownPathText(head.path, this.#services),
       });
@@ -140,15 +167,19 @@ export class WireTransport implements Transport, ConnectionHooks {
       : new StreamCall(host, id, head, options, handler);
   }
 
-  /** One write per connection and turn of the loop: what the turn's reads have asked is answered together. */
+  /**
+   * Schedules a flush at the end of this event-loop iteration, so that all responses on a connection share
+   * one write.
+   */
   requestFlush(connection: Connection): void {
     this.#toFlush.push(connection);
     if (this.#toFlush.length === 1) this.#options.clock.defer(this.#flush);
   }
 
   /**
-   * Within a millisecond. grpc-go sends a PING with nearly every answer it reads, and each answer to one by itself is a
-   * write here and a read there; the answer to the next call takes it along.
+   * Schedules a flush within a millisecond. grpc-go sends a PING for nearly every response that it reads.
+   * Delaying the acknowledgement lets it share a write with the next response, which saves a system call on
+   * both sides.
    */
   requestLateFlush(connection: Connection): void {
     this.#toFlushLate.push(connection);
@@ -157,54 +188,63 @@ export class WireTransport implements Transport, ConnectionHooks {
 
   onClosed(connection: Connection): void {
     this.#connections.delete(connection.number);
-    this.#noteClosed();
+    this.#notifyIfAllClosed();
   }
 
-  #noteClosed(): void {
+  #notifyIfAllClosed(): void {
     if (this.#isClosing && this.#isEmpty) this.#onAllClosed();
   }
 
-  keep(connection: Connection, bytes: number): boolean {
-    this.#keptBytes += bytes;
-    const mostBytes = roomForMessages(this.#options.messageBytesMax, limits.unfinishedRequestBytesMax);
-    if (bytes <= 0 || this.#keptBytes <= mostBytes) return true;
+  trackPartialBytes(connection: Connection, bytes: number): boolean {
+    this.#partialMessageBytes += bytes;
+    const bytesMax = partialMessageBudget(this.#options.messageBytesMax, limits.unfinishedRequestBytesMax);
+    if (bytes <= 0 || this.#partialMessageBytes <= bytesMax) return true;
     let heaviest = connection;
-    for (const each of this.#connections.values()) if (each.keptBytes > heaviest.keptBytes) heaviest = each;
+    for (const each of this.#connections.values())
+      if (each.partialMessageBytes > heaviest.partialMessageBytes) heaviest = each;
     if (heaviest === connection) return false;
-    this.#options.log.warn("a connection was closed: it sends more requests than it ends", {
-      peer: heaviest.peer,
-      keptBytes: heaviest.keptBytes,
-    });
-    heaviest.endForMemory();
+    this.#options.log.warn(
+      "closed a client connection that holds too much memory in partially sent requests",
+      {
+        peer: heaviest.peer,
+        keptBytes: heaviest.partialMessageBytes,
+      },
+    );
+    heaviest.closeForMemory();
     return true;
   }
 
   /**
-   * Where unread answers take all that they may, those go who read nothing, whoever has most of them first. A sound client may
-   * have a slow line, and be alone with a list that is longer than that: it goes only when others have waited for it.
+   * Closes connections whose clients read nothing while the response budget is exhausted, largest backlog
+   * first.
+   *
+   * A well-behaved client on a slow link can exhaust the budget alone with one large response. A client that
+   * does read is therefore closed only after other responses have waited for the budget for some time.
    */
-  #endHoarders(): void {
-    this.#looksInNeed = unreadAnswers.isFull && unreadAnswers.isAwaited ? this.#looksInNeed + 1 : 0;
-    if (!unreadAnswers.isFull) return;
-    const isNeeded = this.#looksInNeed > LOOKS_IN_NEED_MAX;
-    const hoarders = this.#connections
+  #closeSlowReaders(): void {
+    this.#contendedChecks =
+      responseBudget.isFull && responseBudget.hasWaiters ? this.#contendedChecks + 1 : 0;
+    if (!responseBudget.isFull) return;
+    const isContended = this.#contendedChecks > CONTENDED_CHECKS_MAX;
+    const slowReaders = this.#connections
       .values()
-      .map((connection) => ({ connection, bytes: connection.hoardedBytes(isNeeded) }))
+      .map((connection) => ({ connection, bytes: connection.checkSlowReader(isContended) }))
       .filter(({ bytes }) => bytes > 0)
       .sort((left, right) => right.bytes - left.bytes);
-    for (const { connection, bytes } of hoarders) {
-      if (!unreadAnswers.isHalfFull) return;
-      this.#options.log.warn("a connection was closed: its peer asks for more than it reads", {
+    for (const { connection, bytes } of slowReaders) {
+      if (!responseBudget.isHalfFull) return;
+      this.#options.log.warn("closed a client connection that does not read its responses fast enough", {
         peer: connection.peer,
         unreadBytes: bytes,
       });
-      connection.endForMemory();
+      connection.closeForMemory();
     }
   }
 
   /**
-   * The oldest eighth of those without a call: sound clients come back when they have something to ask. Who was told before, and
-   * has not gone, is closed: the same eighth would keep all others out for ever.
+   * Sends GOAWAY to the oldest eighth of the idle connections. Well-behaved clients reconnect when they have
+   * a request. A connection that ignored an earlier GOAWAY is destroyed, or the same connections would block
+   * new ones forever.
    */
   #closeIdle(): void {
     const idle = this.#connections.entries().filter(([, connection]) => connection.isIdle);
@@ -217,10 +257,11 @@ export class WireTransport implements Transport, ConnectionHooks {
   readonly #flush = (): void => {
     const connections = this.#toFlush;
     this.#toFlush = [];
-    // Whoever waits for the answer to a call goes before those who are told of events, of which there may be thousands.
+    // Connections with a completed call are flushed first, because there may be thousands that only carry
+    // watch events.
     const later: Connection[] = [];
     for (const connection of connections) {
-      if (connection.hasAnswer) connection.flush();
+      if (connection.hasResponse) connection.flush();
       else later.push(connection);
     }
     for (const connection of later) connection.flush();

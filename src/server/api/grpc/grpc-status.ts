@@ -1,22 +1,29 @@
+/** Builds the header fields that carry a gRPC status ("Responses" in the gRPC over HTTP2 specification). */
+
 import { errorTable, grpcCode, outcomeTrailer } from "../../../lib/errors.ts";
 import { percentEncoded } from "../../../lib/grpc-message.ts";
 import type { CallStatus } from "../transport/status.ts";
 
 const contentType = ["content-type", "application/grpc"] as const;
-/** Trailers of a call that has sent headers. */
+/** Returns the trailers for a call that has already sent its response headers. */
 export function trailersOf(status: CallStatus): string[] {
   const fields = ["grpc-status", String(status.code), "grpc-message", percentEncoded(status.text)];
   if (status.isUnapplied) fields.push(outcomeTrailer.name, outcomeTrailer.notApplied);
   return fields;
 }
 
-/** Headers and trailers in one, of a call that ends before it has sent anything. */
+/**
+ * Returns a Trailers-Only response: a single header block for a call that ends before it has sent anything.
+ */
 export function trailersOnly(status: CallStatus): string[] {
   return [":status", "200", ...contentType, ...trailersOf(status)];
 }
 
-/** What etcd answers to a content type that only begins as gRPC's does. */
-export function foreignType(type: string): string[] {
+/**
+ * Returns etcd's response to a content type that starts with `application/grpc` but is not gRPC, such as
+ * gRPC-Web.
+ */
+export function invalidContentType(type: string): string[] {
   const text = `invalid gRPC request content-type "${type}"`;
   return [":status", "415", ...contentType, ...trailersOf({ code: grpcCode.invalidArgument, text })];
 }
@@ -30,7 +37,8 @@ export function oversized(bytes: number, bytesMax: number): CallStatus {
   };
 }
 
-export const crowded: CallStatus = {
+/** Status for a request that does not fit in the memory budget for partially received messages. */
+export const tooManyRequests: CallStatus = {
   code: errorTable.tooManyRequests.grpc,
   text: errorTable.tooManyRequests.text,
 };

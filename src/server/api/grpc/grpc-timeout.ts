@@ -1,3 +1,5 @@
+/** Parses the `grpc-timeout` request header ("Requests" in the gRPC over HTTP2 specification). */
+
 const format = /^(\d{1,8})([HMSmun])$/;
 const msPerUnit: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -7,10 +9,13 @@ const msPerUnit: Readonly<Record<string, number>> = {
   u: 0.001,
   n: 0.000_001,
 };
-/** Timers hold 31 bits: a longer timeout is none. */
+/** Largest delay that Node's timers support. A longer timeout is treated as no timeout. */
 const TIMEOUT_MS_MAX = 2_147_483_647;
 
-/** Milliseconds of a `grpc-timeout`; undefined: as good as none. "malformed" for what is no timeout. */
+/**
+ * Returns the timeout in milliseconds, undefined if it is too long for a timer, or "malformed" if the syntax
+ * is invalid.
+ */
 export function timeoutMsOf(text: string): number | undefined | "malformed" {
   const match = format.exec(text);
   if (match === null) return "malformed";

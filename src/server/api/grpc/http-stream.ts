@@ -5,44 +5,62 @@ import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/logger.ts";
 import { http2Error } from "./http2/frames.ts";
 import type { RequestHead } from "./http2/request-head.ts";
-import { type StreamHost, WireStream } from "./http2/stream.ts";
+import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 
-/** Fields that HTTP/1.1 has of its own, or that mean a connection. */
-const notForwarded = new Set(["te", "expect", "host", "content-length"]);
-const notAnswered = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade", "proxy-connection"]);
-/** Methods whose requests have no body that means anything: they are served once they are known to be sound to their end. */
-const bodiless = new Set(["GET", "HEAD"]);
-/** Bytes of a response body that wait for the peer before no more is read of it. */
+/**
+ * Request fields that are not copied to the HTTP/1.1 request, because it sets its own or they apply to a
+ * single hop.
+ */
+const notForwardedFields = new Set(["te", "expect", "host", "content-length"]);
+const connectionSpecificFields = new Set([
+  "connection",
+  "keep-alive",
+  "transfer-encoding",
+  "upgrade",
+  "proxy-connection",
+]);
+/**
+ * Methods whose request body has no meaning. Without a `content-length`, such a request is served only after
+ * it has ended without error.
+ */
+const bodilessMethods = new Set(["GET", "HEAD"]);
+/**
+ * Bytes of a response body that may be queued for the client before reading from the HTTP/1.1 server is
+ * paused.
+ */
 const QUEUED_BYTES_MAX = 65_536;
 const noBytes = Buffer.alloc(0);
 const GATHERED_BYTES_MIN = 4_096;
 
 /**
- * A request over HTTP/2 that is not gRPC: it is given to the server of HTTP/1.1 connections over a pair of streams in
- * memory, so that one application serves both, with the same limits.
+ * An HTTP/2 request that is not gRPC. It is proxied to the HTTP/1.1 server over an in-memory stream pair, so
+ * that the same handlers and limits serve both protocols.
  */
-export class HttpStream extends WireStream {
+export class HttpStream extends Http2Stream {
   readonly #head: RequestHead;
   readonly #serve: (socket: Duplex) => void;
   readonly #clock: Clock;
   readonly #log: Log;
-  /** Runs while the end of the answer waits. */
-  #held: Timer | undefined;
+  /** Runs while the response is complete but its END_STREAM is delayed until the request ends. */
+  #endTimer: Timer | undefined;
   #request: ClientRequest | undefined;
   #response: IncomingMessage | undefined;
   #halves: readonly Duplex[] = [];
-  /** Bytes of DATA that the application has not taken: the peer has no credit for them. */
-  #heldBytes = 0;
   /**
-   * Those that wait for the write before them, in one buffer: a view for each frame of a byte would cost hundreds of bytes, and
-   * memory that all clients share.
+   * Bytes of DATA that the HTTP/1.1 server has not consumed. The client has no flow-control credit for them
+   * yet.
+   */
+  #withheldCreditBytes = 0;
+  /**
+   * Data that waits for the previous write to finish, copied into one buffer. Keeping a view per frame would
+   * cost hundreds of bytes of shared memory for each one-byte frame.
    */
   #gathered: Buffer = noBytes;
   #gatheredBytes = 0;
-  /** Of #heldBytes what no write has taken along. */
+  /** The part of `#withheldCreditBytes` that has not been passed to a write yet. */
   #unwrittenBytes = 0;
   #isWriting = false;
-  #isGone = false;
+  #isClosed = false;
 
   constructor(
     host: StreamHost,
@@ -59,22 +77,22 @@ export class HttpStream extends WireStream {
     this.#log = log;
   }
 
-  override begin(): void {
+  override onOpen(): void {
     this.host.plainRequests++;
     const { method } = this.#head;
     if (method === "CONNECT") {
-      this.host.sender.headers(this, [":status", "405"]);
-      this.host.sender.end(this, "data");
+      this.host.sender.sendHeaders(this, [":status", "405"]);
+      this.host.sender.endStream(this, "data");
       return;
     }
-    const mayHaveBody = !bodiless.has(method) || this.declaredBytes >= 0;
+    const mayHaveBody = !bodilessMethods.has(method) || this.declaredBytes >= 0;
     if (mayHaveBody || this.isRemoteClosed) this.#dispatch();
   }
 
   #dispatch(): void {
     const [client, server] = duplexPair();
     this.#halves = [client, server];
-    // One half does not hear of the other's end when that is no regular one.
+    // Destroying one half of the pair does not close the other half.
     server.once("close", () => client.destroy());
     server.once("authenticated", () => this.host.markAuthenticated());
     const { peer, commonName, isTls: encrypted } = this.host;
@@ -89,14 +107,14 @@ export class HttpStream extends WireStream {
         createConnection: () => client,
       });
     } catch (error) {
-      // A path or a header that Node does not send: its text names it.
+      // Node rejected the path or a header. The error message says which.
       client.destroy();
-      this.#answerBadRequest(error);
+      this.#respondBadRequest(error);
       return;
     }
     this.#request = request;
     request.on("response", (response) => this.#respond(response));
-    request.on("error", (error) => this.#break(error));
+    request.on("error", (error) => this.#abort(error));
     request.on("upgrade", (_response, socket) => socket.destroy());
   }
 
@@ -106,7 +124,7 @@ export class HttpStream extends WireStream {
       this.host.consumed(this, frameBytes);
       return;
     }
-    this.#heldBytes += frameBytes;
+    this.#withheldCreditBytes += frameBytes;
     this.#unwrittenBytes += frameBytes;
     if (this.#isWriting) this.#gather(source, start, end);
     else this.#write(request, source.subarray(start, end));
@@ -118,8 +136,8 @@ export class HttpStream extends WireStream {
     this.#isWriting = true;
     request.write(bytes, () => {
       this.#isWriting = false;
-      if (this.#isGone) return;
-      this.#heldBytes -= frameBytes;
+      if (this.#isClosed) return;
+      this.#withheldCreditBytes -= frameBytes;
       this.host.consumed(this, frameBytes);
       this.#writeGathered(request);
     });
@@ -150,22 +168,22 @@ export class HttpStream extends WireStream {
       this.#writeGathered(this.#request);
       this.#request.end();
     }
-    if (this.#held !== undefined) this.#endAnswer();
+    if (this.#endTimer !== undefined) this.#endResponse();
   }
 
-  override onTaken(): void {
+  override onMessageSent(): void {
     if (this.waitingBytes <= QUEUED_BYTES_MAX / 2) this.#response?.resume();
   }
 
-  override onGone(): void {
-    this.#isGone = true;
-    this.#held?.cancel();
+  override onClose(): void {
+    this.#isClosed = true;
+    this.#endTimer?.cancel();
     this.host.plainRequests--;
     this.#request?.destroy();
     this.#response?.destroy();
     for (const half of this.#halves) half.destroy();
-    // The connection goes on without it.
-    this.host.consumed(this, this.#heldBytes);
+    // Return the withheld credit, because the connection's window outlives the stream.
+    this.host.consumed(this, this.#withheldCreditBytes);
   }
 
   #headers(): string[] {
@@ -174,7 +192,7 @@ export class HttpStream extends WireStream {
     for (let i = 0; i < fields.length; i += 2) {
       const name = fields[i] as string;
       if (name === "host" && this.#head.authority === "") headers[1] = fields[i + 1] as string;
-      if (!notForwarded.has(name)) headers.push(name, fields[i + 1] as string);
+      if (!notForwardedFields.has(name)) headers.push(name, fields[i + 1] as string);
     }
     if (this.declaredBytes >= 0) headers.push("content-length", String(this.declaredBytes));
     else if (!this.isRemoteClosed) headers.push("transfer-encoding", "chunked");
@@ -187,37 +205,37 @@ export class HttpStream extends WireStream {
     const fields = [":status", String(response.statusCode ?? 500)];
     for (let i = 0; i < response.rawHeaders.length; i += 2) {
       const name = (response.rawHeaders[i] as string).toLowerCase();
-      if (!notAnswered.has(name)) fields.push(name, response.rawHeaders[i + 1] as string);
+      if (!connectionSpecificFields.has(name)) fields.push(name, response.rawHeaders[i + 1] as string);
     }
     const { sender } = this.host;
-    sender.headers(this, fields);
+    sender.sendHeaders(this, fields);
     response.on("data", (chunk: Buffer) => {
-      if (!sender.data(this, chunk) && this.waitingBytes > QUEUED_BYTES_MAX) response.pause();
+      if (!sender.sendData(this, chunk) && this.waitingBytes > QUEUED_BYTES_MAX) response.pause();
     });
     response.on("end", () => {
-      if (this.isRemoteClosed) this.#endAnswer();
-      else this.#held = this.#clock.after(limits.http2ResponseHoldMsMax, () => this.#endAnswer());
+      if (this.isRemoteClosed) this.#endResponse();
+      else this.#endTimer = this.#clock.after(limits.http2ResponseHoldMsMax, () => this.#endResponse());
     });
-    response.on("error", (error) => this.#break(error));
+    response.on("error", (error) => this.#abort(error));
   }
 
-  #endAnswer(): void {
-    this.#held?.cancel();
-    this.#held = undefined;
-    this.host.sender.end(this, "data");
+  #endResponse(): void {
+    this.#endTimer?.cancel();
+    this.#endTimer = undefined;
+    this.host.sender.endStream(this, "data");
   }
 
-  #answerBadRequest(error: unknown): void {
+  #respondBadRequest(error: unknown): void {
     const text = error instanceof Error ? error.message : String(error);
     const { sender } = this.host;
-    sender.headers(this, [":status", "400", "content-type", "text/plain; charset=utf-8"]);
-    sender.data(this, Buffer.from(`${text}\n`, "utf8"));
-    sender.end(this, "data");
+    sender.sendHeaders(this, [":status", "400", "content-type", "text/plain; charset=utf-8"]);
+    sender.sendData(this, Buffer.from(`${text}\n`, "utf8"));
+    sender.endStream(this, "data");
   }
 
-  #break(error: Error): void {
-    if (this.#isGone) return;
-    this.#log.debug("an HTTP/2 request was broken off", { error });
+  #abort(error: Error): void {
+    if (this.#isClosed) return;
+    this.#log.debug("aborted an HTTP/2 request", { error });
     this.host.abort(this, http2Error.internalError);
   }
 }

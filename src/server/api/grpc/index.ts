@@ -1,8 +1,7 @@
 import type { TransportFactory } from "../transport/transport.ts";
-import { WireTransport } from "./grpc-server.ts";
+import { GrpcServer } from "./grpc-server.ts";
 
 export { timeoutMsOf } from "./grpc-timeout.ts";
 
-/** HTTP/2 and gRPC by our own hand, the default transport (DESIGN.md). */
-export const createWireTransport: TransportFactory = (methods, options) =>
-  new WireTransport(methods, options);
+/** Creates the gRPC server, which runs on this project's own HTTP/2 implementation (see DESIGN.md). */
+export const createGrpcServer: TransportFactory = (methods, options) => new GrpcServer(methods, options);

@@ -3,31 +3,37 @@ import { MESSAGE_PREFIX_BYTES } from "./http2/sender.ts";
 
 const BUFFER_BYTES_MIN = 256;
 
-/** What becomes of the messages of one call. */
+/** Receives the request messages of one call. */
 export interface MessageSink {
-  takeMessage(message: Buffer, isCompressed: boolean): void;
-  /** A message declares `bytes`, which are too many; nothing more is read. */
-  refuseOversized(bytes: number): void;
-  /** keepBytes() has said that there are too many; nothing more is read. */
-  refuseCrowded(): void;
-  /** So many bytes more (or less) are kept for messages that are not whole. False: there are too many. */
-  keepBytes(bytes: number): boolean;
+  onRequestMessage(message: Buffer, isCompressed: boolean): void;
+  /** Called when a message declares a length above the limit. The reader has stopped. */
+  rejectOversized(bytes: number): void;
+  /** Called when `trackPartialBytes` has returned false. The reader has stopped. */
+  rejectOverBudget(): void;
+  /**
+   * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if a
+   * budget is exceeded.
+   */
+  trackPartialBytes(bytes: number): boolean;
 }
 
 /**
- * Cuts the body of a call into gRPC messages. Messages that are whole within a DATA frame are views of it; others are
- * put together in a buffer that grows with what has arrived, not with what was declared.
+ * Splits the request body of a call into messages (Length-Prefixed-Message in the gRPC over HTTP2
+ * specification).
+ *
+ * A message that lies within one DATA frame is delivered as a view of that frame. Other messages are
+ * assembled in a buffer that grows with the bytes received, not with the declared length.
  */
 export class MessageReader {
   isPaused = false;
   readonly #sink: MessageSink;
   readonly #messageBytesMax: number;
-  #own: Buffer | undefined;
-  #ownStart = 0;
-  #ownEnd = 0;
-  /** Prefix and message that the kept bytes begin with, where the prefix is known. */
-  #wantedBytes = 0;
-  #isCutting = false;
+  #buffer: Buffer | undefined;
+  #bufferStart = 0;
+  #bufferEnd = 0;
+  /** Size of the first buffered message including its prefix, or 0 if the prefix is not known yet. */
+  #expectedBytes = 0;
+  #isParsing = false;
   #isStopped = false;
 
   constructor(sink: MessageSink, messageBytesMax: number) {
@@ -35,109 +41,117 @@ export class MessageReader {
     this.#messageBytesMax = messageBytesMax;
   }
 
-  /** Bytes of a message that is not whole, or that a pause holds back. */
+  /** Bytes that are buffered because a message is incomplete or the reader is paused. */
   get waitingBytes(): number {
-    return this.#ownEnd - this.#ownStart;
+    return this.#bufferEnd - this.#bufferStart;
   }
 
-  /** The last message has begun, prefix and more, and not ended. */
+  /** Whether the prefix and a part of a message have arrived, but not its end. */
   get isInMessage(): boolean {
     return !this.isPaused && this.waitingBytes > MESSAGE_PREFIX_BYTES;
   }
 
   push(source: Buffer, start: number, end: number): void {
-    const at = this.#own === undefined && !this.#isCutting ? this.#cut(source, start, end) : start;
+    const at = this.#buffer === undefined && !this.#isParsing ? this.#parse(source, start, end) : start;
     if (at === end || this.#isStopped) return;
     this.#append(source, at, end);
-    this.#cutOwn();
+    this.#parseBuffered();
   }
 
   resume(): void {
     this.isPaused = false;
-    this.#cutOwn();
+    this.#parseBuffered();
   }
 
-  /** Nothing more is delivered, nothing is kept. */
+  /** Stops delivering messages and releases the buffer. */
   stop(): void {
     this.#isStopped = true;
-    this.#replaceOwn(undefined);
-    this.#ownStart = 0;
-    this.#ownEnd = 0;
+    this.#replaceBuffer(undefined);
+    this.#bufferStart = 0;
+    this.#bufferEnd = 0;
   }
 
-  #cutOwn(): void {
-    if (this.#isCutting) return;
-    while (this.#own !== undefined && !this.isPaused && !this.#isStopped) {
-      const own: Buffer = this.#own;
-      const before = this.#ownStart;
-      const at = this.#cut(own, before, this.#ownEnd);
+  #parseBuffered(): void {
+    if (this.#isParsing) return;
+    while (this.#buffer !== undefined && !this.isPaused && !this.#isStopped) {
+      const buffered: Buffer = this.#buffer;
+      const before = this.#bufferStart;
+      const at = this.#parse(buffered, before, this.#bufferEnd);
       if (this.#isStopped) return;
-      this.#ownStart = at;
-      if (at === this.#ownEnd) {
-        this.#replaceOwn(undefined);
-        this.#ownStart = 0;
-        this.#ownEnd = 0;
+      this.#bufferStart = at;
+      if (at === this.#bufferEnd) {
+        this.#replaceBuffer(undefined);
+        this.#bufferStart = 0;
+        this.#bufferEnd = 0;
       }
       if (at === before) return;
     }
   }
 
-  /** Delivers what is whole in source[start, end); returns where the rest begins. */
-  #cut(source: Buffer, start: number, end: number): number {
+  /**
+   * Delivers the complete messages in `source[start, end)` and returns the position of the remaining bytes.
+   */
+  #parse(source: Buffer, start: number, end: number): number {
     let at = start;
-    this.#isCutting = true;
-    this.#wantedBytes = 0;
+    this.#isParsing = true;
+    this.#expectedBytes = 0;
     while (!this.isPaused && !this.#isStopped && end - at >= MESSAGE_PREFIX_BYTES) {
       const length = readUint32(source, at + 1);
       if (length > this.#messageBytesMax) {
         this.stop();
-        this.#sink.refuseOversized(length);
+        this.#sink.rejectOversized(length);
         break;
       }
       const next = at + MESSAGE_PREFIX_BYTES + length;
       if (next > end) {
-        this.#wantedBytes = next - at;
+        this.#expectedBytes = next - at;
         break;
       }
       const isCompressed = source[at] === 1;
       const message = source.subarray(at + MESSAGE_PREFIX_BYTES, next);
       at = next;
-      this.#sink.takeMessage(message, isCompressed);
+      this.#sink.onRequestMessage(message, isCompressed);
     }
-    this.#isCutting = false;
+    this.#isParsing = false;
     return at;
   }
 
-  /** Messages are views of the buffer: what was delivered from it is never written over. */
+  /**
+   * Appends bytes to the buffer. Delivered messages are views of the buffer, so their bytes are never
+   * overwritten.
+   */
   #append(source: Buffer, start: number, end: number): void {
     const added = end - start;
-    const own = this.#own;
-    if (own === undefined || own.length - this.#ownEnd < added) {
+    const buffered = this.#buffer;
+    if (buffered === undefined || buffered.length - this.#bufferEnd < added) {
       const waiting = this.waitingBytes;
       const needed = waiting + added;
       const doubled = 2 * waiting;
-      const bytes = Math.max(needed, Math.min(doubled, this.#wantedBytes), BUFFER_BYTES_MIN);
+      const bytes = Math.max(needed, Math.min(doubled, this.#expectedBytes), BUFFER_BYTES_MIN);
       const grown = Buffer.allocUnsafeSlow(bytes);
-      own?.copy(grown, 0, this.#ownStart, this.#ownEnd);
-      if (!this.#replaceOwn(grown)) {
+      buffered?.copy(grown, 0, this.#bufferStart, this.#bufferEnd);
+      if (!this.#replaceBuffer(grown)) {
         this.stop();
-        this.#sink.refuseCrowded();
+        this.#sink.rejectOverBudget();
         return;
       }
-      this.#ownStart = 0;
-      this.#ownEnd = waiting;
+      this.#bufferStart = 0;
+      this.#bufferEnd = waiting;
     }
-    this.#ownEnd += source.copy(this.#own as Buffer, this.#ownEnd, start, end);
+    this.#bufferEnd += source.copy(this.#buffer as Buffer, this.#bufferEnd, start, end);
   }
 
-  #replaceOwn(buffer: Buffer | undefined): boolean {
-    const change = (buffer?.length ?? 0) - (this.#own?.length ?? 0);
-    this.#own = buffer;
-    return this.#sink.keepBytes(change);
+  #replaceBuffer(buffer: Buffer | undefined): boolean {
+    const change = (buffer?.length ?? 0) - (this.#buffer?.length ?? 0);
+    this.#buffer = buffer;
+    return this.#sink.trackPartialBytes(change);
   }
 }
 
-/** `bytesMax`, or what two messages take where the operator allows larger ones (--max-request-bytes). */
-export function roomForMessages(messageBytesMax: number, bytesMax: number): number {
+/**
+ * Returns the budget for partially received messages: `bytesMax`, or the size of two messages if
+ * --max-request-bytes makes that larger.
+ */
+export function partialMessageBudget(messageBytesMax: number, bytesMax: number): number {
   return Math.max(bytesMax, 2 * messageBytesMax);
 }

@@ -1,10 +1,13 @@
 import type { CallStatus } from "../transport/status.ts";
 import { trailersOnly } from "./grpc-status.ts";
 import type { RequestHead } from "./http2/request-head.ts";
-import { type StreamHost, WireStream } from "./http2/stream.ts";
+import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 
-/** A request that is answered by headers alone, whatever its body is. */
-export class RefusedCall extends WireStream {
+/**
+ * A request that is rejected with a single header block, such as a call to an unknown method. Its body is
+ * discarded.
+ */
+export class RejectedCall extends Http2Stream {
   readonly #fields: readonly string[];
 
   constructor(host: StreamHost, id: number, head: RequestHead, fields: readonly string[]) {
@@ -12,12 +15,12 @@ export class RefusedCall extends WireStream {
     this.#fields = fields;
   }
 
-  static withStatus(host: StreamHost, id: number, head: RequestHead, status: CallStatus): RefusedCall {
-    return new RefusedCall(host, id, head, trailersOnly(status));
+  static withStatus(host: StreamHost, id: number, head: RequestHead, status: CallStatus): RejectedCall {
+    return new RejectedCall(host, id, head, trailersOnly(status));
   }
 
-  override begin(): void {
-    this.host.sender.end(this, this.#fields);
+  override onOpen(): void {
+    this.host.sender.endStream(this, this.#fields);
   }
 
   override onData(_source: Buffer, _start: number, _end: number, frameBytes: number): void {
@@ -25,6 +28,6 @@ export class RefusedCall extends WireStream {
   }
 
   override onRemoteEnd(): void {}
-  override onTaken(): void {}
-  override onGone(): void {}
+  override onMessageSent(): void {}
+  override onClose(): void {}
 }

@@ -9,7 +9,10 @@ import type { StreamHost } from "./http2/stream.ts";
 
 type StreamHandler = Exclude<MethodHandler, { kind: "unary" }>;
 
-/** A call that answers with a stream, and for `duplex` reads one too. */
+/**
+ * A server-streaming or bidirectional-streaming gRPC call. It tracks the responses that wait to be sent, so
+ * that the handler can apply backpressure.
+ */
 export class StreamCall extends GrpcCall implements DuplexStream {
   readonly #backlog = new SendBacklog();
   readonly #handler: StreamHandler;
@@ -46,16 +49,16 @@ export class StreamCall extends GrpcCall implements DuplexStream {
     if (this.isFinished) return false;
     const { length } = message;
     this.options.observer?.sent(this.path, length);
-    this.open();
-    if (!this.host.sender.message(this, message)) this.#backlog.add(length);
-    return this.#backlog.hasRoom();
+    this.sendHeaders();
+    if (!this.host.sender.sendMessage(this, message)) this.#backlog.add(length);
+    return this.#backlog.hasCapacity();
   }
 
-  override onTaken(messageBytes: number): void {
+  override onMessageSent(messageBytes: number): void {
     this.#backlog.remove(messageBytes, this.isFinished);
     if (!this.#isPausedUntilSent || this.#backlog.messages > 0) return;
     this.#isPausedUntilSent = false;
-    this.holdMessages(this.#isPaused);
+    this.setPausedByHandler(this.#isPaused);
   }
 
   onMessage(fn: (message: Buffer) => void): void {
@@ -72,36 +75,36 @@ export class StreamCall extends GrpcCall implements DuplexStream {
 
   pause(): void {
     this.#isPaused = true;
-    this.holdMessages(true);
+    this.setPausedByHandler(true);
   }
 
   resume(): void {
     this.#isPaused = false;
-    this.holdMessages(this.#isPausedUntilSent);
+    this.setPausedByHandler(this.#isPausedUntilSent);
   }
 
   pauseUntilSent(): void {
     if (this.#backlog.messages === 0) return;
     this.#isPausedUntilSent = true;
-    this.holdMessages(true);
+    this.setPausedByHandler(true);
   }
 
   end(error?: Error): void {
     if (this.isFinished) return;
     if (error === undefined) this.finish(okStatus);
-    else this.onError(error);
+    else this.fail(error);
   }
 
-  protected override start(): void {
+  protected override onStart(): void {
     if (this.#handler.kind !== "duplex") return;
     try {
       this.#handler.handle(this);
     } catch (error) {
-      this.onError(error);
+      this.fail(error);
     }
   }
 
-  protected override receive(message: Buffer): void {
+  protected override handleRequestMessage(message: Buffer): void {
     if (this.#handler.kind === "duplex") this.#messageListener?.(message);
     else if (!this.#hasRequest) {
       this.#hasRequest = true;
@@ -113,7 +116,7 @@ export class StreamCall extends GrpcCall implements DuplexStream {
       });
   }
 
-  protected override halfClosed(): void {
+  protected override onRequestEnd(): void {
     if (this.#handler.kind === "serverStream" && !this.#hasRequest) this.finish(unexpectedEnd);
     else this.#halfCloseListener?.();
   }

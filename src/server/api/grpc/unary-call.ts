@@ -6,11 +6,17 @@ import { unexpectedEnd } from "./grpc-status.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { StreamHost } from "./http2/stream.ts";
 
-/** One request, one answer. The handler runs as soon as the request is whole; the half-close is not waited for. */
+/**
+ * A unary gRPC call. The handler runs as soon as the request message is complete, without waiting for the
+ * client to half-close.
+ *
+ * The handler of a write returns a `Pending`. The call listens to it directly, which needs no promise:
+ * `onValue` or `onError` runs when the command has been applied or has failed.
+ */
 export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<Buffer>> {
   readonly #handle: UnaryHandler;
   #hasRequest = false;
-  /** The handler was called, and has not answered. */
+  /** True while the handler has been called and has not produced a result. */
   #isRunning = false;
   #isAbandoned = false;
 
@@ -25,37 +31,42 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
     this.#handle = handle;
   }
 
-  override onTaken(): void {}
+  override onMessageSent(): void {}
 
-  override onGone(): void {
-    super.onGone();
+  override onClose(): void {
+    super.onClose();
     if (!this.#isRunning) return;
     this.#isAbandoned = true;
     this.host.abandonedCalls++;
   }
 
-  override onValue(message: MaybePromise<Buffer>): void {
+  /** Receives the handler's encoded response and sends it. */
+  onValue(message: MaybePromise<Buffer>): void {
     if (message instanceof Promise) {
-      this.#answerLater(message);
+      this.#respondWhenResolved(message);
       return;
     }
-    this.#settle();
-    super.onValue(message);
+    this.#markHandlerDone();
+    this.respond(message);
   }
 
-  override onError(error: unknown): void {
-    this.#settle();
-    super.onError(error);
+  /** Receives the handler's error and sends it as the call's status. */
+  onError(error: unknown): void {
+    this.fail(error);
+  }
+  override fail(error: unknown): void {
+    this.#markHandlerDone();
+    super.fail(error);
   }
 
-  #answerLater(message: Promise<Buffer>): void {
+  #respondWhenResolved(message: Promise<Buffer>): void {
     message.then(
-      (answered) => this.onValue(answered),
+      (response) => this.onValue(response),
       (error: unknown) => this.onError(error),
     );
   }
 
-  #settle(): void {
+  #markHandlerDone(): void {
     this.#isRunning = false;
     if (!this.#isAbandoned) return;
     this.#isAbandoned = false;
@@ -66,18 +77,18 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
     return true;
   }
 
-  protected override start(): void {}
+  protected override onStart(): void {}
 
-  protected override receive(message: Buffer): void {
+  protected override handleRequestMessage(message: Buffer): void {
     this.#hasRequest = true;
     this.stopReading();
     this.#isRunning = true;
-    const answer = this.#handle(message, this);
-    if (answer instanceof Pending) answer.listen(this);
-    else this.onValue(answer);
+    const result = this.#handle(message, this);
+    if (result instanceof Pending) result.listen(this);
+    else this.onValue(result);
   }
 
-  protected override halfClosed(): void {
+  protected override onRequestEnd(): void {
     if (!this.#hasRequest) this.finish(unexpectedEnd);
   }
 }

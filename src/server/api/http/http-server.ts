@@ -13,8 +13,8 @@ import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import type { StreamLimit } from "../stream-limit.ts";
-import type { ConnectionRoom } from "../transport/connection-limiter.ts";
-import type { WritesAnswered } from "../transport/transport.ts";
+import type { ConnectionLimiter } from "../transport/connection-limiter.ts";
+import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
 import { hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { inRequestOrder } from "./io/pipelining.ts";
@@ -35,7 +35,7 @@ export interface HttpServerOptions {
    */
   readonly bodyBytesMax: number;
   /** If undefined, the number of connections is unlimited. */
-  readonly connectionLimiter?: ConnectionRoom | undefined;
+  readonly connectionLimiter?: ConnectionLimiter | undefined;
   /** If undefined, any number of requests may be open. */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
@@ -109,7 +109,7 @@ export class HttpServer {
     // an address never listens, so the event is emitted by hand. http-server.test.ts verifies that this
     // works.
     if (address === undefined) this.#server.emit("listening");
-    else connectionLimiter?.guard(this.#server);
+    else connectionLimiter?.attach(this.#server);
     connectionLimiter?.onFull(() => this.#responses.closeIdle());
   }
 
@@ -141,7 +141,7 @@ export class HttpServer {
    * Shuts down gracefully. Running requests get `graceMs` to finish and their responses are flushed; then all
    * connections are closed.
    */
-  async close(graceMs: number, writesSettled?: WritesAnswered): Promise<void> {
+  async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     // Only stop accepting connections. `http.Server.close()` would cut off responses that are still being
     // sent.
     NetServer.prototype.close.call(this.#server);

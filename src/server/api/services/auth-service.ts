@@ -30,7 +30,7 @@ import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
-import { enabling } from "../credentials/credentials.ts";
+import { enableAuthChange } from "../credentials/credentials.ts";
 import { recorded } from "../dispatch/audit.ts";
 import { completeHeader, headerAt } from "../response-header.ts";
 import type { CallContext, MethodHandler, UnaryHandler } from "../transport/transport.ts";
@@ -57,13 +57,13 @@ function queryHandlers({ node, guard, credentials }: ServiceContext): Record<str
   const query =
     (respond: (request: Buffer, caller: Caller | undefined, call: CallContext) => Buffer): UnaryHandler =>
     async (bytes, call) => {
-      guard.admit(call, false);
+      guard.checkPreconditions(call, false);
       await node.readBarrier();
-      return respond(bytes, await credentials.callerOf(call), call);
+      return respond(bytes, await credentials.identifyCaller(call), call);
     };
   return {
     AuthStatus: async (_bytes, call) => {
-      guard.admit(call, false);
+      guard.checkPreconditions(call, false);
       await node.readBarrier();
       const { isEnabled: enabled, revision: authRevision } = users;
       return encodeAuthStatusResponse({ header: header(), enabled, authRevision });
@@ -73,7 +73,7 @@ function queryHandlers({ node, guard, credentials }: ServiceContext): Record<str
     Authenticate: (bytes, call) => {
       const { name, password } = decodeAuthenticateRequest(bytes);
       call.audit?.setRequest({ name });
-      guard.admit(call, false);
+      guard.checkPreconditions(call, false);
       return credentials
         .authenticate(name, password, call)
         .then((token) => encodeAuthenticateResponse({ header: header(), token }));
@@ -104,7 +104,7 @@ function changeHandlers(context: ServiceContext): Record<string, UnaryHandler> {
   const mutation =
     (change: (bytes: Buffer, call: CallContext) => MaybePromise<AuthChange>): UnaryHandler =>
     async (bytes, call) => {
-      guard.admit(call, false);
+      guard.checkPreconditions(call, false);
       const command = { kind: "auth", change: await change(bytes, call) } as const;
       const { name, role, permission, hasNoPassword } = command.change;
       call.audit?.setRequest({ name, role, permission, hasNoPassword });
@@ -112,7 +112,7 @@ function changeHandlers(context: ServiceContext): Record<string, UnaryHandler> {
       return encodeHeaderOnlyResponse(completeHeader(response, node));
     };
   return {
-    AuthEnable: mutation(enabling),
+    AuthEnable: mutation(enableAuthChange),
     AuthDisable: mutation(() => authChange("disable")),
     UserAdd: mutation(async (bytes, call) => {
       const { name, password, options } = decodeAuthUserAddRequest(bytes);

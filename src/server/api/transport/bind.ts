@@ -1,9 +1,11 @@
+/** Helpers for binding listening sockets. */
+
 import { lookup } from "node:dns/promises";
 import { isIP, type ListenOptions, type Server } from "node:net";
 
 /**
- * Has `server` listen at an address, or in the place of another server. Rejects with the system's error; `onError` hears of those
- * that come later, of connections that could not be accepted.
+ * Makes `server` listen on an address, or take over the socket of another server. Rejects with the system
+ * error if that fails. Later errors, such as a failure to accept a connection, go to `onError`.
  */
 export function bind(
   server: Server,
@@ -19,7 +21,10 @@ export function bind(
   });
 }
 
-/** The address to bind for `host`, none for all of them; of a name with several, an IPv4 one, as Go's listeners choose. */
+/**
+ * Resolves `host` to the address to bind. An empty host means all interfaces. If a name has several
+ * addresses, IPv4 is preferred, as in Go.
+ */
 export async function addressOf(host: string): Promise<Pick<ListenOptions, "host">> {
   const bare = host.startsWith("[") && host.endsWith("]") ? host.slice(1, -1) : host;
   if (bare === "") return {};

@@ -1,13 +1,18 @@
+/** Keeps client connections from using up the process's file descriptors. */
+
 import type { Server, Socket } from "node:net";
 import type { Clock } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Log } from "../../../lib/logger.ts";
 
-/** Idle connections are looked for this seldom: it means a look at all of them. */
+/** Minimum interval between searches for idle connections. Each search visits all connections. */
 const RECLAIM_PERIOD_MS = 1_000;
 
-/** How many connections clients may have where a process may have so many descriptors: the rest is for the member itself. */
+/**
+ * Returns the client connection limit for a given file descriptor limit. The remaining descriptors are
+ * reserved for the member.
+ */
 export function clientConnectionsMax(descriptorsMax: number): number {
   const shared = Math.max(0, descriptorsMax - limits.descriptorsReserved);
   return Math.floor(Math.max(shared, descriptorsMax / 2));
@@ -19,20 +24,22 @@ export function metricsConnectionsMax(descriptorsMax: number): number {
 }
 
 /**
- * The connections that clients may have, over all listeners. Without a bound they would use up the descriptors, and the log
- * could not begin its next file. When there is no room, a new connection takes the place of the oldest that has not said a
- * word; where there is none, it is refused, and idle connections are asked to go.
+ * Limits the number of client connections over all listeners. Without a limit, clients could use up the file
+ * descriptors and the WAL could not open its next segment.
+ *
+ * At the limit, a new connection replaces the oldest connection that has not sent any bytes. If there is
+ * none, the new connection is rejected and idle connections are asked to close.
  */
-export class ConnectionRoom {
+export class ConnectionLimiter {
   readonly #countMax: number;
   readonly #evicts: "silent" | "any";
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #reclaimers: (() => void)[] = [];
-  /** By their numbers those that were silent when they were last looked at; no Map, for the reason that IntMap gives. */
+  /** Candidates for eviction, by connection number. See IntMap for why this is not a Map. */
   readonly #silent = new IntMap<Socket>();
   #lastNumber = 0;
-  #lookedAtNumber = 0;
+  #lastExaminedNumber = 0;
   #count = 0;
   #isFullLogged = false;
   #reclaimedAtMs = Number.NEGATIVE_INFINITY;
@@ -48,24 +55,30 @@ export class ConnectionRoom {
     this.#log = log;
   }
 
-  /** Runs `reclaim`, now and then, when there is no room: it closes connections that nobody uses. */
+  /**
+   * Registers a callback that closes idle connections. It runs when a connection is rejected, at most once
+   * per second.
+   */
   onFull(reclaim: () => void): void {
     this.#reclaimers.push(reclaim);
   }
 
-  /** What listens for connections to `server` so far hears only of those for which there is room. */
-  guard(server: Server): void {
+  /**
+   * Applies the limit to `server`. Its existing "connection" listeners then receive only the connections that
+   * are accepted.
+   */
+  attach(server: Server): void {
     const listeners = server.listeners("connection");
     server.removeAllListeners("connection");
     server.on("connection", (socket: Socket) => {
-      if (!this.#admit(socket)) return;
+      if (!this.#tryAccept(socket)) return;
       for (const listener of listeners) listener.call(server, socket);
     });
   }
 
-  #admit(socket: Socket): boolean {
+  #tryAccept(socket: Socket): boolean {
     if (this.#count >= this.#countMax) {
-      if (this.#evicts === "silent") this.#tell();
+      if (this.#evicts === "silent") this.#warnOnce();
       if (!this.#closeSilent()) {
         socket.destroy();
         this.#reclaim();
@@ -83,10 +96,13 @@ export class ConnectionRoom {
     return true;
   }
 
-  /** Each is looked at once: whoever has spoken by then is not silent any more. */
+  /**
+   * Closes the oldest evictable connection and returns whether there was one. Each connection is examined
+   * only once, because a connection that has sent data stays ineligible.
+   */
   #closeSilent(): boolean {
-    while (this.#lookedAtNumber < this.#lastNumber) {
-      const number = ++this.#lookedAtNumber;
+    while (this.#lastExaminedNumber < this.#lastNumber) {
+      const number = ++this.#lastExaminedNumber;
       const socket = this.#silent.get(number);
       if (socket === undefined) continue;
       this.#silent.delete(number);
@@ -104,12 +120,11 @@ export class ConnectionRoom {
     for (const reclaim of this.#reclaimers) reclaim();
   }
 
-  #tell(): void {
+  #warnOnce(): void {
     if (this.#isFullLogged) return;
     this.#isFullLogged = true;
     this.#log.warn(
-      "clients have all the connections that this process has descriptors for: silent ones are closed, more are refused. " +
-        "Raise the limit of open files (ulimit -n, LimitNOFILE) if they are all in use",
+      "reached the client connection limit set by the available file descriptors; closing connections that have sent nothing and rejecting new ones. If the load is legitimate, raise the open file limit (ulimit -n, LimitNOFILE)",
       { connectionsMax: this.#countMax },
     );
   }

@@ -1,4 +1,6 @@
-/** The part of a request's head that may be shown: other fields hold tokens. */
+/** Prints request pseudo-headers in the format of Go's HTTP/2 debug log, when GODEBUG asks for it. */
+
+/** The request headers that are safe to print. Other fields can contain tokens. */
 export interface ShownHead {
   readonly method: string;
   readonly path: string;
@@ -6,12 +8,15 @@ export interface ShownHead {
   readonly authority: string;
 }
 
-/** Whether somebody asks as Go programs are asked: GODEBUG=http2debug=2. */
+/** Returns whether the value of GODEBUG contains `http2debug=2`, which enables this output in Go programs. */
 export function isHeaderDebugOn(goDebug: string | undefined): boolean {
   return (goDebug ?? "").split(",").includes("http2debug=2");
 }
 
-/** What a call names itself by, in the lines of Go's HTTP/2, which people and etcd's tests look for. */
+/**
+ * Formats the pseudo-headers as Go's HTTP/2 package logs them. Operators and etcd's tests search for these
+ * lines.
+ */
 export function headerDebugText({ method, path, scheme, authority }: ShownHead): string {
   const fields = { ":method": method, ":scheme": scheme, ":path": path, ":authority": authority };
   return Object.entries(fields)

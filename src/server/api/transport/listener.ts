@@ -1,3 +1,8 @@
+/**
+ * Accepts client connections and detects their protocol from the first bytes, so that one port can serve
+ * HTTP/2 and HTTP/1.1, with or without TLS.
+ */
+
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import { assert } from "../../../lib/assert.ts";
@@ -10,32 +15,39 @@ import { addressOf, bind } from "./bind.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
-/** "PRI" begins no other method: RFC 9113 keeps it for HTTP/2. */
-const PREFACE_SURE_BYTES = 3;
-/** The first byte of a TLS handshake, and of no line of text. */
+/** The first three bytes identify the preface, because the method "PRI" is reserved for HTTP/2. */
+const PREFACE_METHOD_BYTES = 3;
+/** The first byte of a TLS handshake. No HTTP request starts with it. */
 const TLS_HANDSHAKE = 0x16;
-/** Only its end: Node's parser judges the rest, and has an answer to it. */
+/** Matches only the end of the request line. Node's parser validates the rest and responds to errors. */
 const HTTP1_REQUEST_LINE = /HTTP\/1\.[01]\r?$/;
 
 interface ListenerSinks {
-  /** A connection is gone. */
+  /** Called when a connection has closed. */
   readonly onClosed: () => void;
   onHttp2(socket: Socket): void;
   onHttp1(socket: Socket): void;
 }
 
 /**
- * One listening address. Each connection must show within limits.protocolSniffMsMax whether it speaks HTTP/2 (all
- * of its preface) or HTTP/1.1, or it is closed; what was read is put back before it is handed on.
+ * One listening address. A connection must send the complete HTTP/2 preface or the start of an HTTP/1.1
+ * request within `limits.protocolSniffMsMax`, or it is closed. The bytes that were read are pushed back
+ * before the socket is passed to its server.
  */
 class Listener {
   readonly #address: ListenAddress;
   readonly #options: Pick<TransportOptions, "clock" | "log" | "room">;
   readonly #sinks: ListenerSinks;
   readonly #server: Server;
-  /** Listens nowhere: takes the connections of `#server` that begin with a TLS handshake, where others may come too. */
+  /**
+   * Set if the port serves both TLS and plaintext. This server does not listen; it receives the connections
+   * that start with a TLS handshake.
+   */
   readonly #secure: Server | undefined;
-  /** By their numbers; no Sets, for the reason that IntMap gives. */
+  /**
+   * Open sockets, and those whose protocol is still unknown, by number. See IntMap for why these are not
+   * Sets.
+   */
   readonly #sockets = new IntMap<Socket>();
   readonly #undecided = new IntMap<Socket>();
   #lastNumber = 0;
@@ -52,25 +64,28 @@ class Listener {
     this.#secure = address.isPlainToo === true ? secure : undefined;
     this.#server = secure === undefined || this.#secure !== undefined ? this.#createTcp() : secure;
     this.#server.on("connection", (socket: Socket) => this.#track(socket));
-    options.room?.guard(this.#server);
+    options.connectionLimiter?.attach(this.#server);
   }
 
-  /** Binds; the port in use, 0 for a unix socket. Rejects with the system's error (EADDRINUSE, EACCES, ENOTFOUND). */
+  /**
+   * Binds the address and returns the port, or 0 for a Unix socket. Rejects with the system error
+   * (EADDRINUSE, EACCES, ENOTFOUND).
+   */
   async listen(): Promise<number> {
-    const { host, port, path, early } = this.#address;
+    const { host, port, path, startupListener } = this.#address;
     const onError = (error: Error): void =>
-      this.#options.log.warn("accepting a connection failed", { error });
+      this.#options.log.warn("failed to accept a connection", { error });
     if (path !== undefined) {
       await freeSocketPath(path);
       await bind(this.#server, { path }, onError);
       return 0;
     }
-    if (early !== undefined) await early.handTo(this.#server, onError);
+    if (startupListener !== undefined) await startupListener.transferTo(this.#server, onError);
     else await bind(this.#server, { port, ...(await addressOf(host)) }, onError);
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** Takes no more connections; those that have not shown their protocol are closed. */
+  /** Stops accepting connections, and closes those whose protocol is still unknown. */
   stopAccepting(): void {
     if (this.#server.listening) this.#server.close();
     abortHandshakes(this.#secure ?? this.#server);
@@ -86,7 +101,7 @@ class Listener {
   }
 
   #createTcp(): Server {
-    return createTcpServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#sniff(socket));
+    return createTcpServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#detectProtocol(socket));
   }
 
   #createTls(source: TlsSource): Server {
@@ -101,7 +116,7 @@ class Listener {
     server.on("secureConnection", (socket) => {
       socket.on("error", (error) => this.#debugSocketError(error));
       dropListenersOnClose(socket);
-      this.#sniff(socket);
+      this.#detectProtocol(socket);
     });
     secureServer(server, { source, endpoint: "client", handshakeMsMax, clock, log });
     server.on("connection", (socket: Socket) => dropListenersOnClose(socket));
@@ -122,7 +137,7 @@ class Listener {
     this.#options.log.debug("connection error", { error });
   }
 
-  #sniff(socket: Socket): void {
+  #detectProtocol(socket: Socket): void {
     let seen: Buffer = Buffer.alloc(0);
     const timer = afterIdleTimeout(this.#options.clock, limits.protocolSniffMsMax, () => socket.destroy());
     const number = ++this.#lastNumber;
@@ -132,9 +147,9 @@ class Listener {
       this.#undecided.delete(number);
       socket.off("readable", onReadable);
       socket.off("close", decided);
-      socket.off("end", leave);
+      socket.off("end", destroy);
     };
-    const leave = (): void => void socket.destroy();
+    const destroy = (): void => void socket.destroy();
     const onReadable = (): void => {
       const chunk: Buffer | null = socket.read();
       if (chunk === null) return;
@@ -154,27 +169,34 @@ class Listener {
       }
       socket.unshift(seen);
       if (protocol === "http1") {
-        // In this turn what was put back would reach the server before Node begins to read for it: a pause in between would be
-        // lost, and a body that nobody takes would fill the memory.
+        // Without the delay, the pushed-back bytes would reach the HTTP server before Node starts reading the
+        // socket for it. A pause in between would be lost, and a request body that is never consumed could
+        // exhaust memory.
         process.nextTick(() => this.#sinks.onHttp1(socket));
         return;
       }
-      // Only clients of HTTP/1.1 are known to shut down their side and wait for an answer.
+      // Only HTTP/1.1 clients are known to half-close the connection and then wait for a response.
       socket.allowHalfOpen = false;
       this.#sinks.onHttp2(socket);
     };
     socket.on("readable", onReadable);
     socket.on("close", decided);
-    socket.on("end", leave);
+    socket.on("end", destroy);
   }
 }
 
-/** All listening addresses of a transport: `host` and `port` of its options first, then `alsoListen`. */
+/**
+ * All listeners of a transport: first the one for `host` and `port` in its options, then those for
+ * `alsoListen`.
+ */
 export class Listeners {
   readonly #listeners: readonly Listener[];
   #ports: readonly number[] = [];
 
-  /** HTTP/1.1 goes to `options.onHttp1`, or is closed where there is none. `onClosed` hears of each connection that is gone. */
+  /**
+   * HTTP/1.1 connections go to `options.onHttp1`, or are closed if it is not set. `onClosed` is called for
+   * each closed connection.
+   */
   constructor(options: TransportOptions, onHttp2: (socket: Socket) => void, onClosed = (): void => {}) {
     const addresses: ListenAddress[] = [options, ...options.alsoListen];
     const onHttp1 = options.onHttp1 ?? ((socket: Socket) => socket.destroy());
@@ -183,12 +205,15 @@ export class Listeners {
     );
   }
 
-  /** In the order of the addresses; empty before listen() has resolved. */
+  /** The bound ports in the order of the addresses. Empty until `listen` has resolved. */
   get ports(): readonly number[] {
     return this.#ports;
   }
 
-  /** Binds them all, or none; the first one's port. Rejects with the system's error. */
+  /**
+   * Binds all addresses and returns the first port. If one fails, closes the others and rejects with the
+   * system error.
+   */
   async listen(): Promise<number> {
     const ports: number[] = [];
     try {
@@ -199,11 +224,11 @@ export class Listeners {
     }
     this.#ports = ports;
     const first = ports[0];
-    assert(first !== undefined, "a transport has an address");
+    assert(first !== undefined, "a transport must have at least one address");
     return first;
   }
 
-  /** Those that others have taken over, of HTTP/1.1, among them. */
+  /** Number of open connections, including those passed to the HTTP/1.1 server. */
   get openConnections(): number {
     return this.#listeners.reduce((sum, listener) => sum + listener.openConnections, 0);
   }
@@ -217,20 +242,25 @@ export class Listeners {
   }
 }
 
-/** "broken": neither, as far as the beginning of the first line or all of it tells. Undefined: too little to tell. */
+/**
+ * Detects the protocol from the bytes received so far. Returns "broken" if it is neither protocol, and
+ * undefined if more bytes are needed.
+ */
 function protocolOf(seen: Buffer): "http2" | "http1" | "broken" | undefined {
   const length = Math.min(seen.length, HTTP2_PREFACE.length);
   const matches = seen.compare(HTTP2_PREFACE, 0, length, 0, length) === 0;
   if (matches) return length === HTTP2_PREFACE.length ? "http2" : undefined;
-  const sure = Math.min(length, PREFACE_SURE_BYTES);
-  if (length > sure && seen.compare(HTTP2_PREFACE, 0, sure, 0, sure) === 0) return "broken";
+  const methodBytes = Math.min(length, PREFACE_METHOD_BYTES);
+  if (length > methodBytes && seen.compare(HTTP2_PREFACE, 0, methodBytes, 0, methodBytes) === 0)
+    return "broken";
   const lineEnd = seen.indexOf("\n");
   return lineEnd <= 1 || HTTP1_REQUEST_LINE.test(seen.toString("latin1", 0, lineEnd)) ? "http1" : "broken";
 }
 
 /**
- * V8 takes the native part of a closed TLS socket for alive until it collects the whole heap, and with it both sockets: what
- * listens to them, a whole HTTP/2 connection, shall not grow old with them.
+ * Removes a socket's listeners when it closes. V8 keeps a closed TLS socket and its TCP socket alive until
+ * the next full garbage collection. Their listeners would keep the whole HTTP/2 connection alive for just as
+ * long.
  */
 function dropListenersOnClose(socket: Socket): void {
   socket.once("close", () => socket.removeAllListeners().on("error", ignore));

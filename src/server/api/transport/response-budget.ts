@@ -1,7 +1,7 @@
 import { limits } from "../../../lib/limits.ts";
 
-/** What the answers take that wait for their clients to read, over all connections of this process. */
-export class UnreadAnswers {
+/** Memory budget for responses that clients have not read yet, shared by all connections of the process. */
+export class ResponseBudget {
   readonly #bytesMax: number;
   #bytes = 0;
   #waiting: (() => void)[] = [];
@@ -15,40 +15,48 @@ export class UnreadAnswers {
     return this.#bytes;
   }
 
-  /** No long answer is made until some of them are read, or let go of. */
+  /** Whether the budget is exhausted. No large response is encoded until some bytes are read or dropped. */
   get isFull(): boolean {
     return this.#bytes >= this.#bytesMax;
   }
 
-  /** More than half of what may wait does. */
+  /** Whether at least half of the budget is in use. */
   get isHalfFull(): boolean {
     return this.#bytes >= this.#bytesMax / 2;
   }
 
-  /** Somebody waits for room. */
-  get isAwaited(): boolean {
+  /** Whether any caller is blocked in `waitForCapacity`. */
+  get hasWaiters(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** So much more waits, or less. */
+  /**
+   * Adds `bytes` (negative to release) to the usage, and wakes all waiters if the budget is not exhausted.
+   */
   add(bytes: number): void {
     this.#bytes += bytes;
     if ((this.#waiting.length === 0 && this.#listeners.length === 0) || this.isFull) return;
-    const told = this.#waiting.concat(this.#listeners);
+    const callbacks = this.#waiting.concat(this.#listeners);
     this.#waiting = [];
     this.#listeners = [];
-    for (const goOn of told) goOn();
+    for (const callback of callbacks) callback();
   }
 
-  /** Runs `listener` once, when some are read or let go of. Who waits for that only is in nobody's way: see isAwaited. */
-  onRoom(listener: () => void): void {
+  /**
+   * Runs `listener` once, at the next change that leaves capacity free. Unlike `waitForCapacity`, this does
+   * not count for `hasWaiters`.
+   */
+  onCapacity(listener: () => void): void {
     this.#listeners.push(listener);
   }
 
-  /** Resolves when there is room, or was a moment ago. */
-  async room(): Promise<void> {
+  /**
+   * Resolves when the budget is not exhausted. Another waiter may use up the capacity before the caller
+   * continues.
+   */
+  async waitForCapacity(): Promise<void> {
     while (this.isFull) await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 }
 
-export const unreadAnswers = new UnreadAnswers(limits.unreadResponseBytesMax);
+export const responseBudget = new ResponseBudget(limits.unreadResponseBytesMax);

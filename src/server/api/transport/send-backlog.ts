@@ -1,10 +1,13 @@
 import { sendQueueLimits } from "./transport.ts";
 
-/** Messages of one stream that its peer has not taken, for a transport's ServerStream. */
+/**
+ * Counts the queued response messages of one stream, and signals backpressure to its handler (see
+ * `ServerStream.send`).
+ */
 export class SendBacklog {
   bytes = 0;
   messages = 0;
-  /** Runs each time the backlog has become short again after `hasRoom` said false. */
+  /** Called when the backlog has fallen to half of its limits after `hasCapacity` returned false. */
   onDrain: (() => void) | undefined;
   #isFull = false;
 
@@ -13,14 +16,17 @@ export class SendBacklog {
     this.messages++;
   }
 
-  /** Whether more should be sent. Once it is false, `onDrain` follows. */
-  hasRoom(): boolean {
+  /**
+   * Returns whether the backlog is below its limits. After a false result, `onDrain` is called when it has
+   * drained.
+   */
+  hasCapacity(): boolean {
     if (this.bytes < sendQueueLimits.bytesMax && this.messages < sendQueueLimits.messagesMax) return true;
     this.#isFull = true;
     return false;
   }
 
-  /** `isOver`: the stream takes no more, so nobody is to be called back. */
+  /** Removes a sent message from the count. If `isOver`, the stream has ended and `onDrain` is not called. */
   remove(messageBytes: number, isOver: boolean): void {
     this.bytes -= messageBytes;
     this.messages--;

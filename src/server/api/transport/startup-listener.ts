@@ -2,62 +2,68 @@ import { createServer, type Server, type Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";
 import { addressOf, bind } from "./bind.ts";
-import type { ConnectionRoom } from "./connection-limiter.ts";
+import type { ConnectionLimiter } from "./connection-limiter.ts";
 
 /**
- * A TCP port for clients, open while the member still starts. Who connects waits, unread, and is served the moment that the member
- * can: a client that is refused backs off for longer and longer, and loses short leases meanwhile.
+ * Holds a client port open while the member is starting. Connections are accepted but not read, and are
+ * served as soon as the member is ready.
+ *
+ * If the port were closed, clients would back off for longer and longer, and could lose short leases in the
+ * meantime.
  */
-export class EarlyPort {
+export class StartupListener {
   readonly #server: Server;
   readonly #waiting = new Map<Socket, Timer>();
-  #isHandedOver = false;
+  #isTransferred = false;
 
-  private constructor(room: ConnectionRoom, clock: Clock) {
+  private constructor(limiter: ConnectionLimiter, clock: Clock) {
     this.#server = createServer({ pauseOnConnect: true, noDelay: true, allowHalfOpen: true }, (socket) => {
       this.#waiting.set(
         socket,
         clock.after(limits.startWaitMsMax, () => socket.destroy()),
       );
-      socket.on("error", ignore).once("close", () => this.#forget(socket));
+      socket.on("error", ignore).once("close", () => this.#stopTracking(socket));
     });
-    room.guard(this.#server);
+    limiter.attach(this.#server);
   }
 
-  /** Undefined where the port cannot be had. Who listens later says why, if the start has not failed over something that matters more. */
+  /**
+   * Binds the port, or returns undefined if that fails. The regular listener reports the error later, unless
+   * startup fails earlier for a more important reason.
+   */
   static async open(
     { host, port }: { readonly host: string; readonly port: number },
-    room: ConnectionRoom,
+    limiter: ConnectionLimiter,
     clock: Clock,
-  ): Promise<EarlyPort | undefined> {
-    const early = new EarlyPort(room, clock);
+  ): Promise<StartupListener | undefined> {
+    const listener = new StartupListener(limiter, clock);
     try {
-      await bind(early.#server, { port, ...(await addressOf(host)) }, ignore);
-      return early;
+      await bind(listener.#server, { port, ...(await addressOf(host)) }, ignore);
+      return listener;
     } catch {
       return undefined;
     }
   }
 
-  /** From now on the port is `server`'s, with all that wait at it. */
-  async handTo(server: Server, onError: (error: Error) => void): Promise<void> {
-    this.#isHandedOver = true;
+  /** Transfers the port and all waiting connections to `server`. */
+  async transferTo(server: Server, onError: (error: Error) => void): Promise<void> {
+    this.#isTransferred = true;
     const bound = bind(server, this.#server, onError);
     for (const socket of [...this.#waiting.keys()]) {
-      this.#forget(socket);
+      this.#stopTracking(socket);
       if (!socket.destroyed) server.emit("connection", socket);
     }
     await bound;
   }
 
-  /** Does nothing to a port that was handed over. */
+  /** Closes the port and the waiting connections, unless they have been transferred. */
   close(): void {
-    if (this.#isHandedOver) return;
+    if (this.#isTransferred) return;
     this.#server.close();
     for (const socket of this.#waiting.keys()) socket.destroy();
   }
 
-  #forget(socket: Socket): void {
+  #stopTracking(socket: Socket): void {
     this.#waiting.get(socket)?.cancel();
     this.#waiting.delete(socket);
   }

@@ -1,3 +1,5 @@
+/** Maps the errors of request handlers to gRPC statuses. */
+
 import { AssertionError } from "../../../lib/assert.ts";
 import {
   DecodeError,
@@ -11,16 +13,16 @@ import {
 } from "../../../lib/errors.ts";
 import type { Log } from "../../../lib/logger.ts";
 
-/** How a call ended: a gRPC code and the text of `grpc-message`. */
+/** The outcome of a call: a gRPC status code and the text of `grpc-message`. */
 export interface CallStatus {
   readonly code: GrpcCode;
   readonly text: string;
-  /** Nothing was changed, though the code leaves a doubt. */
+  /** Set if the request certainly changed nothing, although the status code alone does not guarantee that. */
   readonly isUnapplied?: true;
 }
 
-/** By alarms that refuse a write before it changes anything. */
-const refusedByAlarm: ReadonlySet<ErrorName> = new Set(["noSpace", "corrupt"]);
+/** Errors from alarms, which reject a write before it changes anything. */
+const alarmErrors: ReadonlySet<ErrorName> = new Set(["noSpace", "corrupt"]);
 
 export const okStatus: CallStatus = { code: grpcCode.ok, text: "" };
 
@@ -30,15 +32,17 @@ export const deadlineExceeded: CallStatus = {
 };
 
 /**
- * The one place where errors become answers (errors.md section 1). What has no row is code Unknown with its own
- * message; its stack goes to the log only. A failing disk answers "server stopped": the member is about to be.
+ * Converts a handler's error to the status that the client receives. No other code does this.
  *
- * Throws AssertionError through: a broken invariant ends the process, it is not an answer.
+ * An unexpected error becomes UNKNOWN with the first line of its message, and its stack is only logged. A
+ * storage failure becomes "server stopped", because the member is about to stop.
+ *
+ * @throws AssertionError unchanged, because a broken invariant must crash the process.
  */
 export function toStatus(error: unknown, log: Log): CallStatus {
   if (error instanceof RequestError) {
     const status = { code: error.grpc, text: error.message };
-    return refusedByAlarm.has(error.code) ? { ...status, isUnapplied: true } : status;
+    return alarmErrors.has(error.code) ? { ...status, isUnapplied: true } : status;
   }
   if (error instanceof StatusError) return { code: error.grpc, text: error.message };
   if (error instanceof DecodeError) {
@@ -48,12 +52,12 @@ export function toStatus(error: unknown, log: Log): CallStatus {
   if (error instanceof StorageFailure) {
     return { code: errorTable.stopped.grpc, text: errorTable.stopped.text };
   }
-  log.error("request failed for an unforeseen reason", { error });
+  log.error("request failed with an unexpected error", { error });
   const message = error instanceof Error ? error.message : String(error);
   return { code: grpcCode.unknown, text: firstLineOf(message) };
 }
 
-/** One line, and well-formed: a lone surrogate has no percent encoding. */
+/** Returns the first line as well-formed Unicode. A lone surrogate could not be percent-encoded. */
 function firstLineOf(message: string): string {
   const line = message.split(/[\r\n]/, 1)[0] ?? "";
   return Buffer.from(line, "utf8").toString("utf8");

@@ -1,3 +1,11 @@
+/**
+ * The interface between the services and a gRPC transport. A transport deals with paths, streams, deadlines,
+ * metadata and statuses, and treats messages as opaque bytes.
+ *
+ * The server uses the implementation in `../grpc/`. Tests compare it with one built on `@grpc/grpc-js`, and
+ * run test/contract/transport-suite.ts against both.
+ */
+
 import type { Duplex } from "node:stream";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../../lib/async/pending.ts";
@@ -7,23 +15,22 @@ import type { Log } from "../../../lib/logger.ts";
 import type { TlsSource } from "../../../tls/index.ts";
 import type { AuditEntry } from "../dispatch/audit-entry.ts";
 import type { StreamLimit } from "../stream-limit.ts";
-import type { ConnectionRoom } from "./connection-limiter.ts";
+import type { ConnectionLimiter } from "./connection-limiter.ts";
 import type { ShownHead } from "./header-debug.ts";
-import type { EarlyPort } from "./startup-listener.ts";
+import type { StartupListener } from "./startup-listener.ts";
 
-/**
- * What a gRPC transport does for the services, in bytes: it knows paths, streams, deadlines, metadata and status,
- * and nothing of messages. Our own HTTP/2 stands behind it (wire/), and in tests
- * @grpc/grpc-js to compare with; one suite (test/contract/transport-suite.ts) runs over both.
- */
+/** What a handler knows about the call that it serves. */
 export interface CallContext {
-  /** Lower-case request metadata; the first value of each key. Binary (`-bin`) keys are left out. */
+  /** The first value of each request metadata key, by lower-case name. Binary (`-bin`) keys are omitted. */
   readonly metadata: ReadonlyMap<string, string>;
-  /** Milliseconds left by the caller's deadline when the call arrived; undefined when there is none. */
+  /**
+   * Time until the caller's deadline when the call arrived, in milliseconds. Undefined if there is no
+   * deadline.
+   */
   readonly timeoutMs: number | undefined;
   /** Address of the caller, for logs. */
   readonly peer: string;
-  /** The common name in the certificate that the caller has shown and a trusted authority has signed; undefined: there is none. */
+  /** The common name in the client's certificate, if the client presented one that a trusted CA signed. */
   readonly commonName?: string | undefined;
   /** The audit record of the call, if `--audit-log` is set. */
   audit?: AuditEntry | undefined;
@@ -39,36 +46,44 @@ export interface CallContext {
   readonly isAbandoned: boolean;
 }
 
-/** Answers one request with one message; throws RequestError or StatusError for any other outcome. */
+/**
+ * Returns the encoded response to a unary request. Throws RequestError or StatusError for any status other
+ * than OK.
+ */
 export type UnaryHandler = (
   request: Buffer,
   context: CallContext,
 ) => Pending<MaybePromise<Buffer>> | Promise<Buffer> | Buffer;
 
-/** The answering side of a streaming call. */
+/** The response side of a streaming call. */
 export interface ServerStream {
   readonly context: CallContext;
-  /** Queues one message. False: the peer is slow, wait for onDrain before sending much more. */
+  /** Queues one message. Returns false to signal backpressure; the handler should then wait for `onDrain`. */
   send(message: Buffer): boolean;
-  /** Bytes queued and not yet taken by the peer. */
+  /** Bytes that are queued and not yet sent. */
   readonly queuedBytes: number;
-  /** Messages queued and not yet taken by the peer. */
+  /** Number of messages that are queued and not yet sent. */
   readonly queuedMessages: number;
   /**
-   * Runs `fn` each time the queue has become short again after `send` said false. One listener; a later one takes
-   * the place of an earlier one.
+   * Runs `fn` each time the queue has drained after `send` returned false. A new listener replaces the
+   * previous one.
    */
   onDrain(fn: () => void): void;
-  /** Ends the call with OK, or with the status of `error` (RequestError, StatusError, anything else = Unknown). */
+  /** Ends the call with OK, or with the status of `error` (see `toStatus`). */
   end(error?: Error): void;
 }
 
-/** A call where the peer streams too (bidi). Handlers attach onMessage and onHalfClose before they return. */
+/**
+ * A bidirectional-streaming call. The handler must register `onMessage` and `onHalfClose` before it returns.
+ */
 export interface DuplexStream extends ServerStream {
   onMessage(fn: (message: Buffer) => void): void;
-  /** The peer will send no more; the call goes on. */
+  /** Runs `fn` when the client has finished sending. The call stays open. */
   onHalfClose(fn: () => void): void;
-  /** Stops and resumes delivery of messages, so that a flood waits in the peer, not in memory. */
+  /**
+   * Stops the delivery of messages until `resume`, so that flow control holds back the client instead of
+   * filling server memory.
+   */
   pause(): void;
   resume(): void;
   /** Stops delivery of messages until the send queue is empty, independently of `pause` and `resume`. */
@@ -80,7 +95,7 @@ export type MethodHandler =
   | { readonly kind: "serverStream"; readonly handle: (request: Buffer, stream: ServerStream) => void }
   | { readonly kind: "duplex"; readonly handle: (stream: DuplexStream) => void };
 
-/** Path ("/etcdserverpb.KV/Range") to handler. */
+/** Handlers by method path, such as "/etcdserverpb.KV/Range". */
 export type MethodTable = ReadonlyMap<string, MethodHandler>;
 
 export interface TransportOptions extends ListenAddress {
@@ -89,58 +104,67 @@ export interface TransportOptions extends ListenAddress {
   readonly concurrentStreamsMax: number;
   readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   readonly tls: TlsSource | undefined;
-  /** Further addresses that serve the same methods (etcd --listen-client-urls is a list). */
+  /** Additional addresses that serve the same methods (--listen-client-urls is a list). */
   readonly alsoListen: readonly ListenAddress[];
   /**
-   * Takes the connections that speak HTTP/1.1 on the same port, with what was read of them put back; undefined:
+   * Receives the HTTP/1.1 connections on the same ports, with their first bytes still unread. If undefined,
    * they are closed.
    */
   readonly onHttp1: ((socket: Duplex) => void) | undefined;
   readonly observer: TransportObserver | undefined;
-  /** Hears how each request names itself, to find faults of clients. */
+  /** Called with the pseudo-headers of each request, for debugging clients. */
   readonly onHead?: ((head: ShownHead) => void) | undefined;
-  /** Undefined: there may be any number of connections. */
-  readonly room?: ConnectionRoom | undefined;
+  /** If undefined, the number of connections is unlimited. */
+  readonly connectionLimiter?: ConnectionLimiter | undefined;
   /** If undefined, only `concurrentStreamsMax` limits the streams. */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** `host`: an address (IPv6 with or without brackets), a name, or "" for every interface. */
+/**
+ * An address to listen on. `host` is an IP address (IPv6 with or without brackets), a host name, or "" for
+ * all interfaces.
+ */
 export interface ListenAddress {
   readonly host: string;
   readonly port: number;
-  /** A unix socket in place of the two. */
+  /** Path of a Unix socket to use instead of `host` and `port`. */
   readonly path?: string | undefined;
   readonly tls: TlsSource | undefined;
-  /** With `tls`: who speaks without it is served too. */
+  /** Whether a TLS port also accepts plaintext connections. */
   readonly isPlainToo?: boolean | undefined;
-  /** The port, where it is open already. */
-  readonly early?: EarlyPort | undefined;
+  /** The listener that has held the port open during startup, if any. */
+  readonly startupListener?: StartupListener | undefined;
 }
 
-/** The messages a stream may hold before `send` says false; the services' own limits are larger. */
+/** Queue size of a stream at which `send` returns false. The services' own limits are larger. */
 export const sendQueueLimits = { bytesMax: 65_536, messagesMax: 64 } as const;
 
-/** Resolves, in bounded time, when the writes that were begun are answered: clients cannot know what became of one that is cut. */
-export type WritesAnswered = () => Promise<void>;
+/**
+ * Resolves, within a bounded time, when the writes in flight have their results. A client cannot know the
+ * outcome of a write that is cut off.
+ */
+export type WaitForPendingWrites = () => Promise<void>;
 
 export interface Transport {
-  /** Binds; resolves with the port in use (useful with port 0). */
+  /** Binds all addresses and resolves with the first port, which is useful with port 0. */
   listen(): Promise<number>;
-  /** The ports in use, in the order host/port, alsoListen[0], ...; empty before listen() has resolved. */
+  /** The bound ports, first for `port` and then for `alsoListen`. Empty until `listen` has resolved. */
   readonly ports: readonly number[];
   /**
-   * GOAWAY, then waits for open calls up to `graceMs`, then closes hard. Our own transport waits for `writesAnswered` before, where
-   * there are more.
+   * Sends GOAWAY, waits up to `graceMs` for open calls, then closes all connections. If connections remain
+   * after the grace period, `GrpcServer` first awaits `waitForPendingWrites`.
    */
-  close(graceMs: number, writesAnswered?: WritesAnswered): Promise<void>;
+  close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }
 
 export type TransportFactory = (methods: MethodTable, options: TransportOptions) => Transport;
 
-/** Counts what crosses the transport, for etcd_network_client_grpc_* and grpc_server_* metrics. */
+/**
+ * Observes the calls and messages of a transport, for the `etcd_network_client_grpc_*` and `grpc_server_*`
+ * metrics.
+ */
 export interface TransportObserver {
   started(path: string, metadata: CallContext["metadata"]): void;
   handled(path: string, code: GrpcCode, durationMs: number): void;

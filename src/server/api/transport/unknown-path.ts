@@ -1,4 +1,7 @@
-/** "unknown service X" or "unknown method M for service X", whichever is true of `path`. */
+/**
+ * Returns grpc-go's error text for a path that has no handler: a malformed name, an unknown service or an
+ * unknown method.
+ */
 export function unknownPathText(path: string, services: ReadonlySet<string>): string {
   const slash = path.lastIndexOf("/");
   if (path.charCodeAt(0) !== 0x2f || slash <= 0) return `malformed method name: ${JSON.stringify(path)}`;

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { encodePutRequest } from "../../../../src/codec/index.ts";
 import { Pending } from "../../../../src/lib/async/pending.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
-import { createWireTransport } from "../../../../src/server/api/grpc/index.ts";
+import { createGrpcServer } from "../../../../src/server/api/grpc/index.ts";
 import type { ClientCall } from "../../../../src/server/node/index.ts";
 import { transportOptions } from "../../../contract/transport-suite.ts";
 import { FakeApi, until } from "./fake-call.ts";
@@ -37,7 +37,7 @@ describe("A write that waits for a leader", () => {
       const node = new FakeNode();
       const calls = holdWrites(node);
       const clock = new JumpingClock();
-      const transport = createWireTransport(new FakeApi(node).methods, { ...transportOptions, clock });
+      const transport = createGrpcServer(new FakeApi(node).methods, { ...transportOptions, clock });
       const session = connectHttp2(`http://127.0.0.1:${await transport.listen()}`).on("error", () => {});
       try {
         const headers = {

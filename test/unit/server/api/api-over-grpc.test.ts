@@ -17,8 +17,8 @@ import {
 } from "../../../../src/codec/index.ts";
 import { toUtf8 } from "../../../../src/lib/bytes.ts";
 import {
+  createGrpcServer,
   createMethodTable,
-  createWireTransport,
   Operations,
   type Transport,
 } from "../../../../src/server/api/index.ts";
@@ -36,7 +36,7 @@ describe("The API over gRPC", () => {
 
   beforeEach(async () => {
     node = new FakeNode();
-    transport = createWireTransport(createMethodTable(new Operations(node, tableOptions), tableOptions), {
+    transport = createGrpcServer(createMethodTable(new Operations(node, tableOptions), tableOptions), {
       ...transportOptions,
       messageBytesMax: 2_097_152,
     });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Clock, SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { LeaderMonitor } from "../../../../src/server/api/leader-monitor.ts";
-import { Guard } from "../../../../src/server/api/request-checks.ts";
+import { RequestGuard } from "../../../../src/server/api/request-checks.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 
@@ -60,11 +60,11 @@ describe("LeaderMonitor", () => {
 
   it("ends a guarded stream with noLeader after its own cleaning up", () => {
     const fake = new FakeNode();
-    const guard = new Guard(fake, { ...tableOptions, clock });
+    const guard = new RequestGuard(fake, { ...tableOptions, clock });
     const stream = new FakeStream({ hasleader: "true" });
     const steps: string[] = [];
-    guard.admitStream(stream, () => steps.push(`ended: ${stream.ended !== undefined}`));
-    guard.admitStream(new FakeStream(), () => assert.fail("did not ask for a leader"));
+    guard.checkStreamPreconditions(stream, () => steps.push(`ended: ${stream.ended !== undefined}`));
+    guard.checkStreamPreconditions(new FakeStream(), () => assert.fail("did not ask for a leader"));
     fake.leaderId = 0n;
     for (let i = 0; i < 3; i++) look();
     assert.deepEqual(steps, ["ended: false"]);

@@ -2,18 +2,18 @@ import assert from "node:assert/strict";
 import { encodeRangeRequest } from "../../../../src/codec/index.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { rpcTable } from "../../../../src/server/api/index.ts";
-import { Guard } from "../../../../src/server/api/request-checks.ts";
+import { RequestGuard } from "../../../../src/server/api/request-checks.ts";
 import { FakeApi, FakeContext, FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { rangeRequest } from "./requests.ts";
 
 describe("Guard", () => {
   let node: FakeNode;
-  let guard: Guard;
+  let guard: RequestGuard;
 
   beforeEach(() => {
     node = new FakeNode();
-    guard = new Guard(node, tableOptions);
+    guard = new RequestGuard(node, tableOptions);
   });
 
   function codeOf(fn: () => void): string {
@@ -26,7 +26,7 @@ describe("Guard", () => {
   }
 
   const admit = (metadata: Record<string, string>, isServedByLearner = false): string =>
-    codeOf(() => guard.admit(new FakeContext(metadata), isServedByLearner));
+    codeOf(() => guard.checkPreconditions(new FakeContext(metadata), isServedByLearner));
 
   it("admits what has nothing special about it", () => {
     assert.equal(admit({}), "admitted");
@@ -96,7 +96,7 @@ describe("Guard", () => {
   it("lets everything pass the quota that costs nothing", () => {
     node.quotaBytes = 0;
     assert.equal(
-      guard.refuseByQuota(0, () => assert.fail("nobody is asked for")),
+      guard.rejectIfOverQuota(0, () => assert.fail("nobody is asked for")),
       undefined,
     );
   });
@@ -105,7 +105,7 @@ describe("Guard", () => {
     node.leaderId = 0n;
     const stream = new FakeStream({ hasleader: "true" });
     assert.equal(
-      codeOf(() => guard.admitStream(stream, () => assert.fail("never admitted"))),
+      codeOf(() => guard.checkStreamPreconditions(stream, () => assert.fail("never admitted"))),
       "noLeader",
     );
   });

@@ -2,18 +2,20 @@ const SLOTS = 8;
 const BLOCK_BYTES_MAX = 64;
 
 /**
- * What the last few small header blocks came to. A client that calls again sends the same bytes again, once its
- * headers are in the table; they mean the same until the table changes, and then the owner has to `clear` this.
+ * Caches the decoded form of the last few small header blocks.
+ *
+ * Once a client's header fields are in the dynamic table, repeated calls send identical bytes. Those bytes
+ * keep their meaning until the table changes, at which point the owner must call `clear`.
  */
 export class BlockCache<Result> {
   readonly #bytes = new Uint8Array(SLOTS * BLOCK_BYTES_MAX);
   readonly #lengths = new Uint8Array(SLOTS);
   readonly #results: Result[] = [];
-  /** Filled slots, from the first on. */
+  /** Number of filled slots. Slots are filled from index 0. */
   #count = 0;
-  /** Slot of the block to come. */
+  /** Slot that the next added block will use. */
   #next = 0;
-  /** Slot found last: the first to look at. */
+  /** Slot of the last hit, where the next search starts. */
   #recent = 0;
 
   find(source: Buffer, start: number, end: number): Result | undefined {
@@ -31,7 +33,10 @@ export class BlockCache<Result> {
     return undefined;
   }
 
-  /** Keeps `result`, which `find` does not have, in place of the oldest one. A block that is too long is not kept. */
+  /**
+   * Adds a block that is not in the cache, replacing the oldest entry if necessary. Long blocks are not
+   * cached.
+   */
   add(source: Buffer, start: number, end: number, result: Result): void {
     const length = end - start;
     if (length > BLOCK_BYTES_MAX) return;
@@ -52,7 +57,7 @@ export class BlockCache<Result> {
   }
 
   #isAt(at: number, source: Buffer, start: number, length: number): boolean {
-    // Blocks of one client begin alike; what tells its calls apart comes later.
+    // Compare from the end, because the blocks of one client tend to share a prefix.
     for (let i = length - 1; i >= 0; i--) {
       if (this.#bytes[at + i] !== source[start + i]) return false;
     }

@@ -1,11 +1,13 @@
 import { ENTRY_OVERHEAD_BYTES } from "./static-table.ts";
 
-/** Where an index points that no entry has. */
+/** Returned by `slotOf` for an index that has no entry. */
 export const NO_SLOT = -1;
 
 /**
- * The dynamic table of HPACK (RFC 7541 section 2.3.2): a queue of fields with a limit in bytes, in a ring whose
- * slots it never outgrows, as every entry counts at least 32 bytes.
+ * The HPACK dynamic table (RFC 7541 section 2.3.2): a FIFO queue of header fields with a size limit in bytes.
+ *
+ * It is stored in a ring buffer of fixed length. Every entry counts at least 32 bytes, which bounds the
+ * number of entries.
  */
 export class DynamicTable {
   readonly #names: string[];
@@ -18,7 +20,7 @@ export class DynamicTable {
   /** Slot of the next entry. */
   #head = 0;
 
-  /** `capacityBytes`: what `resize` may ask for at most. */
+  /** @param capacityBytes - The largest size that `resize` may be called with. */
   constructor(capacityBytes: number, bytesMax: number) {
     let slots = 1;
     while (slots * ENTRY_OVERHEAD_BYTES < capacityBytes) slots *= 2;
@@ -37,7 +39,10 @@ export class DynamicTable {
     return this.#sizeBytes;
   }
 
-  /** The slot of the entry of that age, 0 the newest. It is the entry's until the table changes. */
+  /**
+   * Returns the slot of the entry with the given age (0 is the newest). The slot is valid until the table
+   * changes.
+   */
   slotOf(age: number): number {
     return age < this.#count ? (this.#head - 1 - age) & this.#mask : NO_SLOT;
   }
@@ -54,7 +59,10 @@ export class DynamicTable {
     return this.#sizes[slot]!;
   }
 
-  /** Adds an entry at the cost of the oldest ones. One that is larger than the table leaves it empty. */
+  /**
+   * Adds an entry, evicting the oldest entries as needed. An entry larger than the table empties it (RFC 7541
+   * section 4.4).
+   */
   insert(name: string, value: string): void {
     const sizeBytes = name.length + value.length + ENTRY_OVERHEAD_BYTES;
     this.#evictTo(this.#bytesMax - sizeBytes);
@@ -76,7 +84,7 @@ export class DynamicTable {
     while (this.#sizeBytes > bytesMax && this.#count > 0) {
       const slot = (this.#head - this.#count) & this.#mask;
       this.#sizeBytes -= this.#sizes[slot]!;
-      // The slot may stay empty for long, and must not hold on to the strings.
+      // The slot may stay unused for a long time and must not keep the strings alive.
       this.#names[slot] = "";
       this.#values[slot] = "";
       this.#count--;

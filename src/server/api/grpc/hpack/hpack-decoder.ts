@@ -1,3 +1,8 @@
+/**
+ * Decodes request header blocks with HPACK, the header compression of HTTP/2 (RFC 7541). Strings are latin1,
+ * with one character per byte.
+ */
+
 import { assert } from "../../../../lib/assert.ts";
 import { BlockCache } from "./block-cache.ts";
 import { DynamicTable, NO_SLOT } from "./dynamic-table.ts";
@@ -6,14 +11,17 @@ import { huffmanDecode, huffmanDecodedLength } from "./huffman.ts";
 import { latin1Of } from "./latin1.ts";
 import { ENTRY_OVERHEAD_BYTES, STATIC_COUNT, staticNames, staticValues } from "./static-table.ts";
 
-/** What every table begins with, whatever the settings say (RFC 9113 section 6.5.2). */
+/** Initial size of the dynamic table, before any SETTINGS take effect (RFC 9113 section 6.5.2). */
 const TABLE_BYTES_INITIAL = 4_096;
 const TABLE_SIZE_UPDATES_MAX = 2;
 const INTEGER_MAX = 2 ** 31 - 1;
-/** Bytes of an integer after the one that it begins in. */
+/** Maximum number of continuation bytes of an integer. */
 const INTEGER_BYTES_MAX = 5;
 
-/** The first bits of a field tell its kind, and the rest of the byte begins an integer (RFC 7541 section 6). */
+/**
+ * The high bits of a field's first byte select its representation, and the low bits start an integer (RFC
+ * 7541 section 6).
+ */
 const INDEXED = 0x80;
 const INDEXED_MASK = 0x7f;
 const WITH_INDEXING = 0x40;
@@ -31,15 +39,21 @@ const staticSizes = Uint8Array.from(
   (name, index) => name.length + staticValues[index]!.length + ENTRY_OVERHEAD_BYTES,
 );
 
-/** One decoded header list. The same bytes can give the same list again: it is shared by all calls that sent them. */
+/** A decoded header list. Requests with identical header blocks may share one instance. */
 export class HeaderList {
-  /** Names and values alternating, in the order of the wire: latin1 strings, a character for each byte. */
+  /** Alternating names and values in wire order, as latin1 strings. */
   readonly fields: readonly string[];
-  /** Size by RFC 9113 section 6.5.2 (name, value and 32 bytes for each field), of all fields that were sent. */
+  /**
+   * Size of all fields that were sent, as RFC 9113 section 6.5.2 defines it (name, value and 32 bytes per
+   * field).
+   */
   readonly sizeBytes: number;
-  /** It has more bytes or fields than the decoder takes: `fields` is empty, and only the table was kept in step. */
+  /**
+   * True if the list exceeds the size or field limit. `fields` is then empty, but the dynamic table was still
+   * updated.
+   */
   readonly isTooLarge: boolean;
-  /** The caller's own form of the list, so that a list that comes again need not be read again. */
+  /** Slot for the caller's parsed form of the list, so that a repeated list is parsed only once. */
   parsed: unknown = undefined;
 
   constructor(fields: readonly string[], sizeBytes: number, isTooLarge: boolean) {
@@ -50,14 +64,16 @@ export class HeaderList {
 }
 
 export interface HpackDecoderOptions {
-  /** The SETTINGS_HEADER_TABLE_SIZE that the peer is told. */
+  /** The SETTINGS_HEADER_TABLE_SIZE that is advertised to the client. */
   readonly tableBytesMax: number;
-  /** Largest list, by RFC 9113 section 6.5.2. */
+  /** Maximum size of a header list, as RFC 9113 section 6.5.2 defines it. */
   readonly listBytesMax: number;
   readonly fieldsMax: number;
 }
 
-/** Decodes the header blocks of one connection in one direction, in the order of their arrival (RFC 7541). */
+/**
+ * Decodes the incoming header blocks of one connection. Blocks must be decoded in the order of their arrival.
+ */
 export class HpackDecoder {
   readonly #tableBytesMax: number;
   readonly #listBytesMax: number;
@@ -65,86 +81,98 @@ export class HpackDecoder {
   readonly #table: DynamicTable;
   readonly #cache = new BlockCache<HeaderList>();
 
-  // The block that is being decoded.
+  // State of the block that is being decoded.
   #position = 0;
   #fields = noFields;
   #sizeBytes = 0;
-  /** Some field was not added. None will be from then on, as sizes and counts only grow. */
+  /**
+   * True once a field has exceeded a limit. No later field is added either, because the size and count only
+   * grow.
+   */
   #isTooLarge = false;
-  /** Length of the last string, of which the text may not have been asked for. */
+  /** Decoded length of the last string, even if its text was skipped. */
   #stringBytes = 0;
 
   constructor(options: HpackDecoderOptions) {
     this.#tableBytesMax = options.tableBytesMax;
     this.#listBytesMax = options.listBytesMax;
     this.#entriesMax = options.fieldsMax * 2;
-    // Until the peer has read our settings it uses the initial size, and a larger one it has to announce.
+    // The client uses the initial size until it has read our SETTINGS, and must signal any larger size with
+    // an update.
     this.#table = new DynamicTable(Math.max(options.tableBytesMax, TABLE_BYTES_INITIAL), TABLE_BYTES_INITIAL);
   }
 
   /**
-   * Decodes one whole header block. Throws HpackError, and then the connection has to end: the decoder is of no more
-   * use. The buffer is not kept.
+   * Decodes one complete header block. The decoder keeps no reference to `source`.
+   *
+   * @throws HpackError if the block is invalid. The decoder is then unusable and the connection must be
+   *   closed.
    */
   decode(source: Buffer, start: number, end: number): HeaderList {
     const known = this.#cache.find(source, start, end);
     if (known !== undefined) return known;
 
-    assert(start >= 0 && start <= end && end <= source.length, "a header block lies within its buffer");
+    assert(start >= 0 && start <= end && end <= source.length, "header block must lie within its buffer");
     this.#position = start;
     this.#fields = [];
     this.#sizeBytes = 0;
     this.#isTooLarge = false;
     const isStable = this.#updateTableSize(source, end);
-    const isRepeatable = this.#decodeFields(source, end) && isStable;
+    const isCacheable = this.#decodeFields(source, end) && isStable;
     const list = new HeaderList(
       this.#isTooLarge ? noFields : this.#fields,
       this.#sizeBytes,
       this.#isTooLarge,
     );
     this.#fields = noFields;
-    if (isRepeatable) this.#cache.add(source, start, end, list);
+    if (isCacheable) this.#cache.add(source, start, end, list);
     return list;
   }
 
-  /** Whether there was no update. */
+  /**
+   * Applies the dynamic table size updates at the start of a block (RFC 7541 section 6.3). Returns true if
+   * there were none.
+   */
   #updateTableSize(source: Buffer, end: number): boolean {
     let count = 0;
     while (this.#position < end && source[this.#position]! >>> 5 === TABLE_SIZE_UPDATE >>> 5) {
-      if (++count > TABLE_SIZE_UPDATES_MAX) throw new HpackError("more than two table sizes in a block");
-      const bytesMax = this.#integer(source, end, TABLE_SIZE_UPDATE_MASK);
+      if (++count > TABLE_SIZE_UPDATES_MAX)
+        throw new HpackError("more than two table size updates in one block");
+      const bytesMax = this.#readInteger(source, end, TABLE_SIZE_UPDATE_MASK);
       if (bytesMax > this.#tableBytesMax)
-        throw new HpackError(`a table of ${bytesMax} bytes was not offered`);
+        throw new HpackError(`table size update to ${bytesMax} bytes exceeds the advertised limit`);
       this.#table.resize(bytesMax);
       this.#cache.clear();
     }
     return count === 0;
   }
 
-  /** Whether the same bytes would mean the same again, and may be kept. */
+  /** Decodes the fields of a block. Returns whether the block may be cached. */
   #decodeFields(source: Buffer, end: number): boolean {
-    let isRepeatable = true;
+    let isCacheable = true;
     while (this.#position < end) {
       const first = source[this.#position]!;
       if (first >= INDEXED) {
         this.#addIndexed(source, end);
       } else if (first >= WITH_INDEXING) {
         this.#addLiteral(source, end, WITH_INDEXING_MASK, true);
-        isRepeatable = false;
+        isCacheable = false;
       } else if (first >= TABLE_SIZE_UPDATE) {
-        throw new HpackError("a table size after a field");
+        throw new HpackError("table size update after a header field");
       } else {
         this.#addLiteral(source, end, WITHOUT_INDEXING_MASK, false);
-        // The peer asks for care: it may be a secret, of which no copy should stay.
-        if (first >= NEVER_INDEXED) isRepeatable = false;
+        // A never-indexed field may be a secret (RFC 7541 section 7.1.3), so the cache must not keep a copy.
+        if (first >= NEVER_INDEXED) isCacheable = false;
       }
     }
-    return isRepeatable;
+    return isCacheable;
   }
 
   /**
-   * The indexed fields up to the next of another kind. In local variables, as this is most of all decoding, and as a
-   * field of kilobytes costs the peer a byte: it must not cost more here than adding up its size.
+   * Decodes a run of indexed fields (RFC 7541 section 6.1).
+   *
+   * The state is held in local variables because most decoding time is spent here. One byte can also refer to
+   * a field of several kilobytes, so a field over the limit must cost no more than adding up its size.
    */
   #addIndexed(source: Buffer, end: number): void {
     const fields = this.#fields;
@@ -159,17 +187,17 @@ export class HpackDecoder {
       at++;
       if (index === INDEXED_MASK) {
         this.#position = at;
-        index = this.#longInteger(source, end, INDEXED_MASK);
+        index = this.#readLongInteger(source, end, INDEXED_MASK);
         at = this.#position;
       }
       if (index > STATIC_COUNT) {
         const slot = table.slotOf(index - STATIC_COUNT - 1);
-        if (slot === NO_SLOT) throw new HpackError(`the index ${index} is beyond the table`);
+        if (slot === NO_SLOT) throw new HpackError(`index ${index} is beyond the end of the table`);
         sizeBytes += table.sizeAt(slot);
         if (sizeBytes > listBytesMax || fields.length >= entriesMax) this.#isTooLarge = true;
         else fields.push(table.nameAt(slot), table.valueAt(slot));
       } else {
-        if (index === 0) throw new HpackError("a field of index 0");
+        if (index === 0) throw new HpackError("indexed field with index 0");
         sizeBytes += staticSizes[index]!;
         if (sizeBytes > listBytesMax || fields.length >= entriesMax) this.#isTooLarge = true;
         else fields.push(staticNames[index]!, staticValues[index]!);
@@ -180,11 +208,11 @@ export class HpackDecoder {
   }
 
   #addLiteral(source: Buffer, end: number, indexMask: number, isIndexed: boolean): void {
-    const index = this.#integer(source, end, indexMask);
+    const index = this.#readInteger(source, end, indexMask);
     const isNeeded = isIndexed || !this.#isTooLarge;
-    const name = index === 0 ? this.#string(source, end, isNeeded) : this.#nameOf(index);
+    const name = index === 0 ? this.#readString(source, end, isNeeded) : this.#nameOf(index);
     const nameBytes = index === 0 ? this.#stringBytes : name.length;
-    const value = this.#string(source, end, isNeeded);
+    const value = this.#readString(source, end, isNeeded);
     this.#sizeBytes += nameBytes + this.#stringBytes + ENTRY_OVERHEAD_BYTES;
     if (this.#sizeBytes > this.#listBytesMax || this.#fields.length >= this.#entriesMax)
       this.#isTooLarge = true;
@@ -197,17 +225,19 @@ export class HpackDecoder {
   #nameOf(index: number): string {
     if (index <= STATIC_COUNT) return staticNames[index]!;
     const slot = this.#table.slotOf(index - STATIC_COUNT - 1);
-    if (slot === NO_SLOT) throw new HpackError(`the index ${index} is beyond the table`);
+    if (slot === NO_SLOT) throw new HpackError(`index ${index} is beyond the end of the table`);
     return this.#table.nameAt(slot);
   }
 
-  /** The next string, or "" when only its length is needed. */
-  #string(source: Buffer, end: number, isNeeded: boolean): string {
-    if (this.#position >= end) throw new HpackError("the block ends before a string");
+  /**
+   * Reads a string literal (RFC 7541 section 5.2). Unless `isNeeded`, only records its length and returns "".
+   */
+  #readString(source: Buffer, end: number, isNeeded: boolean): string {
+    if (this.#position >= end) throw new HpackError("header block ends before a string");
     const isHuffman = source[this.#position]! >= HUFFMAN;
-    const length = this.#integer(source, end, STRING_LENGTH_MASK);
+    const length = this.#readInteger(source, end, STRING_LENGTH_MASK);
     const start = this.#position;
-    if (length > end - start) throw new HpackError("the block ends inside a string");
+    if (length > end - start) throw new HpackError("header block ends inside a string");
     this.#position = start + length;
     if (!isNeeded) {
       this.#stringBytes = isHuffman ? huffmanDecodedLength(source, start, this.#position) : length;
@@ -220,23 +250,25 @@ export class HpackDecoder {
     return text;
   }
 
-  /** An integer that begins in the low bits of the next byte, which is there (RFC 7541 section 5.1). */
-  #integer(source: Buffer, end: number, mask: number): number {
+  /**
+   * Reads an integer that starts in the low bits of the next byte, which must exist (RFC 7541 section 5.1).
+   */
+  #readInteger(source: Buffer, end: number, mask: number): number {
     const prefix = source[this.#position++]! & mask;
-    return prefix < mask ? prefix : this.#longInteger(source, end, mask);
+    return prefix < mask ? prefix : this.#readLongInteger(source, end, mask);
   }
 
-  #longInteger(source: Buffer, end: number, mask: number): number {
+  #readLongInteger(source: Buffer, end: number, mask: number): number {
     let value = mask;
     let factor = 1;
     for (let count = 0; count < INTEGER_BYTES_MAX; count++) {
-      if (this.#position >= end) throw new HpackError("the block ends inside an integer");
+      if (this.#position >= end) throw new HpackError("header block ends inside an integer");
       const byte = source[this.#position++]!;
       value += (byte & 0x7f) * factor;
-      if (value > INTEGER_MAX) throw new HpackError("an integer is too large");
+      if (value > INTEGER_MAX) throw new HpackError("integer is too large");
       if (byte < 0x80) return value;
       factor *= 128;
     }
-    throw new HpackError("an integer is too long");
+    throw new HpackError("integer has too many bytes");
   }
 }

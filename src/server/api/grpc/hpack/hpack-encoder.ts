@@ -1,3 +1,5 @@
+/** Encodes response header blocks with HPACK (RFC 7541). Strings are written without Huffman coding. */
+
 import { assert } from "../../../../lib/assert.ts";
 import {
   ENTRY_OVERHEAD_BYTES,
@@ -17,23 +19,23 @@ const WITHOUT_INDEXING = 0;
 const WITHOUT_INDEXING_MASK = 0xf;
 const STRING_LENGTH_MASK = 0x7f;
 
-/** The peer's table until it says otherwise. More is not used of what it may offer. */
+/** Initial size of the client's dynamic table. The encoder never uses more, even if the client offers it. */
 const TABLE_BYTES_MAX = 4_096;
 const TABLE_SIZE_UPDATE_BYTES_MAX = 3;
-/** A byte that an integer begins in, and five. */
+/** Maximum encoded size of an integer: the prefix byte and five continuation bytes. */
 const INTEGER_BYTES_MAX = 6;
-/** Up to here a loop is faster than the call into C++. */
+/** Strings up to this length are copied faster by a loop than by a native call. */
 const SHORT_LENGTH_MAX = 16;
 
-/** The index of each `:status` that the static table has. */
+/** Static table index of each `:status` value in that table. */
 const statusIndexOf: ReadonlyMap<string, number> = new Map(
   staticValues.flatMap((value, index) => (staticNames[index] === ":status" ? [[value, index] as const] : [])),
 );
 const status200 = INDEXED | statusIndexOf.get("200")!;
 
-/** A field that every answer repeats, and how it is written where it is not in the table. */
+/** A field that every successful response contains, with its precomputed literal encodings. */
 class RepeatedField {
-  /** What it takes in the table. */
+  /** Size of the field's entry in the dynamic table. */
   readonly sizeBytes: number;
   readonly indexed: Buffer;
   readonly notIndexed: Buffer;
@@ -49,13 +51,13 @@ const contentType = new RepeatedField("content-type", "application/grpc");
 const grpcStatus = new RepeatedField("grpc-status", "0");
 const grpcMessage = new RepeatedField("grpc-message", "");
 
-/** What the peer's table must hold for them all. */
+/** Table size needed to hold all three repeated fields. */
 const REPEATED_BYTES = contentType.sizeBytes + grpcStatus.sizeBytes + grpcMessage.sizeBytes;
 
-/** Where one of them is in the peer's table. */
-class Place {
+/** The position of a repeated field in the client's dynamic table. */
+class TablePosition {
   readonly field: RepeatedField;
-  /** The byte that stands for it; 0: it is not in the table. */
+  /** The field's one-byte indexed representation, or 0 if the field is not in the table. */
   byte = 0;
 
   constructor(field: RepeatedField) {
@@ -64,28 +66,33 @@ class Place {
 }
 
 /**
- * Encodes the header blocks of a gRPC server's answers on one connection (RFC 7541). The three fields of every call
- * that goes well enter the peer's dynamic table when they are first sent, and are a byte each from then on; nothing
- * else enters it, so that they never leave. Blocks have to be sent in the order in which they are written.
+ * Encodes the response header blocks of one connection. Blocks must be sent in the order in which they are
+ * encoded.
+ *
+ * The three fields of a successful gRPC response are added to the client's dynamic table when they are first
+ * sent, and take one byte each afterwards. No other field is added, so they are never evicted.
  */
 export class ResponseHeaderEncoder {
-  /** Upper bound of what writeGrpcHeaders and writeOkTrailers write. */
+  /** Upper bound on the bytes that `writeGrpcHeaders` and `writeOkTrailers` write together. */
   static readonly fixedBytesMax = 64;
 
-  readonly #contentType = new Place(contentType);
-  readonly #grpcStatus = new Place(grpcStatus);
-  readonly #grpcMessage = new Place(grpcMessage);
-  /** The smallest table that the peer ever offered: it may grow again, but three fields do not need it to. */
+  readonly #contentType = new TablePosition(contentType);
+  readonly #grpcStatus = new TablePosition(grpcStatus);
+  readonly #grpcMessage = new TablePosition(grpcMessage);
+  /**
+   * The smallest table size that the client has ever advertised. Later increases are ignored because three
+   * fields do not need them.
+   */
   #tableBytesMax = TABLE_BYTES_MAX;
   #isUpdateDue = false;
   #isIndexing = true;
 
-  /** Upper bound of what writeFields writes for `fields`. */
+  /** Returns an upper bound on the bytes that `writeFields` writes for `fields`. */
   static boundOf(fields: readonly string[]): number {
     return TABLE_SIZE_UPDATE_BYTES_MAX + boundOf(fields);
   }
 
-  /** The peer's SETTINGS_HEADER_TABLE_SIZE changed. */
+  /** Applies the client's new SETTINGS_HEADER_TABLE_SIZE. */
   setTableBytesMax(bytes: number): void {
     if (bytes >= this.#tableBytesMax) return;
     this.#isUpdateDue = true;
@@ -93,7 +100,7 @@ export class ResponseHeaderEncoder {
       this.#tableBytesMax = bytes;
       return;
     }
-    // What a small table could hold is not worth an account of it.
+    // A table that is too small for all three fields is not used at all.
     this.#tableBytesMax = 0;
     this.#isIndexing = false;
     this.#contentType.byte = 0;
@@ -101,14 +108,17 @@ export class ResponseHeaderEncoder {
     this.#grpcMessage.byte = 0;
   }
 
-  /** The headers of an answer: `:status` 200 and the content type of gRPC. Returns the offset after them. */
+  /** Writes the gRPC response headers (`:status` 200 and the content type). Returns the offset after them. */
   writeGrpcHeaders(target: Buffer, offset: number): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     target[at++] = status200;
     return this.#writeRepeated(target, at, this.#contentType);
   }
 
-  /** The trailers of a call that went well: `grpc-status` 0 and an empty `grpc-message`. */
+  /**
+   * Writes the trailers of a successful call (`grpc-status` 0 and an empty `grpc-message`). Returns the
+   * offset after them.
+   */
   writeOkTrailers(target: Buffer, offset: number): number {
     const start = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     const at = this.#writeRepeated(target, start, this.#grpcStatus);
@@ -116,37 +126,37 @@ export class ResponseHeaderEncoder {
   }
 
   /**
-   * Any other list, of names and values alternating: names in lower case, values of characters up to U+00FF. The
-   * target has room for `boundOf(fields)`.
+   * Writes any other header list, given as alternating lower-case names and latin1 values. `target` must have
+   * `boundOf(fields)` bytes free.
    */
   writeFields(target: Buffer, offset: number, fields: readonly string[]): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     for (let i = 0; i + 1 < fields.length; i += 2) at = writeField(target, at, fields[i]!, fields[i + 1]!);
-    assert(at <= target.length, "a header block fits its buffer");
+    assert(at <= target.length, "header block must fit in its buffer");
     return at;
   }
 
-  #writeRepeated(target: Buffer, offset: number, place: Place): number {
-    if (place.byte === 0) return this.#writeLiteral(target, offset, place);
-    target[offset] = place.byte;
+  #writeRepeated(target: Buffer, offset: number, position: TablePosition): number {
+    if (position.byte === 0) return this.#writeLiteral(target, offset, position);
+    target[offset] = position.byte;
     return offset + 1;
   }
 
-  #writeLiteral(target: Buffer, offset: number, place: Place): number {
-    const literal = this.#isIndexing ? place.field.indexed : place.field.notIndexed;
+  #writeLiteral(target: Buffer, offset: number, position: TablePosition): number {
+    const literal = this.#isIndexing ? position.field.indexed : position.field.notIndexed;
     if (this.#isIndexing) {
       this.#makeOlder(this.#contentType);
       this.#makeOlder(this.#grpcStatus);
       this.#makeOlder(this.#grpcMessage);
-      place.byte = INDEXED | (STATIC_COUNT + 1);
+      position.byte = INDEXED | (STATIC_COUNT + 1);
     }
-    assert(offset + literal.length <= target.length, "a header block fits its buffer");
+    assert(offset + literal.length <= target.length, "header block must fit in its buffer");
     literal.copy(target, offset);
     return offset + literal.length;
   }
 
-  #makeOlder(place: Place): void {
-    if (place.byte !== 0) place.byte++;
+  #makeOlder(position: TablePosition): void {
+    if (position.byte !== 0) position.byte++;
   }
 
   #writeUpdate(target: Buffer, offset: number): number {
@@ -155,7 +165,7 @@ export class ResponseHeaderEncoder {
   }
 }
 
-/** Each string has an integer before it, and each field begins with a byte. */
+/** Returns an upper bound on the encoded size, allowing a length prefix and one more byte for each string. */
 function boundOf(fields: readonly string[]): number {
   let bytes = fields.length * (INTEGER_BYTES_MAX + 1);
   for (let i = 0; i < fields.length; i++) bytes += fields[i]!.length;
@@ -190,13 +200,16 @@ function literalOf(kind: number, indexMask: number, name: string, value: string)
 function writeString(target: Buffer, offset: number, text: string): number {
   const { length } = text;
   const at = writeInteger(target, offset, 0, STRING_LENGTH_MASK, length);
-  assert(at + length <= target.length, "a header block fits its buffer");
+  assert(at + length <= target.length, "header block must fit in its buffer");
   if (length > SHORT_LENGTH_MAX) target.write(text, at, "latin1");
   else for (let i = 0; i < length; i++) target[at + i] = text.charCodeAt(i);
   return at + length;
 }
 
-/** RFC 7541 section 5.1: `value` in the low bits of a byte that also tells the `kind`, and in as many as it needs. */
+/**
+ * Writes an integer (RFC 7541 section 5.1). `kind` supplies the high bits of the first byte, and `mask`
+ * selects the prefix bits.
+ */
 function writeInteger(target: Buffer, offset: number, kind: number, mask: number, value: number): number {
   if (value < mask) {
     target[offset] = kind | value;

@@ -1,12 +1,15 @@
+/** Fast conversion of short byte ranges, such as header names and values, to strings. */
+
 import { sliceOf } from "../../../../lib/bytes.ts";
 
 /**
- * From here on the call into C++ is the faster one. Up to here it costs two to four times what the text does, and
- * V8 joins the two parts by copying: longer ones would be ropes, which whoever compares them has to flatten.
+ * Longest string that is built in JavaScript. Up to this length the native call costs two to four times as
+ * much, and V8 concatenates by copying. Longer results would be ropes, which must be flattened before they
+ * are compared.
  */
 const SHORT_LENGTH_MAX = 12;
 
-/** The bytes from `start` to `end` as a string, one character for each; made for the short ones of headers. */
+/** Returns `bytes[start, end)` as a string with one character per byte. */
 export function latin1Of(bytes: Buffer, start: number, end: number): string {
   const length = end - start;
   if (length > SHORT_LENGTH_MAX) return sliceOf(bytes, start, end);

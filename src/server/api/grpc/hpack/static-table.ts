@@ -1,4 +1,6 @@
-/** RFC 7541 appendix A: the names, those with a value followed by a space and the value. */
+/** The HPACK static table (RFC 7541 section 2.3.1 and appendix A). */
+
+/** The entries in order. Each is a name, optionally followed by a space and a value. */
 const rows = [
   ":authority",
   ":method GET",
@@ -63,19 +65,22 @@ const rows = [
   "www-authenticate",
 ];
 
-/** How many entries there are; the index after them is the newest entry of the dynamic table. */
+/** Number of static entries. The next index refers to the newest entry of the dynamic table. */
 export const STATIC_COUNT = rows.length;
-/** What an entry costs beyond its name and value, in the table (RFC 7541 section 4.1) and in a list. */
+/**
+ * Bytes that a field counts in addition to its name and value, in the dynamic table (RFC 7541 section 4.1)
+ * and in a header list.
+ */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
-/** By index, which begins at 1. */
+/** Field names by index. Indexes start at 1. */
 export const staticNames: readonly string[] = ["", ...rows.map((row) => row.split(" ", 1)[0]!)];
 export const staticValues: readonly string[] = [
   "",
   ...rows.map((row, index) => row.slice(staticNames[index + 1]!.length + 1)),
 ];
 
-/** The first index of each name. */
+/** The lowest index of each name. */
 export const staticIndexOf: ReadonlyMap<string, number> = new Map(
   staticNames.map((name, index) => [name, index] as const).reverse(),
 );

@@ -1,12 +1,18 @@
 const REMEMBERED = 256;
 
-/** How a stream came to its end: reset by us, reset by its peer, or by END_STREAM on both sides. */
+/**
+ * How a stream was closed: by RST_STREAM from this server, by RST_STREAM from the client, or by END_STREAM in
+ * both directions.
+ */
 export type StreamEnd = "resetByUs" | "resetByPeer" | "ended";
 
 /**
- * How the streams of a connection that were closed last came to their end. A frame on a stream that we have reset may
- * have been under way and is ignored; behind a reset of the peer's own it is an error of that stream (clients that
- * cancel a call have been seen to send one), and behind both ENDs one of the connection (RFC 9113 section 5.1).
+ * Remembers how the most recently closed streams of a connection were closed, which decides how a late frame
+ * is handled (RFC 9113 section 5.1).
+ *
+ * After this server's RST_STREAM, the frame may have been in flight and is ignored. After the client's
+ * RST_STREAM it is only a stream error, because real clients send such frames when they cancel a call. After
+ * END_STREAM in both directions it is a connection error.
  */
 export class ClosedStreams {
   readonly #ids = new Int32Array(REMEMBERED);
@@ -19,7 +25,7 @@ export class ClosedStreams {
     this.#next = (this.#next + 1) % REMEMBERED;
   }
 
-  /** Undefined: it was never open, or is forgotten. */
+  /** Returns how the stream was closed, or undefined if it was never open or is no longer remembered. */
   find(streamId: number): StreamEnd | undefined {
     const at = this.#ids.indexOf(streamId);
     return at < 0 ? undefined : this.#ends[at];

@@ -8,12 +8,12 @@ import type { Log } from "../../../../lib/logger.ts";
 import { secretUint32 } from "../../../../lib/secure-random.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { type StreamAccount, type StreamLimit, streamWeightOf } from "../../stream-limit.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import { HpackDecoder } from "../hpack/hpack-decoder.ts";
 import { HpackError } from "../hpack/hpack-error.ts";
-import { roomForMessages } from "../message-reader.ts";
+import { partialMessageBudget } from "../message-reader.ts";
 import { ClosedStreams, type StreamEnd } from "./closed-streams.ts";
-import { type Turn, TurnShare } from "./fair-scheduler.ts";
+import { ConnectionShare, type FairScheduler } from "./fair-scheduler.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import {
   ConnectionError,
@@ -26,36 +26,42 @@ import {
 } from "./frames.ts";
 import { type BlockStart, HeaderBlock } from "./header-block.ts";
 import { PeerLiveness } from "./liveness.ts";
-import { PeerPings } from "./ping-policy.ts";
+import { PingPolicy } from "./ping-policy.ts";
 import { ReceiveWindow } from "./receive-window.ts";
 import { areTrailers, parseRequestHead, type RequestHead } from "./request-head.ts";
 import { Sender } from "./sender.ts";
 import { readSettings } from "./settings.ts";
-import type { StreamHost, WireStream } from "./stream.ts";
-import { Output } from "./write-buffer.ts";
+import type { Http2Stream, StreamHost } from "./stream.ts";
+import { WriteBuffer } from "./write-buffer.ts";
 
-/** What one stream may have on the way to us unread: a request of the usual size needs no second round trip. */
+/** Receive window of a stream. A request of typical size fits, so it needs no extra round trip. */
 const STREAM_WINDOW_BYTES = 262_144;
-/** The same for a whole connection. */
+/** Receive window of a connection. */
 const CONNECTION_WINDOW_BYTES = 4_194_304;
 const HEADER_TABLE_BYTES = 4_096;
-/** Name/value pairs in one header block. */
+/** Maximum number of fields in one header block. */
 const HEADER_PAIRS_MAX = 256;
 /**
- * A header list this many times too large is no mistake: the table makes gigabytes of few bytes, and all other clients would
- * wait while we look at them.
+ * A header list that exceeds the size limit by this factor is treated as an HPACK bomb and closes the
+ * connection. A few bytes can expand to gigabytes, and decoding them would delay all other clients.
  */
 const HEADER_BOMB_FACTOR = 16;
-/** Peers choose the ids of their streams. */
-const STREAMS_SECRET = secretUint32();
-/** Answers to PINGs that may wait for others. */
-const PING_ANSWERS_BYTES_MAX = 1_024;
-/** Time for a peer to read the GOAWAY that says what it did wrong. */
-const LAST_WORDS_MS = 1_000;
-/** What is read meanwhile, so that the peer's end is seen behind it; more than that stays with the peer. */
-const LAST_WORDS_BYTES_MAX = 65_536;
-/** A slow line takes what is on the socket, a mebibyte, in seconds. */
-const IDLE_LOOKS_MAX = 3;
+/** Secret seed for hashing stream ids. Clients choose the ids and could otherwise force collisions. */
+const STREAM_HASH_SECRET = secretUint32();
+/** Maximum number of unsent bytes for which a PING acknowledgement is still delayed. */
+const DELAYED_ACK_BYTES_MAX = 1_024;
+/** Time that a client gets to read the GOAWAY of a connection error before the socket is destroyed. */
+const LINGER_MS = 1_000;
+/**
+ * Maximum number of bytes that are read and discarded during that time in order to see the client close its
+ * side.
+ */
+const LINGER_BYTES_MAX = 65_536;
+/**
+ * Number of consecutive checks without progress after which a client counts as not reading. A slow link needs
+ * several seconds for the mebibyte that can be queued on the socket.
+ */
+const IDLE_CHECKS_MAX = 3;
 
 export interface ConnectionOptions {
   readonly messageBytesMax: number;
@@ -67,72 +73,84 @@ export interface ConnectionOptions {
   readonly log: Log;
 }
 
-/** A DATA frame with less than this of a message that goes on is a crumb: it asks for as much work as any (CVE-2019-9511). */
-const CRUMB_BYTES_MAX = 64;
+/**
+ * A DATA frame below this size that leaves its message incomplete counts as tiny. It costs as much to process
+ * as a full frame (CVE-2019-9511).
+ */
+const TINY_FRAME_BYTES_MAX = 64;
 
 export interface ConnectionHooks {
-  /** Shared by all connections. */
-  readonly turn: Turn;
-  /** Makes the stream of a request; undefined: there are too many of its kind, the peer may try again. */
-  accept(host: StreamHost, id: number, head: RequestHead): WireStream | undefined;
-  /** The connection has something to write at the end of this turn of the loop. */
+  /** Divides each event-loop iteration among all connections. */
+  readonly scheduler: FairScheduler;
+  /**
+   * Creates the stream for a request. Returns undefined if there are too many streams of its kind; the client
+   * may retry.
+   */
+  createStream(host: StreamHost, id: number, head: RequestHead): Http2Stream | undefined;
+  /** Schedules `connection.flush` for the end of this event-loop iteration. */
   requestFlush(connection: Connection): void;
-  /** It has an answer to a PING, which may wait for others a little. */
+  /**
+   * Schedules `connection.flushLate` after a short delay, so that a PING acknowledgement can share a write
+   * with other frames.
+   */
   requestLateFlush(connection: Connection): void;
   onClosed(connection: Connection): void;
-  /** Bytes of unfinished messages change by so much. False: there are too many, and most of them are this connection's. */
-  keep(connection: Connection, bytes: number): boolean;
+  /**
+   * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if
+   * the server's budget is exceeded and this connection holds the most.
+   */
+  trackPartialBytes(connection: Connection, bytes: number): boolean;
 }
 
-/** The server's side of one HTTP/2 connection (RFC 9113). */
+/** The server side of one HTTP/2 connection (RFC 9113). */
 export class Connection implements StreamHost, FrameSink {
   readonly sender: Sender;
   plainRequests = 0;
   abandonedCalls = 0;
   readonly peer: string;
-  /** Its own among those of the transport. */
+  /** Identifies the connection within its server. */
   readonly number: number;
 
   readonly #socket: Duplex;
   readonly #options: ConnectionOptions;
   readonly #hooks: ConnectionHooks;
-  readonly #output: Output;
+  readonly #output: WriteBuffer;
   readonly #reader: FrameReader;
   readonly #decoder: HpackDecoder;
-  readonly #pings: PeerPings;
+  readonly #pings: PingPolicy;
   readonly #liveness: PeerLiveness;
-  readonly #share: TurnShare;
-  readonly #streams = new IntMap<WireStream>(STREAMS_SECRET);
+  readonly #share: ConnectionShare;
+  readonly #streams = new IntMap<Http2Stream>(STREAM_HASH_SECRET);
   readonly #account: StreamAccount | undefined;
   readonly #closed = new ClosedStreams();
-  /** Streams that wait until the peer has taken some of its answers. */
-  readonly #waiting = new Set<WireStream>();
-  /** Streams whose answer was complete before their request, in this turn of the loop. */
-  readonly #answeredEarly: WireStream[] = [];
+  /** Streams that are paused until the client has read some of its responses. */
+  readonly #blockedStreams = new Set<Http2Stream>();
+  /** Streams whose response ended before their request did, since the last flush. */
+  readonly #respondedEarly: Http2Stream[] = [];
   readonly #window = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
-  /** The header block whose END_HEADERS has not come. */
+  /** The header block that is waiting for END_HEADERS, if any. */
   #block: HeaderBlock | undefined;
   #lastStreamId = 0;
   #hasSettings = false;
   #isFlushRequested = false;
   #isLateFlushRequested = false;
-  #isRoomAwaited = false;
-  #hasAnswer = false;
+  #isBudgetAwaited = false;
+  #hasResponse = false;
   #isGoingAway = false;
-  /** All is answered, and the socket ends behind it. */
+  /** True after a graceful shutdown has written the last response and half-closed the socket. */
   #isLeaving = false;
-  /** Something came from the peer since the connection was told to go away. */
+  /** True if the client has sent anything since the graceful GOAWAY. */
   #hasHeardSince = false;
-  /** Nothing is read until the peer has taken what waits for it. */
-  #isHeldBack = false;
-  /** The reader goes on in a later turn. */
-  #isTurnAwaited = false;
-  /** Nothing that comes matters any more. */
+  /** True while reading is paused until the client has drained the socket. */
+  #isWaitingForDrain = false;
+  /** True while the frame reader waits to be resumed in a later event-loop iteration. */
+  #isResumeScheduled = false;
+  /** True once the connection has stopped serving. Further input is discarded. */
   #isClosed = false;
   #bytesAfterEnd = 0;
-  #keptBytes = 0;
-  #crumbs = 0;
-  #lookedAt = { unreadBytes: 0, takenBytes: 0, idleLooks: 0 };
+  #partialMessageBytes = 0;
+  #tinyFrames = 0;
+  #lastCheck = { unreadBytes: 0, takenBytes: 0, idleChecks: 0 };
 
   constructor(
     number: number,
@@ -146,8 +164,8 @@ export class Connection implements StreamHost, FrameSink {
     this.peer = peer;
     this.#options = options;
     this.#hooks = hooks;
-    this.#account = options.streamLimit?.open(peer.replace(/:\d+$/, ""), () => this.endForMemory());
-    this.#output = new Output(socket);
+    this.#account = options.streamLimit?.open(peer.replace(/:\d+$/, ""), () => this.closeForMemory());
+    this.#output = new WriteBuffer(socket);
     this.sender = new Sender(this.#output, () => this.#requestFlush());
     this.#reader = new FrameReader(this);
     this.#decoder = new HpackDecoder({
@@ -155,8 +173,8 @@ export class Connection implements StreamHost, FrameSink {
       listBytesMax: options.headerBytesMax,
       fieldsMax: HEADER_PAIRS_MAX,
     });
-    this.#share = new TurnShare(hooks.turn);
-    this.#pings = new PeerPings(options.keepalive.minTimeMs);
+    this.#share = new ConnectionShare(hooks.scheduler);
+    this.#pings = new PingPolicy(options.keepalive.minTimeMs);
     this.#liveness = new PeerLiveness(options.clock, options.keepalive.timeoutMs, () => this.destroy());
     this.sender.settings(
       [
@@ -166,7 +184,7 @@ export class Connection implements StreamHost, FrameSink {
       ],
       CONNECTION_WINDOW_BYTES,
     );
-    socket.on("data", (chunk: Buffer) => this.#take(chunk));
+    socket.on("data", (chunk: Buffer) => this.#onSocketData(chunk));
     socket.on("drain", () => this.#onDrain());
     socket.on("end", () => this.destroy());
     socket.on("close", () => {
@@ -189,59 +207,66 @@ export class Connection implements StreamHost, FrameSink {
     this.#account?.markAuthenticated();
   }
 
-  /** Who has answers unread gets no more of them while the member's room for such is used up. */
-  get isChoked(): boolean {
-    return this.#unreadBytes > (unreadAnswers.isFull ? 0 : limits.http2QueuedBytesMax);
+  /**
+   * Whether too many response bytes are unread. While the process-wide response budget is exhausted, any
+   * unread byte is too many.
+   */
+  get hasBackpressure(): boolean {
+    return this.#unreadBytes > (responseBudget.isFull ? 0 : limits.http2QueuedBytesMax);
   }
 
   get #unreadBytes(): number {
     return this.sender.queuedBytes + this.#output.heldBytes;
   }
 
-  /** Nobody waits for anything on it. */
+  /** Whether the connection has no open streams and nothing left to write. */
   get isIdle(): boolean {
     return this.#streams.size === 0 && this.#output.waitingBytes === 0;
   }
 
-  /** Its peer was told that it takes no more streams. */
+  /** Whether a graceful GOAWAY has been sent. */
   get isGoingAway(): boolean {
     return this.#isGoingAway;
   }
 
-  /** What is to be flushed ends a call. */
-  get hasAnswer(): boolean {
-    return this.#hasAnswer;
+  /** Whether the frames that wait to be flushed include the end of a response. */
+  get hasResponse(): boolean {
+    return this.#hasResponse;
   }
 
-  waitForPeer(stream: WireStream): void {
-    this.#waiting.add(stream);
-    this.#awaitRoom();
+  waitUntilWritable(stream: Http2Stream): void {
+    this.#blockedStreams.add(stream);
+    this.#awaitBudget();
   }
 
-  /** Writes answers to PINGs that nothing has taken along. */
+  /** Writes PING acknowledgements that no other flush has written in the meantime. */
   flushLate(): void {
     this.#isLateFlushRequested = false;
     if (!this.#isFlushRequested && this.#output.hasUnflushed) this.flush();
   }
 
-  /** Writes what this turn has gathered. */
+  /** Writes the frames that have accumulated since the last flush to the socket. */
   flush(): void {
     this.#isFlushRequested = false;
-    this.#hasAnswer = false;
+    this.#hasResponse = false;
     if (this.#socket.destroyed || this.#isClosed) return;
-    this.sender.pump();
-    if (this.#waiting.size > 0) this.#wakeWaiting();
-    // What the reader has left may hold the ends of these requests.
-    if (!this.#reader.isPaused) this.#stopEarlyAnswered();
+    this.sender.writeQueued();
+    if (this.#blockedStreams.size > 0) this.#resumeBlockedStreams();
+    // While the reader is paused, its unprocessed input may contain the ends of these requests.
+    if (!this.#reader.isPaused) this.#resetRespondedEarly();
     this.#output.flush();
-    // What flow control holds back is not here: these are answers to a peer that asks and does not read.
+    // DATA stops at the congestion limit, so a backlog this large means that the client provokes other frames
+    // and does not read them.
     if (this.#socket.writableLength > limits.http2ControlBytesMax && !this.#isClosed) {
-      this.#isHeldBack = true;
+      this.#isWaitingForDrain = true;
       this.#socket.pause();
     }
   }
 
-  /** No new streams; the connection ends with its last one. */
+  /**
+   * Starts a graceful shutdown (RFC 9113 section 6.8). New streams are refused, and the connection closes
+   * after its last stream.
+   */
   goAway(): void {
     if (this.#isGoingAway || this.#isClosed) return;
     this.#isGoingAway = true;
@@ -250,14 +275,16 @@ export class Connection implements StreamHost, FrameSink {
   }
 
   /**
-   * Gives up the calls of a connection that goes away, but for those whose whole answer is on its way. False: the socket may
-   * be closed. A peer that says nothing meanwhile gets what the system has taken behind that too; to one that gives windows as
-   * it reads, the system would answer with a reset, and the rest be lost.
+   * Cancels the calls of a connection that is shutting down, except those whose complete response is queued.
+   *
+   * Returns false if the socket can be closed now. A silent client still receives what the kernel has
+   * buffered after the close. If the client sends anything, such as WINDOW_UPDATE, the kernel would reset the
+   * connection and the rest would be lost.
    */
-  giveUpCalls(): boolean {
+  cancelUnfinishedCalls(): boolean {
     for (const stream of this.#streams.values()) {
       if (stream.pendingEnd !== undefined) continue;
-      this.sender.forget(stream);
+      this.sender.discardStream(stream);
       this.#forget(stream, "resetByUs");
     }
     return this.#streams.size > 0 || this.#socket.writableLength > 0 || this.#hasHeardSince;
@@ -268,43 +295,50 @@ export class Connection implements StreamHost, FrameSink {
     this.#stopServing();
   }
 
-  /** Bytes of messages that have not come whole. */
-  get keptBytes(): number {
-    return this.#keptBytes;
+  /** Bytes buffered for partially received messages. */
+  get partialMessageBytes(): number {
+    return this.#partialMessageBytes;
   }
 
   /**
-   * What waits for a peer that has taken nothing of it at the last few looks, or, where the memory `isNeeded`, less than a
-   * tenth since the last one; 0 for any other.
+   * Samples the client's reading progress. Returns the number of unread bytes if the client is too slow, and
+   * 0 otherwise.
+   *
+   * A client is too slow if it has read nothing during the last few checks or, if `isContended`, less than a
+   * tenth of its backlog since the previous check.
    */
-  hoardedBytes(isNeeded: boolean): number {
+  checkSlowReader(isContended: boolean): number {
     const unreadBytes = this.#unreadBytes;
-    const { takenBytes } = this.#output;
-    const before = this.#lookedAt;
-    const tookBytes = takenBytes - before.takenBytes;
-    const idleLooks = tookBytes === 0 && before.unreadBytes > 0 ? before.idleLooks + 1 : 0;
-    this.#lookedAt = { unreadBytes, takenBytes, idleLooks };
-    const isHoarding = idleLooks >= IDLE_LOOKS_MAX || (isNeeded && 10 * tookBytes < before.unreadBytes);
-    return isHoarding ? unreadBytes : 0;
+    const { drainedBytes } = this.#output;
+    const before = this.#lastCheck;
+    const readBytes = drainedBytes - before.takenBytes;
+    const idleChecks = readBytes === 0 && before.unreadBytes > 0 ? before.idleChecks + 1 : 0;
+    this.#lastCheck = { unreadBytes, takenBytes: drainedBytes, idleChecks };
+    const isTooSlow = idleChecks >= IDLE_CHECKS_MAX || (isContended && 10 * readBytes < before.unreadBytes);
+    return isTooSlow ? unreadBytes : 0;
   }
 
-  /** The member needs the memory that the connection uses. */
-  endForMemory(): void {
+  /** Closes the connection with ENHANCE_YOUR_CALM to reclaim the memory that it holds. */
+  closeForMemory(): void {
     this.#endWith(http2Error.enhanceYourCalm, "memory");
   }
 
-  /** Called now and then: lets go of peers that are silent and do not answer, or take nothing of what waits for them. */
+  /**
+   * Called periodically. Pings a silent client, and closes the connection if the client has stopped reading.
+   */
   sweep(): void {
     if (this.#isClosed) return;
-    // From whom we do not read, no answer comes.
-    if (!this.#isHeldBack && this.#liveness.needsPing()) this.sender.ping(Buffer.alloc(8));
+    // While reading is paused, the acknowledgement of a PING would not be seen.
+    if (!this.#isWaitingForDrain && this.#liveness.needsPing()) this.sender.ping(Buffer.alloc(8));
     const isWaiting = this.sender.queuedBytes > 0 || this.#socket.writableLength > 0;
     if (!this.#liveness.isStalled(isWaiting, this.sender.workFrames)) return;
-    this.#options.log.debug("a connection was closed: its peer takes no answers", { peer: this.peer });
+    this.#options.log.debug("closed a client connection that stopped reading its responses", {
+      peer: this.peer,
+    });
     this.#endWith(http2Error.enhanceYourCalm, "stalled");
   }
 
-  consumed(stream: WireStream, bytes: number): void {
+  consumed(stream: Http2Stream, bytes: number): void {
     if (bytes === 0 || this.#isClosed) return;
     const credit = this.#window.consume(bytes);
     if (credit > 0) this.sender.windowUpdate(0, credit);
@@ -314,34 +348,34 @@ export class Connection implements StreamHost, FrameSink {
     if (streamCredit > 0) this.sender.windowUpdate(stream.id, streamCredit);
   }
 
-  abort(stream: WireStream, code: Http2ErrorCode): void {
+  abort(stream: Http2Stream, code: Http2ErrorCode): void {
     if (this.#isClosed || this.#streams.get(stream.id) === undefined) return;
     this.sender.reset(stream, stream.id, code);
     this.#forget(stream, "resetByUs");
   }
 
-  keep(bytes: number): boolean {
-    this.#keptBytes += bytes;
-    const isTaken = this.#hooks.keep(this, bytes);
-    const mostBytes = roomForMessages(this.#options.messageBytesMax, limits.http2PartialMessageBytesMax);
-    return bytes <= 0 || (isTaken && this.#keptBytes <= mostBytes);
+  trackPartialBytes(bytes: number): boolean {
+    this.#partialMessageBytes += bytes;
+    const isWithinServerBudget = this.#hooks.trackPartialBytes(this, bytes);
+    const bytesMax = partialMessageBudget(this.#options.messageBytesMax, limits.http2PartialMessageBytesMax);
+    return bytes <= 0 || (isWithinServerBudget && this.#partialMessageBytes <= bytesMax);
   }
 
-  /** The stream has written its END_STREAM. */
-  sendEnded(stream: WireStream): void {
-    this.#hasAnswer = true;
+  /** Called when the stream has written its END_STREAM. */
+  sendEnded(stream: Http2Stream): void {
+    this.#hasResponse = true;
     if (stream.isRemoteClosed) this.#forget(stream, "ended");
-    else this.#answeredEarly.push(stream);
+    else this.#respondedEarly.push(stream);
   }
 
   onFrame(type: number, flags: number, streamId: number, source: Buffer, start: number, end: number): void {
     if (!this.#hasSettings) {
       if (type !== frameType.settings || (flags & frameFlag.ack) !== 0)
-        fail(http2Error.protocolError, "the first frame is not SETTINGS");
+        fail(http2Error.protocolError, "first frame is not SETTINGS");
       this.#hasSettings = true;
     }
     if (this.#block !== undefined && (type !== frameType.continuation || streamId !== this.#block.streamId))
-      fail(http2Error.protocolError, "a frame inside a header block");
+      fail(http2Error.protocolError, "expected a CONTINUATION frame for the open header block");
     switch (type) {
       case frameType.data:
         this.#onData(flags, streamId, source, start, end);
@@ -365,8 +399,8 @@ export class Connection implements StreamHost, FrameSink {
         this.#onPing(flags, streamId, source, start, end);
         return;
       case frameType.goaway:
-        if (streamId !== 0) fail(http2Error.protocolError, "GOAWAY on a stream");
-        if (end - start < 8) fail(http2Error.frameSizeError, "a short GOAWAY");
+        if (streamId !== 0) fail(http2Error.protocolError, "GOAWAY with a nonzero stream id");
+        if (end - start < 8) fail(http2Error.frameSizeError, "GOAWAY is shorter than 8 bytes");
         return;
       case frameType.windowUpdate:
         this.#onWindowUpdate(streamId, source, start, end);
@@ -375,7 +409,7 @@ export class Connection implements StreamHost, FrameSink {
         this.#onContinuation(flags, source, start, end);
         return;
       default:
-      // Of a kind that nobody knows: to be ignored.
+      // Frames of unknown types are ignored (RFC 9113 section 4.1).
     }
   }
 
@@ -383,71 +417,75 @@ export class Connection implements StreamHost, FrameSink {
     return this.#share.isSpent(frameBytes);
   }
 
-  #take(chunk: Buffer): void {
+  #onSocketData(chunk: Buffer): void {
     this.#hasHeardSince = this.#isGoingAway;
     if (this.#isClosed) {
-      // To its end: with something unread the system would reset the connection, and what is on its way be lost.
+      // Read until the client closes. Closing with unread input would make the kernel reset the connection
+      // and drop unsent data.
       if (this.#isLeaving) return;
       this.#bytesAfterEnd += chunk.length;
-      if (this.#bytesAfterEnd > LAST_WORDS_BYTES_MAX) this.#socket.pause();
+      if (this.#bytesAfterEnd > LINGER_BYTES_MAX) this.#socket.pause();
       return;
     }
-    this.#liveness.hasRead();
+    this.#liveness.recordRead();
     this.#share.begin();
-    this.#cut(chunk);
+    this.#readFrames(chunk);
   }
 
-  /** Cuts what has come, or what an earlier turn has left. */
-  #cut(chunk: Buffer | undefined): void {
+  /**
+   * Processes the frames of a new chunk or, without a chunk, the input that was left when the reader paused.
+   */
+  #readFrames(chunk: Buffer | undefined): void {
     try {
       if (chunk === undefined) this.#reader.resume();
       else this.#reader.push(chunk);
     } catch (error) {
       if (error instanceof AssertionError) throw error;
-      if (error instanceof ConnectionError) this.#refuse(error.code, error.message);
-      else if (error instanceof HpackError) this.#refuse(http2Error.compressionError, error.message);
+      if (error instanceof ConnectionError) this.#onConnectionError(error.code, error.message);
+      else if (error instanceof HpackError)
+        this.#onConnectionError(http2Error.compressionError, error.message);
       else throw error;
     }
     if (!this.#reader.isPaused || this.#isClosed) return;
     this.#socket.pause();
-    this.#awaitTurn();
+    this.#scheduleResume();
   }
 
-  #awaitTurn(): void {
-    if (this.#isTurnAwaited) return;
-    this.#isTurnAwaited = true;
-    this.#hooks.turn.pause(this.#goOn);
+  #scheduleResume(): void {
+    if (this.#isResumeScheduled) return;
+    this.#isResumeScheduled = true;
+    this.#hooks.scheduler.pause(this.#resumeReading);
   }
 
-  readonly #goOn = (): void => {
-    this.#isTurnAwaited = false;
-    // Nobody is left to answer, though the socket has not said so yet.
-    if (this.#isHeldBack || this.#socket.destroyed) return;
-    this.#cut(undefined);
+  readonly #resumeReading = (): void => {
+    this.#isResumeScheduled = false;
+    // A destroyed socket may not have emitted "close" yet, but there is no client left to respond to.
+    if (this.#isWaitingForDrain || this.#socket.destroyed) return;
+    this.#readFrames(undefined);
     if (this.#reader.isPaused) return;
     this.#socket.resume();
-    if (this.#answeredEarly.length > 0) this.#requestFlush();
+    if (this.#respondedEarly.length > 0) this.#requestFlush();
   };
 
-  /** The peer has taken all that was on the socket. */
+  /** Called when the socket's write queue has drained. */
   #onDrain(): void {
     this.#output.countHeld();
-    this.sender.pump();
-    if (this.#waiting.size > 0) this.#requestFlush();
-    if (!this.#isHeldBack) return;
-    this.#isHeldBack = false;
-    this.#awaitTurn();
+    this.sender.writeQueued();
+    if (this.#blockedStreams.size > 0) this.#requestFlush();
+    if (!this.#isWaitingForDrain) return;
+    this.#isWaitingForDrain = false;
+    this.#scheduleResume();
   }
 
   #onData(flags: number, streamId: number, source: Buffer, start: number, end: number): void {
     if (streamId === 0) fail(http2Error.protocolError, "DATA on stream 0");
     const frameBytes = end - start;
     const padding = paddingOf(flags, source, start, end);
-    if (!this.#window.take(frameBytes))
-      fail(http2Error.flowControlError, "more DATA than the connection's window");
+    if (!this.#window.receive(frameBytes))
+      fail(http2Error.flowControlError, "DATA exceeds the connection's flow-control window");
     const stream = this.#streams.get(streamId);
     if (stream === undefined || stream.isRemoteClosed) {
-      this.#giveBack(frameBytes);
+      this.#returnCredit(frameBytes);
       this.#onFrameOfClosed(streamId, stream);
       return;
     }
@@ -456,9 +494,9 @@ export class Connection implements StreamHost, FrameSink {
     if (
       stream.receiveWindow === undefined
         ? frameBytes > STREAM_WINDOW_BYTES
-        : !stream.receiveWindow.take(frameBytes)
+        : !stream.receiveWindow.receive(frameBytes)
     ) {
-      this.#giveBack(frameBytes);
+      this.#returnCredit(frameBytes);
       this.#breakOff(stream, http2Error.flowControlError);
       return;
     }
@@ -467,22 +505,23 @@ export class Connection implements StreamHost, FrameSink {
     stream.receivedBytes += dataEnd - dataStart;
     if (isEnd) stream.isRemoteClosed = true;
     if (stream.declaredBytes >= 0 && isWrongLength(stream, isEnd)) {
-      this.#giveBack(frameBytes);
+      this.#returnCredit(frameBytes);
       this.#breakOff(stream, http2Error.protocolError);
       return;
     }
     if (frameBytes > 0) stream.onData(source, dataStart, dataEnd, frameBytes);
     if (isEnd) this.#endRemote(stream);
-    else if (frameBytes > 0) this.#countCrumb(frameBytes < CRUMB_BYTES_MAX && stream.isInMessage);
+    else if (frameBytes > 0) this.#countTinyFrame(frameBytes < TINY_FRAME_BYTES_MAX && stream.isInMessage);
   }
 
   /**
-   * For the sake of all other clients: what hundreds of such peers have sent keeps the member busy for minutes after they are
-   * gone, and holds memory for as long.
+   * Closes the connection after too many consecutive tiny DATA frames. The buffered input of hundreds of such
+   * clients would keep the member busy, and hold memory, for minutes after they disconnect.
    */
-  #countCrumb(isCrumb: boolean): void {
-    this.#crumbs = isCrumb ? this.#crumbs + 1 : 0;
-    if (this.#crumbs > limits.http2TinyFramesMax) fail(http2Error.enhanceYourCalm, "a message in crumbs");
+  #countTinyFrame(isTiny: boolean): void {
+    this.#tinyFrames = isTiny ? this.#tinyFrames + 1 : 0;
+    if (this.#tinyFrames > limits.http2TinyFramesMax)
+      fail(http2Error.enhanceYourCalm, "too many tiny DATA frames in a row");
   }
 
   #onHeaders(flags: number, streamId: number, source: Buffer, start: number, end: number): void {
@@ -492,7 +531,7 @@ export class Connection implements StreamHost, FrameSink {
     const to = padding >= 0 ? end - padding : end;
     let dependsOn = -1;
     if ((flags & frameFlag.priority) !== 0) {
-      if (to - from < 5) fail(http2Error.frameSizeError, "HEADERS too short for a priority");
+      if (to - from < 5) fail(http2Error.frameSizeError, "HEADERS is too short for its priority fields");
       dependsOn = readUint31(source, from);
       from += 5;
     }
@@ -521,10 +560,11 @@ export class Connection implements StreamHost, FrameSink {
 
   #onBlock(block: BlockStart, source: Buffer, start: number, end: number): void {
     const { streamId } = block;
-    // Decoded whatever becomes of it: both tables have to stay in step.
+    // The block is decoded even if the stream is rejected, to keep the HPACK tables in sync (RFC 9113 section
+    // 4.3).
     const list = this.#decoder.decode(source, start, end);
     if (list.sizeBytes > HEADER_BOMB_FACTOR * this.#options.headerBytesMax)
-      fail(http2Error.enhanceYourCalm, `a header list of ${list.sizeBytes} bytes`);
+      fail(http2Error.enhanceYourCalm, `header list of ${list.sizeBytes} bytes is far above the limit`);
     const known = this.#streams.get(streamId);
     if (known !== undefined) {
       if (known.isRemoteClosed) this.#onFrameOfClosed(streamId, known);
@@ -534,17 +574,18 @@ export class Connection implements StreamHost, FrameSink {
       return;
     }
     if (streamId <= this.#lastStreamId) {
-      // What can be trailers may belong to a stream that we have answered early, hundreds of others ago.
+      // Trailers may belong to a stream that got an early response so long ago that it is no longer
+      // remembered.
       if (this.#closed.find(streamId) === undefined && !(block.isEnd && areTrailers(list.fields)))
-        fail(http2Error.protocolError, `stream ${streamId} is not known any more, or never was`);
+        fail(http2Error.protocolError, `HEADERS on stream ${streamId}, which was skipped or closed long ago`);
       this.#onFrameOfClosed(streamId, undefined);
       return;
     }
-    if (streamId % 2 === 0) fail(http2Error.protocolError, "a client opened an even stream");
+    if (streamId % 2 === 0) fail(http2Error.protocolError, "client opened a stream with an even id");
     this.#lastStreamId = streamId;
-    const refusal = this.#refusalOf(block, list.isTooLarge);
-    if (refusal !== undefined) {
-      this.#refuseStream(streamId, refusal);
+    const rejection = this.#refusalOf(block, list.isTooLarge);
+    if (rejection !== undefined) {
+      this.#refuseStream(streamId, rejection);
       return;
     }
     list.parsed ??= parseRequestHead(list.fields) ?? null;
@@ -556,19 +597,22 @@ export class Connection implements StreamHost, FrameSink {
     this.#open(streamId, head, block.isEnd, streamWeightOf(list.sizeBytes));
   }
 
-  /** Why a stream may not be opened, whatever its headers say. */
+  /**
+   * Returns the error code with which a new stream must be rejected regardless of its header fields, if any.
+   */
   #refusalOf(block: BlockStart, isTooLarge: boolean): Http2ErrorCode | undefined {
     if (this.#isGoingAway) return http2Error.refusedStream;
     if (block.isSelfDependent) return http2Error.protocolError;
     if (isTooLarge) return http2Error.enhanceYourCalm;
-    // Who opens calls and resets them at once has as many under way as anybody, and no more (CVE-2023-44487).
+    // Reset calls count until their handlers finish, so a client gains no concurrency by resetting them
+    // (CVE-2023-44487).
     if (this.#streams.size + this.abandonedCalls >= this.#options.concurrentStreamsMax)
       return http2Error.refusedStream;
     return undefined;
   }
 
   #open(streamId: number, head: RequestHead, isEnd: boolean, weight: number): void {
-    const stream = this.#hooks.accept(this, streamId, head);
+    const stream = this.#hooks.createStream(this, streamId, head);
     if (stream === undefined || this.#account?.acquire(weight) === false) {
       this.#refuseStream(streamId, http2Error.refusedStream);
       return;
@@ -576,18 +620,18 @@ export class Connection implements StreamHost, FrameSink {
     stream.weight = weight;
     this.#streams.set(streamId, stream);
     if (isEnd) stream.isRemoteClosed = true;
-    stream.begin();
+    stream.onOpen();
     if (isEnd) this.#endRemote(stream);
   }
 
-  #onTrailers(stream: WireStream): void {
+  #onTrailers(stream: Http2Stream): void {
     stream.isRemoteClosed = true;
     if (stream.declaredBytes >= 0 && isWrongLength(stream, true))
       this.#breakOff(stream, http2Error.protocolError);
     else this.#endRemote(stream);
   }
 
-  #endRemote(stream: WireStream): void {
+  #endRemote(stream: Http2Stream): void {
     if (stream.isSendClosed) this.#forget(stream, "ended");
     else stream.onRemoteEnd();
   }
@@ -597,17 +641,21 @@ export class Connection implements StreamHost, FrameSink {
     this.sender.reset(undefined, streamId, code);
   }
 
-  /** A frame that a peer may not send any more on this stream, unless it could not know yet. */
-  #onFrameOfClosed(streamId: number, stream: WireStream | undefined): void {
+  /**
+   * Handles DATA or HEADERS on a stream that is idle, closed, or half-closed by the client (RFC 9113 section
+   * 5.1).
+   */
+  #onFrameOfClosed(streamId: number, stream: Http2Stream | undefined): void {
     if (stream !== undefined) {
       this.#breakOff(stream, http2Error.streamClosed);
       return;
     }
     if (streamId > this.#lastStreamId || streamId % 2 === 0)
-      fail(http2Error.protocolError, `a frame on stream ${streamId}, which is idle`);
+      fail(http2Error.protocolError, `frame on idle stream ${streamId}`);
     const closed = this.#closed.find(streamId);
-    if (closed === "ended") fail(http2Error.streamClosed, `a frame on stream ${streamId}, which is closed`);
-    // One that is forgotten may be our own reset too: a client whose calls we refuse by the thousand has done no wrong.
+    if (closed === "ended") fail(http2Error.streamClosed, `frame on closed stream ${streamId}`);
+    // A stream that is no longer remembered may be one of thousands that this server refused, so the frame is
+    // ignored.
     if (closed !== "resetByPeer") return;
     this.sender.reset(undefined, streamId, http2Error.streamClosed);
   }
@@ -620,20 +668,20 @@ export class Connection implements StreamHost, FrameSink {
 
   #onReset(streamId: number, bytes: number): void {
     if (streamId === 0) fail(http2Error.protocolError, "RST_STREAM on stream 0");
-    if (bytes !== 4) fail(http2Error.frameSizeError, "RST_STREAM of another size");
+    if (bytes !== 4) fail(http2Error.frameSizeError, "RST_STREAM payload is not 4 bytes");
     if (streamId > this.#lastStreamId) fail(http2Error.protocolError, "RST_STREAM on an idle stream");
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return;
-    this.sender.forget(stream);
+    this.sender.discardStream(stream);
     this.#forget(stream, "resetByPeer");
-    // What waited for it is gone as well: others may go on.
-    if (this.#waiting.size > 0) this.#requestFlush();
+    // The stream's queued data has been dropped, which may let paused streams resume.
+    if (this.#blockedStreams.size > 0) this.#requestFlush();
   }
 
   #onSettings(flags: number, streamId: number, source: Buffer, start: number, end: number): void {
-    if (streamId !== 0) fail(http2Error.protocolError, "SETTINGS on a stream");
+    if (streamId !== 0) fail(http2Error.protocolError, "SETTINGS with a nonzero stream id");
     if ((flags & frameFlag.ack) !== 0) {
-      if (end !== start) fail(http2Error.frameSizeError, "SETTINGS acknowledged with a payload");
+      if (end !== start) fail(http2Error.frameSizeError, "SETTINGS acknowledgement with a payload");
       return;
     }
     let windowBytes = this.sender.streamWindowBytes;
@@ -643,36 +691,43 @@ export class Connection implements StreamHost, FrameSink {
     });
     if (windowBytes !== this.sender.streamWindowBytes) this.#resizeWindows(windowBytes);
     this.sender.settingsAck();
-    this.sender.pump();
+    this.sender.writeQueued();
   }
 
-  /** Once for a frame, however often it names them: each time costs as much as there are streams. */
+  /**
+   * Applies SETTINGS_INITIAL_WINDOW_SIZE. This visits every stream, so it is done once per frame even if the
+   * frame repeats the setting.
+   */
   #resizeWindows(bytes: number): void {
     this.#share.add(this.#streams.size >>> 7);
     if (!this.sender.applySetting(setting.initialWindowSize, bytes, this.#streams.values()))
-      fail(http2Error.flowControlError, "a stream's window overflows");
+      fail(
+        http2Error.flowControlError,
+        "SETTINGS_INITIAL_WINDOW_SIZE overflows a stream's flow-control window",
+      );
   }
 
   #onPing(flags: number, streamId: number, source: Buffer, start: number, end: number): void {
-    if (streamId !== 0) fail(http2Error.protocolError, "PING on a stream");
-    if (end - start !== 8) fail(http2Error.frameSizeError, "PING of another size");
+    if (streamId !== 0) fail(http2Error.protocolError, "PING with a nonzero stream id");
+    if (end - start !== 8) fail(http2Error.frameSizeError, "PING payload is not 8 bytes");
     if ((flags & frameFlag.ack) !== 0) return;
     this.sender.pingAck(source.subarray(start, end));
-    // More of them than calls can have caused are not kept waiting: what they take is bounded by one turn's reading.
-    if (this.#output.waitingBytes > PING_ANSWERS_BYTES_MAX) this.#requestFlush();
+    // A larger backlog is flushed without delay, so queued acknowledgements are bounded by the input of one
+    // event-loop iteration.
+    if (this.#output.waitingBytes > DELAYED_ACK_BYTES_MAX) this.#requestFlush();
     else this.#requestLateFlush();
     const nowMs = this.#options.clock.nowMs();
-    if (!this.#pings.admit(nowMs, this.#streams.size > 0, this.sender.workFrames))
+    if (!this.#pings.recordPing(nowMs, this.#streams.size > 0, this.sender.workFrames))
       this.#endWith(http2Error.enhanceYourCalm, "too_many_pings");
   }
 
   #onWindowUpdate(streamId: number, source: Buffer, start: number, end: number): void {
-    if (end - start !== 4) fail(http2Error.frameSizeError, "WINDOW_UPDATE of another size");
+    if (end - start !== 4) fail(http2Error.frameSizeError, "WINDOW_UPDATE payload is not 4 bytes");
     const bytes = readUint31(source, start);
     if (streamId === 0) {
       if (bytes === 0) fail(http2Error.protocolError, "WINDOW_UPDATE of 0");
       if (!this.sender.addConnectionWindow(bytes))
-        fail(http2Error.flowControlError, "the connection's window overflows");
+        fail(http2Error.flowControlError, "WINDOW_UPDATE overflows the connection's flow-control window");
       return;
     }
     const stream = this.#streams.get(streamId);
@@ -684,8 +739,8 @@ export class Connection implements StreamHost, FrameSink {
     else if (!this.sender.addStreamWindow(stream, bytes)) this.#breakOff(stream, http2Error.flowControlError);
   }
 
-  /** The peer has broken the rules on a stream. */
-  #breakOff(stream: WireStream, code: Http2ErrorCode): void {
+  /** Sends RST_STREAM and closes the stream (RFC 9113 section 5.4.2). */
+  #breakOff(stream: Http2Stream, code: Http2ErrorCode): void {
     this.sender.reset(stream, stream.id, code);
     this.#forget(stream, "resetByUs");
   }
@@ -693,52 +748,58 @@ export class Connection implements StreamHost, FrameSink {
   #onBadPriority(streamId: number, code: Http2ErrorCode): void {
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) this.#breakOff(stream, code);
-    // A stream that has ended cannot be reset: the error is the connection's (RFC 9113, section 5.4).
-    else fail(code, "a bad PRIORITY frame");
+    // A stream that is not open cannot be reset, so this becomes a connection error (RFC 9113 section 5.4).
+    else fail(code, "invalid PRIORITY frame");
   }
 
-  #wakeWaiting(): void {
-    for (const stream of this.#waiting) {
-      if (this.isChoked) {
-        this.#awaitRoom();
+  #resumeBlockedStreams(): void {
+    for (const stream of this.#blockedStreams) {
+      if (this.hasBackpressure) {
+        this.#awaitBudget();
         return;
       }
-      this.#waiting.delete(stream);
-      stream.peerHasTaken();
+      this.#blockedStreams.delete(stream);
+      stream.onWritable();
     }
   }
 
-  /** Where others have taken the member's room, nothing on this connection tells when they have let go of it. */
-  #awaitRoom(): void {
-    if (this.#isRoomAwaited || !unreadAnswers.isFull) return;
-    this.#isRoomAwaited = true;
-    unreadAnswers.onRoom(() => {
-      this.#isRoomAwaited = false;
-      if (this.#waiting.size > 0) this.#requestFlush();
+  /**
+   * Subscribes to the response budget. If other connections have exhausted it, no event on this connection
+   * signals that it is free again.
+   */
+  #awaitBudget(): void {
+    if (this.#isBudgetAwaited || !responseBudget.isFull) return;
+    this.#isBudgetAwaited = true;
+    responseBudget.onCapacity(() => {
+      this.#isBudgetAwaited = false;
+      if (this.#blockedStreams.size > 0) this.#requestFlush();
     });
   }
 
-  /** The answer is complete though the request is not: the peer may stop; what it has sent already will be ignored. */
-  #stopEarlyAnswered(): void {
-    if (this.#answeredEarly.length === 0) return;
-    for (const stream of this.#answeredEarly.splice(0)) {
+  /**
+   * Sends RST_STREAM with NO_ERROR on streams whose response ended before the request, so that the client
+   * stops sending (RFC 9113 section 8.1).
+   */
+  #resetRespondedEarly(): void {
+    if (this.#respondedEarly.length === 0) return;
+    for (const stream of this.#respondedEarly.splice(0)) {
       if (stream.isRemoteClosed) continue;
       this.sender.reset(undefined, stream.id, http2Error.noError);
       this.#forget(stream, "resetByUs");
     }
   }
 
-  #forget(stream: WireStream, end: StreamEnd): void {
+  #forget(stream: Http2Stream, end: StreamEnd): void {
     if (!this.#streams.delete(stream.id)) return;
     this.#account?.release(stream.weight);
     this.#closed.add(stream.id, end);
-    this.#waiting.delete(stream);
-    stream.onGone();
+    this.#blockedStreams.delete(stream);
+    stream.onClose();
     this.#endWhenIdle();
   }
 
-  /** Credit for DATA that nobody takes. */
-  #giveBack(bytes: number): void {
+  /** Returns connection-level flow-control credit for DATA that is discarded. */
+  #returnCredit(bytes: number): void {
     const credit = this.#window.consume(bytes);
     if (credit > 0) this.sender.windowUpdate(0, credit);
   }
@@ -749,16 +810,16 @@ export class Connection implements StreamHost, FrameSink {
     this.#isLeaving = true;
     this.#stopServing();
     this.#socket.resume();
-    // The peer closes when it has read all; how long that may take is the transport's to say.
+    // The client closes its side when it has read everything. The server decides how long to wait for that.
     this.#socket.end();
   }
 
-  #refuse(code: Http2ErrorCode, text: string): void {
+  #onConnectionError(code: Http2ErrorCode, text: string): void {
     this.#options.log.debug("HTTP/2 connection error", { peer: this.peer, error: text });
     this.#endWith(code, "");
   }
 
-  /** GOAWAY, and the end of every stream; the socket stays long enough to say so. */
+  /** Sends GOAWAY with an error code and closes all streams (RFC 9113 section 5.4.1). */
   #endWith(code: Http2ErrorCode, debugData: string): void {
     if (this.#isClosed) return;
     this.sender.goaway(this.#lastStreamId, code, debugData);
@@ -770,8 +831,8 @@ export class Connection implements StreamHost, FrameSink {
     this.flush();
     this.#stopServing();
     socket.end();
-    // Closed now, with something unread, the kernel would reset the connection, and the GOAWAY be lost.
-    const timer = this.#options.clock.after(LAST_WORDS_MS, () => socket.destroy());
+    // Closing now with unread input would make the kernel reset the connection, and the GOAWAY could be lost.
+    const timer = this.#options.clock.after(LINGER_MS, () => socket.destroy());
     socket.once("close", () => timer.cancel());
   }
 
@@ -784,10 +845,10 @@ export class Connection implements StreamHost, FrameSink {
     this.#output.discard();
     const streams = this.#streams.values();
     this.#streams.clear();
-    this.#waiting.clear();
+    this.#blockedStreams.clear();
     for (const stream of streams) {
-      this.sender.forget(stream);
-      stream.onGone();
+      this.sender.discardStream(stream);
+      stream.onClose();
     }
   }
 
@@ -808,15 +869,18 @@ function fail(code: Http2ErrorCode, message: string): never {
   throw new ConnectionError(code, message);
 }
 
-/** Bytes of padding behind the data; -1: the frame has no padding field. */
+/**
+ * Returns the number of padding bytes at the end of the payload, or -1 if the frame does not have the PADDED
+ * flag.
+ */
 function paddingOf(flags: number, source: Buffer, start: number, end: number): number {
   if ((flags & frameFlag.padded) === 0) return -1;
   const padding = source[start];
   if (start === end || padding === undefined || padding >= end - start)
-    fail(http2Error.protocolError, "more padding than payload");
+    fail(http2Error.protocolError, "padding is longer than the frame payload");
   return padding;
 }
 
-function isWrongLength(stream: WireStream, isEnd: boolean): boolean {
+function isWrongLength(stream: Http2Stream, isEnd: boolean): boolean {
   return isEnd ? stream.receivedBytes !== stream.declaredBytes : stream.receivedBytes > stream.declaredBytes;
 }

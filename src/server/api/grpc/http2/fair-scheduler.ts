@@ -1,36 +1,46 @@
 import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 
-/** The clock is read this seldom, in frames of less than a kibibyte: a client with a call or two at a time is never measured. */
-const FRAMES_BETWEEN_LOOKS = 16;
+/**
+ * Number of frames between readings of the clock. A client with only one or two small calls at a time is
+ * never timed.
+ */
+const FRAMES_BETWEEN_CHECKS = 16;
 
 /**
- * What the connections of a transport may take of a turn of the event loop. A turn can bring megabytes of one socket, and
- * frames of ten bytes in them by the hundred thousand, from hundreds of sockets: whoever else has asked, and the heartbeats,
- * would wait for them all.
+ * Limits the time that all connections of a server spend on incoming frames in one event-loop iteration.
+ *
+ * One iteration can deliver megabytes from each of hundreds of sockets, in frames of ten bytes. Without a
+ * limit, other clients and Raft heartbeats would wait for all of them.
  */
-export class Turn {
+export class FairScheduler {
   readonly #clock: Clock;
   readonly #onEnd: () => void;
   #paused: (() => void)[] = [];
   #spentMs = 0;
-  #isEndDue = false;
-  /** Of this turn among those in which somebody was measured. */
-  number = 0;
+  #isEndScheduled = false;
+  /**
+   * Sequence number of the current iteration. Only iterations in which a connection was timed or paused are
+   * counted.
+   */
+  iteration = 0;
 
-  /** `onEnd` runs before those go on who were paused: it writes what the others wait for. */
+  /**
+   * @param onEnd - Runs at the end of an iteration, before paused connections resume, to flush the responses
+   *   of the other clients.
+   */
   constructor(clock: Clock, onEnd: () => void) {
     this.#clock = clock;
     this.#onEnd = onEnd;
   }
 
-  /** Together they have had limits.http2TimeSliceTotalMsMax. */
+  /** Whether all connections together have used up this iteration's time budget. */
   get isSpent(): boolean {
     return this.#spentMs >= limits.http2TimeSliceTotalMsMax;
   }
 
   nowMs(): number {
-    this.#expectEnd();
+    this.#scheduleEnd();
     return this.#clock.nowMs();
   }
 
@@ -38,72 +48,75 @@ export class Turn {
     this.#spentMs += ms;
   }
 
-  /** Runs `goOn` in a later turn, behind those who wait already. */
-  pause(goOn: () => void): void {
-    this.#paused.push(goOn);
-    this.#expectEnd();
+  /** Runs `resume` in a later iteration, after the connections that are already waiting. */
+  pause(resume: () => void): void {
+    this.#paused.push(resume);
+    this.#scheduleEnd();
   }
 
-  #expectEnd(): void {
-    if (this.#isEndDue) return;
-    this.#isEndDue = true;
+  #scheduleEnd(): void {
+    if (this.#isEndScheduled) return;
+    this.#isEndScheduled = true;
     this.#clock.defer(this.#end);
   }
 
   readonly #end = (): void => {
-    this.#isEndDue = false;
+    this.#isEndScheduled = false;
     this.#spentMs = 0;
-    this.number++;
+    this.iteration++;
     this.#onEnd();
     const waiting = this.#paused;
     if (waiting.length === 0) return;
     this.#paused = [];
-    let gone = 0;
-    while (gone < waiting.length && !this.isSpent) (waiting[gone++] as () => void)();
-    if (gone === waiting.length) return;
-    this.#paused = waiting.slice(gone).concat(this.#paused);
-    this.#expectEnd();
+    let resumed = 0;
+    while (resumed < waiting.length && !this.isSpent) (waiting[resumed++] as () => void)();
+    if (resumed === waiting.length) return;
+    this.#paused = waiting.slice(resumed).concat(this.#paused);
+    this.#scheduleEnd();
   };
 }
 
-/** The part of one connection in it. */
-export class TurnShare {
-  readonly #turn: Turn;
+/** Tracks the time that one connection uses in the current event-loop iteration. */
+export class ConnectionShare {
+  readonly #scheduler: FairScheduler;
   #frames = 0;
-  #turnNumber = -1;
-  #lookedMs = 0;
+  #iteration = -1;
+  #checkedAtMs = 0;
   #spentMs = 0;
 
-  constructor(turn: Turn) {
-    this.#turn = turn;
+  constructor(scheduler: FairScheduler) {
+    this.#scheduler = scheduler;
   }
 
-  /** Something new has come: frames that earlier turns have brought do not count. */
+  /** Resets the frame count when a new chunk arrives, so that frames from earlier iterations do not count. */
   begin(): void {
     this.#frames = 0;
   }
 
-  /** Something has taken as much time as so many frames. */
+  /** Charges extra work that costs about as much as `frames` frames. */
   add(frames: number): void {
     this.#frames += frames;
   }
 
-  /** Counts a frame, a large one as many. True: the connection has had limits.http2TimeSliceMsMax of this turn, or all have had theirs. */
+  /**
+   * Counts a frame, plus one for each KiB of its size. Returns true if this connection, or all connections
+   * together, have used up their time in this iteration.
+   */
   isSpent(frameBytes: number): boolean {
     this.#frames += 1 + (frameBytes >>> 10);
-    if (this.#frames < FRAMES_BETWEEN_LOOKS) return false;
+    if (this.#frames < FRAMES_BETWEEN_CHECKS) return false;
     this.#frames = 0;
-    const turn = this.#turn;
-    const nowMs = turn.nowMs();
-    if (this.#turnNumber === turn.number) {
-      const tookMs = nowMs - this.#lookedMs;
+    const scheduler = this.#scheduler;
+    const nowMs = scheduler.nowMs();
+    if (this.#iteration === scheduler.iteration) {
+      const tookMs = nowMs - this.#checkedAtMs;
       this.#spentMs += tookMs;
-      turn.spend(tookMs);
+      scheduler.spend(tookMs);
     } else {
-      this.#turnNumber = turn.number;
+      this.#iteration = scheduler.iteration;
       this.#spentMs = 0;
     }
-    this.#lookedMs = nowMs;
-    return this.#spentMs >= limits.http2TimeSliceMsMax || turn.isSpent;
+    this.#checkedAtMs = nowMs;
+    return this.#spentMs >= limits.http2TimeSliceMsMax || scheduler.isSpent;
   }
 }

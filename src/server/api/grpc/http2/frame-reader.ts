@@ -8,77 +8,90 @@ import {
   readUint31,
 } from "./frames.ts";
 
-/** Takes one frame; the payload is source[start, end), valid during the call, and longer only as a view of its own. */
+/**
+ * Receives frames. The payload is `source[start, end)`; a sink that needs it after the call must keep its own
+ * view.
+ */
 export interface FrameSink {
   onFrame(type: number, flags: number, streamId: number, source: Buffer, start: number, end: number): void;
-  /** Asked after each frame. True: no more of them now, the reader is to be paused. */
+  /** Called after each frame. Returning true pauses the reader. */
   mustPause(frameBytes: number): boolean;
 }
 
 /**
- * Cuts what a socket delivers into frames. Frames that are whole within a chunk are handed on in place; a frame that
- * spans chunks is put together in a buffer of its own, of at most one frame.
+ * Checks the connection preface and splits a socket's byte stream into frames (RFC 9113 sections 3.4 and
+ * 4.1).
+ *
+ * A frame that lies within one chunk is passed to the sink without copying. A frame that spans chunks is
+ * assembled in its own buffer.
  */
 export class FrameReader {
   readonly #sink: FrameSink;
   #prefaceBytes = 0;
-  /** The beginning of a frame whose end has not arrived, or the part of one. */
+  /** Buffer for an incomplete frame, or for an incomplete frame header. */
   #partial: Buffer | undefined;
   #partialBytes = 0;
   #isStopped = false;
   #isPaused = false;
-  /** What the chunk had left when the reader was paused. */
+  /** The unprocessed part of the chunk while the reader is paused. */
   #rest: Buffer | undefined;
 
   constructor(sink: FrameSink) {
     this.#sink = sink;
   }
 
-  /** The sink has asked for a pause: nothing may be pushed before `resume`. */
+  /** Whether the sink has paused the reader. `push` must not be called before `resume`. */
   get isPaused(): boolean {
     return this.#isPaused;
   }
 
-  /** Nothing that is pushed, nor the rest of what is being cut, is looked at any more. */
+  /** Discards the rest of the current chunk and all later input. */
   stop(): void {
     this.#isStopped = true;
     this.#partial = undefined;
     this.#rest = undefined;
   }
 
-  /** Throws ConnectionError: a preface that is none, a frame that is too large, and whatever the sink throws. */
+  /**
+   * Processes a chunk. Throws ConnectionError for an invalid preface or an oversized frame, and passes on
+   * errors from the sink.
+   */
   push(chunk: Buffer): void {
-    assert(!this.#isPaused, "a paused reader is given nothing");
-    this.#cut(chunk, this.#prefaceBytes < PREFACE.length ? this.#takePreface(chunk) : 0);
+    assert(!this.#isPaused, "a paused frame reader must not receive input");
+    this.#parse(chunk, this.#prefaceBytes < PREFACE.length ? this.#readPreface(chunk) : 0);
   }
 
-  /** Goes on with what the pause has left, perhaps to the next one. Throws as `push` does. */
+  /** Continues with the input that was left at the pause. It may pause again, and throws like `push`. */
   resume(): void {
     const rest = this.#rest;
     this.#isPaused = false;
     this.#rest = undefined;
-    if (rest !== undefined) this.#cut(rest, 0);
+    if (rest !== undefined) this.#parse(rest, 0);
   }
 
-  #cut(chunk: Buffer, from: number): void {
+  #parse(chunk: Buffer, from: number): void {
     let at = from;
     while (at < chunk.length && !this.#isStopped && !this.#isPaused) {
-      at = this.#partial === undefined ? this.#cutWhole(chunk, at) : this.#completePartial(chunk, at);
+      at =
+        this.#partial === undefined ? this.#parseCompleteFrames(chunk, at) : this.#completePartial(chunk, at);
     }
     if (at < chunk.length && !this.#isStopped) this.#rest = chunk.subarray(at);
   }
 
-  #takePreface(chunk: Buffer): number {
+  #readPreface(chunk: Buffer): number {
     const bytes = Math.min(PREFACE.length - this.#prefaceBytes, chunk.length);
     if (chunk.compare(PREFACE, this.#prefaceBytes, this.#prefaceBytes + bytes, 0, bytes) !== 0) {
-      throw new ConnectionError(http2Error.protocolError, "the connection preface is another one");
+      throw new ConnectionError(http2Error.protocolError, "invalid connection preface");
     }
     this.#prefaceBytes += bytes;
     return bytes;
   }
 
-  /** Hands on the frames that are whole in the chunk; keeps the rest. Returns the chunk's end, or where it was paused. */
-  #cutWhole(chunk: Buffer, from: number): number {
+  /**
+   * Emits the complete frames in the chunk and buffers the rest. Returns the end of the chunk, or the
+   * position of a pause.
+   */
+  #parseCompleteFrames(chunk: Buffer, from: number): number {
     let at = from;
     const { length } = chunk;
     while (length - at >= FRAME_HEADER_BYTES) {
@@ -99,7 +112,10 @@ export class FrameReader {
     return length;
   }
 
-  /** Adds to the partial frame what it lacks; returns the position behind it. */
+  /**
+   * Appends bytes to the incomplete frame and emits it once it is complete. Returns the position after the
+   * bytes used.
+   */
   #completePartial(chunk: Buffer, from: number): number {
     let partial = this.#partial as Buffer;
     const taken = chunk.copy(partial, this.#partialBytes, from);
@@ -107,7 +123,7 @@ export class FrameReader {
     if (this.#partialBytes < partial.length) return from + taken;
     const whole = FRAME_HEADER_BYTES + payloadBytesOf(partial, 0);
     if (partial.length < whole) {
-      // Only the header was known to be missing.
+      // The buffer held only the frame header. Now that the length is known, make space for the payload.
       const header = partial;
       partial = Buffer.allocUnsafe(whole);
       header.copy(partial);
@@ -136,7 +152,10 @@ function payloadBytesOf(source: Buffer, at: number): number {
   const bytes =
     ((source[at] as number) << 16) | ((source[at + 1] as number) << 8) | (source[at + 2] as number);
   if (bytes > FRAME_PAYLOAD_BYTES_MAX) {
-    throw new ConnectionError(http2Error.frameSizeError, `a frame of ${bytes} bytes`);
+    throw new ConnectionError(
+      http2Error.frameSizeError,
+      `frame payload of ${bytes} bytes exceeds the maximum frame size`,
+    );
   }
   return bytes;
 }

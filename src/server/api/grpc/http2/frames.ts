@@ -1,9 +1,14 @@
-/** HTTP/2 on the wire: RFC 9113 sections 4, 6 and 7. */
+/** Constants and helpers for the HTTP/2 frame format (RFC 9113 sections 4, 6 and 7). */
+
+/** The client connection preface (RFC 9113 section 3.4). */
 export const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 export const FRAME_HEADER_BYTES = 9;
-/** The largest payload that we take, and the least that any peer takes: the initial SETTINGS_MAX_FRAME_SIZE. */
+/**
+ * The initial SETTINGS_MAX_FRAME_SIZE. It is the largest payload that this server accepts, and every client
+ * must accept it.
+ */
 export const FRAME_PAYLOAD_BYTES_MAX = 16_384;
-/** What both windows are before anything is said about them. */
+/** Initial size of the connection and stream flow-control windows (RFC 9113 section 6.9.2). */
 export const WINDOW_BYTES_INITIAL = 65_535;
 export const WINDOW_BYTES_MAX = 2_147_483_647;
 export const STREAM_ID_MAX = 2_147_483_647;
@@ -46,7 +51,10 @@ export const http2Error = {
 } as const;
 export type Http2ErrorCode = (typeof http2Error)[keyof typeof http2Error];
 
-/** What ends a whole connection: GOAWAY with `code`. The text is for our log, never for the peer. */
+/**
+ * A connection error (RFC 9113 section 5.4.1), which causes a GOAWAY with `code`. The message is logged but
+ * never sent.
+ */
 export class ConnectionError extends Error {
   override readonly name = "ConnectionError";
   readonly code: Http2ErrorCode;
@@ -57,7 +65,7 @@ export class ConnectionError extends Error {
   }
 }
 
-/** Writes the nine bytes before a payload; returns the offset behind them. */
+/** Writes a 9-byte frame header and returns the offset after it. */
 export function writeFrameHeader(
   target: Buffer,
   offset: number,
@@ -92,7 +100,7 @@ export function readUint32(source: Buffer, offset: number): number {
   );
 }
 
-/** 31 bits: the highest one is reserved and has no meaning. */
+/** Reads a 32-bit field and ignores its highest bit, which is reserved. */
 export function readUint31(source: Buffer, offset: number): number {
   return readUint32(source, offset) & STREAM_ID_MAX;
 }

@@ -1,19 +1,23 @@
 import { ConnectionError, http2Error } from "./frames.ts";
 
-/** Compressed bytes of a block, as a multiple of what it may hold when opened; larger ones are not even collected. */
+/**
+ * Maximum size of a compressed block, as a multiple of the header list limit. Larger blocks are not buffered.
+ */
 const COMPRESSED_FACTOR = 4;
-/** Frames of one block: a header list of the limit fits into far fewer. */
+/** Maximum number of frames in one block. A header list within the size limit needs far fewer. */
 const FRAMES_MAX = 64;
 
-/** What the HEADERS frame says that a block begins with. */
+/** The properties of a header block that come from its HEADERS frame. */
 export interface BlockStart {
   readonly streamId: number;
   readonly isEnd: boolean;
-  /** The frame says that the stream depends on itself, which is an error of the stream. */
+  /** Whether the frame's priority fields make the stream depend on itself, which is a stream error. */
   readonly isSelfDependent: boolean;
 }
 
-/** A header block that goes on in CONTINUATION frames. */
+/**
+ * Collects a header block that is split over a HEADERS frame and CONTINUATION frames (RFC 9113 section 6.10).
+ */
 export class HeaderBlock implements BlockStart {
   readonly streamId: number;
   readonly isEnd: boolean;
@@ -27,11 +31,13 @@ export class HeaderBlock implements BlockStart {
     this.isSelfDependent = isSelfDependent;
   }
 
-  /** Keeps a copy of source[start, end). Throws ConnectionError beyond what a block may be. */
+  /**
+   * Appends a copy of `source[start, end)`. Throws ConnectionError if the block has too many bytes or frames.
+   */
   append(source: Buffer, start: number, end: number, headerBytesMax: number): void {
     this.#bytes += end - start;
     if (this.#bytes > COMPRESSED_FACTOR * headerBytesMax || this.#parts.length >= FRAMES_MAX)
-      throw new ConnectionError(http2Error.enhanceYourCalm, "a header block without end");
+      throw new ConnectionError(http2Error.enhanceYourCalm, "header block has too many bytes or frames");
     this.#parts.push(Buffer.from(source.subarray(start, end)));
   }
 

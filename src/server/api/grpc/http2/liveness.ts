@@ -1,46 +1,55 @@
 import { afterIdleTimeout, type Clock, type Timer } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 
-/** Whether the peer of a connection is there, and takes what waits for it; asked at every sweep of the connections. */
+/**
+ * Detects a client that has disappeared or has stopped reading. The server polls it in a periodic sweep of
+ * all connections.
+ */
 export class PeerLiveness {
   readonly #clock: Clock;
-  readonly #answerMsMax: number;
+  readonly #pingTimeoutMs: number;
   readonly #onSilent: () => void;
   #hasRead = true;
-  #answerTimer: Timer | undefined;
+  #pingTimer: Timer | undefined;
   #workFramesAtLast = 0;
-  /** Undefined: nothing has stood still since the last sweep. */
+  /** How long output has been waiting without progress. Undefined if it was not stalled at the last sweep. */
   #stalledMs: number | undefined;
   #sweptAtMs: number;
 
-  /** `onSilent`: nothing came within `answerMsMax` of a ping. */
-  constructor(clock: Clock, answerMsMax: number, onSilent: () => void) {
+  /** @param onSilent - Called if nothing is received within `pingTimeoutMs` of a PING. */
+  constructor(clock: Clock, pingTimeoutMs: number, onSilent: () => void) {
     this.#clock = clock;
-    this.#answerMsMax = answerMsMax;
+    this.#pingTimeoutMs = pingTimeoutMs;
     this.#onSilent = onSilent;
     this.#sweptAtMs = clock.nowMs();
   }
 
-  /** Something came from the peer. */
-  hasRead(): void {
+  /** Records that bytes were received from the client. */
+  recordRead(): void {
     this.#hasRead = true;
-    if (this.#answerTimer === undefined) return;
-    this.#answerTimer.cancel();
-    this.#answerTimer = undefined;
+    if (this.#pingTimer === undefined) return;
+    this.#pingTimer.cancel();
+    this.#pingTimer = undefined;
   }
 
-  /** Whether to send a ping: nothing has come since the last sweep, and none is under way. */
+  /**
+   * Returns true, and starts the timeout, if nothing was received since the last sweep and no PING is in
+   * flight.
+   */
   needsPing(): boolean {
     const wasSilent = !this.#hasRead;
     this.#hasRead = false;
-    if (!wasSilent || this.#answerTimer !== undefined) return false;
-    this.#answerTimer = afterIdleTimeout(this.#clock, this.#answerMsMax, this.#onSilent);
+    if (!wasSilent || this.#pingTimer !== undefined) return false;
+    this.#pingTimer = afterIdleTimeout(this.#clock, this.#pingTimeoutMs, this.#onSilent);
     return true;
   }
 
   /**
-   * Whether something has waited for limits.http2StallMsMax without any of it going; `workFrames` grows with what goes. A
-   * sweep that comes late counts like any other: this process was held up, not the peer.
+   * Returns whether output has been waiting for `limits.http2StallMsMax` without progress, that is, without a
+   * change of `workFrames`.
+   *
+   * The time that one sweep adds is capped, because a late sweep means that this process was delayed, not the
+   * client.
    */
   isStalled(isWaiting: boolean, workFrames: number): boolean {
     const nowMs = this.#clock.nowMs();
@@ -53,6 +62,6 @@ export class PeerLiveness {
   }
 
   stop(): void {
-    this.#answerTimer?.cancel();
+    this.#pingTimer?.cancel();
   }
 }

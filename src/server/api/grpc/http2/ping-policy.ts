@@ -1,14 +1,16 @@
 const STRIKES_MAX = 2;
-/** A client without open calls may ping this often (grpc-go's rule). */
+/** Minimum interval between the PINGs of a client without open calls (the same as grpc-go's). */
 const IDLE_PING_MIN_MS = 7_200_000;
 
 /**
- * Whether a client pings too much, by grpc-go's rules: a PING sooner than `minTimeMs` after the last one (two hours
- * when no call is open) is a strike, anything the server has sent in between forgives all strikes, and the third
- * strike is too many. Source: errors.md section 4. It is there for the operator who has many clients and sets
- * --grpc-keepalive-min-time for their sake: gRPC clients that are told so ping half as often from then on.
+ * Detects a client that sends too many PINGs, following grpc-go's keepalive enforcement policy.
+ *
+ * A PING that arrives less than `minTimeMs` after the previous one (two hours if no call is open) is a
+ * strike. Sending headers or data resets the strikes, and the third strike closes the connection. Operators
+ * with many clients set the interval with --grpc-keepalive-min-time. A gRPC client that is disconnected for
+ * this reason doubles its ping interval.
  */
-export class PeerPings {
+export class PingPolicy {
   readonly #minTimeMs: number;
   #strikes = 0;
   #lastMs = Number.NEGATIVE_INFINITY;
@@ -18,8 +20,12 @@ export class PeerPings {
     this.#minTimeMs = minTimeMs;
   }
 
-  /** `workFrames`: a count that grows with what the server sends beside answers to pings. False: too many. */
-  admit(nowMs: number, hasOpenCalls: boolean, workFrames: number): boolean {
+  /**
+   * Records a PING and returns false if the client has sent too many.
+   *
+   * @param workFrames - A counter that increases whenever the server sends headers or data.
+   */
+  recordPing(nowMs: number, hasOpenCalls: boolean, workFrames: number): boolean {
     if (workFrames !== this.#workFramesAtLast) this.#strikes = 0;
     else if (nowMs - this.#lastMs < (hasOpenCalls ? this.#minTimeMs : IDLE_PING_MIN_MS)) this.#strikes++;
     this.#workFramesAtLast = workFrames;

@@ -1,11 +1,11 @@
 /**
- * One receiving half of HTTP/2's flow control (RFC 9113 section 5.2): what the peer may still send, and when to give
- * it more. Credit is given in halves of the window, so that a WINDOW_UPDATE is rare.
+ * The receiving side of one flow-control window (RFC 9113 section 5.2). It tracks how much the client may
+ * still send. Credit is returned once half of the window has been consumed, so WINDOW_UPDATE frames are rare.
  */
 export class ReceiveWindow {
   readonly #sizeBytes: number;
   #leftBytes: number;
-  /** Consumed and not yet given back. */
+  /** Bytes that have been consumed but not yet returned as credit. */
   #owedBytes = 0;
 
   constructor(sizeBytes: number) {
@@ -13,13 +13,15 @@ export class ReceiveWindow {
     this.#leftBytes = sizeBytes;
   }
 
-  /** The peer has sent so much. False: more than it was allowed. */
-  take(bytes: number): boolean {
+  /** Subtracts received bytes from the window. Returns false if the client has exceeded the window. */
+  receive(bytes: number): boolean {
     this.#leftBytes -= bytes;
     return this.#leftBytes >= 0;
   }
 
-  /** So much of it is out of the way. Returns the credit to send now, mostly 0. */
+  /**
+   * Records that bytes have been processed. Returns the increment for a WINDOW_UPDATE, or 0 if none is due.
+   */
   consume(bytes: number): number {
     this.#owedBytes += bytes;
     if (this.#owedBytes < this.#sizeBytes / 2) return 0;

@@ -1,4 +1,11 @@
-/** The header list of a request, checked and taken apart. Shared by all calls that repeat the same block. */
+/**
+ * Validates the header fields of a request (RFC 9113 sections 8.2 and 8.3) and extracts the fields that the
+ * server uses.
+ */
+
+/**
+ * The validated and parsed headers of a request. Calls with identical header blocks may share one instance.
+ */
 export interface RequestHead {
   readonly method: string;
   readonly path: string;
@@ -6,15 +13,15 @@ export interface RequestHead {
   readonly scheme: string;
   readonly contentType: string | undefined;
   readonly isGrpc: boolean;
-  /** `content-length`; -1 where there is none. */
+  /** The value of `content-length`, or -1 if it is absent. */
   readonly declaredBytes: number;
-  /** `grpc-timeout` as it came. */
+  /** The unparsed value of `grpc-timeout`. */
   readonly timeout: string | undefined;
-  /** `grpc-encoding` as it came. */
+  /** The value of `grpc-encoding`. */
   readonly encoding: string | undefined;
-  /** Regular fields, names and values in turn. */
+  /** The regular fields (not pseudo-headers), as alternating names and values. */
   readonly fields: readonly string[];
-  /** The same as a map: the first value of each key; binary (`-bin`) keys are left out. */
+  /** The first value of each regular field, by name. Binary (`-bin`) fields are omitted. */
   readonly metadata: ReadonlyMap<string, string>;
 }
 
@@ -27,11 +34,11 @@ const connectionFields = new Set([
 ]);
 const forbiddenInName = /[^\x21-\x7e]|[A-Z]/;
 const forbiddenInValue = /[\0\r\n]/;
-/** application/grpc-web+proto is none: its answers have another form. */
+/** Matches the gRPC content types. It excludes gRPC-Web, whose responses have a different format. */
 const grpcType = /^application\/grpc(?:$|[+;])/;
 const digits = /^\d{1,15}$/;
 
-/** RFC 9113 section 8.3: undefined when the request is malformed. */
+/** Parses a request's header list. Returns undefined if the request is malformed (RFC 9113 section 8.1.1). */
 export function parseRequestHead(fields: readonly string[]): RequestHead | undefined {
   let method: string | undefined;
   let path: string | undefined;
@@ -83,7 +90,7 @@ export function parseRequestHead(fields: readonly string[]): RequestHead | undef
   };
 }
 
-/** Trailers of a request: regular fields only. */
+/** Returns whether the fields are valid request trailers, which must not contain pseudo-headers. */
 export function areTrailers(fields: readonly string[]): boolean {
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string;

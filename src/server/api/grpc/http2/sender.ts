@@ -1,5 +1,10 @@
+/**
+ * The sending side of an HTTP/2 connection: frame serialization and outbound flow control (RFC 9113 sections
+ * 5.2 and 6.9).
+ */
+
 import { assert } from "../../../../lib/assert.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import { ResponseHeaderEncoder } from "../hpack/hpack-encoder.ts";
 import {
   FRAME_HEADER_BYTES,
@@ -13,37 +18,39 @@ import {
   writeFrameHeader,
   writeUint32,
 } from "./frames.ts";
-import type { Output } from "./write-buffer.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
 
-/** Length prefix of a gRPC message: a compression flag and 32 bits. */
+/** Size of a gRPC message's prefix: a compressed flag and a 32-bit length. */
 export const MESSAGE_PREFIX_BYTES = 5;
-/** Payloads up to this are copied beside their frame header, larger ones passed on by reference. */
+/** Payloads up to this size are copied after their frame header. Larger ones are written by reference. */
 const COPIED_BYTES_MAX = 4_096;
 const PING_BYTES = 8;
 const SETTING_BYTES = 6;
 
-/** Response headers or trailers of a gRPC call that went well, which have bytes of their own. */
-export const usual = "usual";
-export type HeaderFields = readonly string[] | typeof usual;
+/**
+ * Stands for the response headers or trailers of a successful gRPC call, which have a precomputed encoding.
+ */
+export const grpcOkFields = "grpcOk";
+export type HeaderFields = readonly string[] | typeof grpcOkFields;
 
-/** A piece of a stream's body that waits for a window. */
+/** A part of a stream's body that is queued until it can be sent. */
 interface Piece {
   readonly bytes: Buffer;
   position: number;
-  /** Length of the message that ends with this piece; undefined: none does. */
+  /** Length of the message that this piece completes, or undefined if it completes none. */
   readonly messageBytes: number | undefined;
 }
 
-/** What the sender keeps of a stream: its half of the flow control, and what waits for it. */
+/** The sender's state for one stream: its send window and its queued data. */
 export abstract class SendState {
   readonly id: number;
   windowBytes: number;
-  /** Undefined: nothing waits. */
+  /** The queued data, or undefined if there is none. */
   pieces: Piece[] | undefined;
   waitingBytes = 0;
-  /** What ends the stream once the pieces are gone. */
+  /** The trailers, or "data" for an empty DATA frame, that end the stream after the queued data. */
   pendingEnd: HeaderFields | "data" | undefined;
-  /** END_STREAM or RST_STREAM was written: nothing more may be. */
+  /** True once the stream has been ended or reset. No more headers or data may be written. */
   isSendClosed = false;
 
   constructor(id: number, windowBytes: number) {
@@ -51,43 +58,49 @@ export abstract class SendState {
     this.windowBytes = windowBytes;
   }
 
-  /** A message of this length, which had to wait, has gone. */
-  abstract onTaken(messageBytes: number): void;
-  /** END_STREAM has been written. */
+  /** Called when a queued message of this length has been moved to the write buffer. */
+  abstract onMessageSent(messageBytes: number): void;
+  /** Called when END_STREAM has been written. */
   abstract onSendEnded(): void;
 }
 
 /**
- * The writing half of a connection: frames, header blocks, both flow-control windows. What no window has room for
- * waits on its stream; streams that may write take turns, a frame each.
+ * Serializes the outgoing frames of one connection into its write buffer.
+ *
+ * Data that does not fit in the stream's or the connection's window is queued on its stream. Streams with
+ * queued data are served round-robin, one frame at a time.
  */
 export class Sender {
-  /** Initial window of the streams that open from now on, as the peer set it. */
+  /** The client's SETTINGS_INITIAL_WINDOW_SIZE, which is the send window of each new stream. */
   streamWindowBytes = WINDOW_BYTES_INITIAL;
-  /** Grows with everything but answers to PING and SETTINGS: what tells a peer that it is being served. */
+  /** Increases whenever headers or data are written, but not for control frames. Used to detect progress. */
   workFrames = 0;
-  /** Bytes that wait for a window or the socket, over all streams. */
+  /** Bytes that wait for flow-control credit or for the socket, over all streams. */
   queuedBytes = 0;
 
-  readonly #output: Output;
+  readonly #output: WriteBuffer;
   readonly #requestFlush: () => void;
   readonly #encoder = new ResponseHeaderEncoder();
   #windowBytes = WINDOW_BYTES_INITIAL;
   /**
-   * Streams that have something to write and a window for it, in the order of their turns. A set, for one that is reset leaves
-   * it at once: a peer that gives no window, and resets its calls, would fill the memory.
+   * Streams that have queued data and an open window, in round-robin order. This is a Set so that a reset
+   * stream can be removed immediately. Otherwise a client that grants no credit and resets its calls could
+   * exhaust memory.
    */
-  readonly #ring = new Set<SendState>();
+  readonly #readyStreams = new Set<SendState>();
 
-  constructor(output: Output, requestFlush: () => void) {
+  constructor(output: WriteBuffer, requestFlush: () => void) {
     this.#output = output;
     this.#requestFlush = requestFlush;
   }
 
-  /** `settings`: id and value in turn. The first frame of a server. */
+  /**
+   * Writes the server's connection preface and enlarges the connection's receive window. `settings` holds
+   * alternating ids and values.
+   */
   settings(settings: readonly number[], connectionWindowBytes: number): void {
     const payloadBytes = (settings.length / 2) * SETTING_BYTES;
-    let at = this.#begin(payloadBytes, frameType.settings, 0, 0);
+    let at = this.#beginFrame(payloadBytes, frameType.settings, 0, 0);
     const { chunk } = this.#output;
     for (let i = 0; i < settings.length; i += 2) {
       const id = settings[i] as number;
@@ -95,12 +108,12 @@ export class Sender {
       chunk[at++] = id;
       at = writeUint32(chunk, at, settings[i + 1] as number);
     }
-    this.#finish(at);
+    this.#finishFrame(at);
     this.windowUpdate(0, connectionWindowBytes - WINDOW_BYTES_INITIAL);
   }
 
   settingsAck(): void {
-    this.#finish(this.#begin(0, frameType.settings, frameFlag.ack, 0));
+    this.#finishFrame(this.#beginFrame(0, frameType.settings, frameFlag.ack, 0));
   }
 
   ping(payload: Buffer): void {
@@ -108,102 +121,105 @@ export class Sender {
     this.#requestFlush();
   }
 
-  /** Leaves with whatever is written next: when that has to be is the caller's to say. */
+  /** Writes a PING acknowledgement without requesting a flush. The caller decides when to flush. */
   pingAck(payload: Buffer): void {
     this.#writePing(payload, frameFlag.ack);
   }
 
   goaway(lastStreamId: number, code: Http2ErrorCode, debugData: string): void {
     const text = Buffer.from(debugData, "latin1");
-    let at = this.#begin(8 + text.length, frameType.goaway, 0, 0);
+    let at = this.#beginFrame(8 + text.length, frameType.goaway, 0, 0);
     const { chunk } = this.#output;
     at = writeUint32(chunk, at, lastStreamId);
     at = writeUint32(chunk, at, code);
-    this.#finish(at + text.copy(chunk, at));
+    this.#finishFrame(at + text.copy(chunk, at));
   }
 
   windowUpdate(streamId: number, bytes: number): void {
-    const at = this.#begin(4, frameType.windowUpdate, 0, streamId);
-    this.#finish(writeUint32(this.#output.chunk, at, bytes));
+    const at = this.#beginFrame(4, frameType.windowUpdate, 0, streamId);
+    this.#finishFrame(writeUint32(this.#output.chunk, at, bytes));
   }
 
-  /** The stream is over at once: what waited for it is dropped. */
+  /** Writes RST_STREAM and drops the stream's queued data. */
   reset(state: SendState | undefined, streamId: number, code: Http2ErrorCode): void {
-    if (state !== undefined) this.forget(state);
-    const at = this.#begin(4, frameType.rstStream, 0, streamId);
-    this.#finish(writeUint32(this.#output.chunk, at, code));
+    if (state !== undefined) this.discardStream(state);
+    const at = this.#beginFrame(4, frameType.rstStream, 0, streamId);
+    this.#finishFrame(writeUint32(this.#output.chunk, at, code));
   }
 
-  /** Drops what waits for the stream. */
-  forget(state: SendState): void {
+  /** Closes the stream for sending and drops its queued data. */
+  discardStream(state: SendState): void {
     state.isSendClosed = true;
     this.queuedBytes -= state.waitingBytes;
-    if (state.waitingBytes > 0) unreadAnswers.add(-state.waitingBytes);
+    if (state.waitingBytes > 0) responseBudget.add(-state.waitingBytes);
     state.waitingBytes = 0;
     state.pieces = undefined;
     state.pendingEnd = undefined;
-    this.#ring.delete(state);
+    this.#readyStreams.delete(state);
   }
 
-  /** `fields`: names and values in turn. Must come before the body. */
-  headers(state: SendState, fields: HeaderFields): void {
+  /** Writes the response headers, which must precede the body. A list holds alternating names and values. */
+  sendHeaders(state: SendState, fields: HeaderFields): void {
     if (!state.isSendClosed) this.#writeHeaders(state, fields, false);
   }
 
-  /** One gRPC message, its prefix included by us. False: it, or a part of it, has to wait. */
-  message(state: SendState, message: Buffer): boolean {
+  /** Writes one gRPC message with its length prefix. Returns false if the message had to be queued. */
+  sendMessage(state: SendState, sendMessage: Buffer): boolean {
     if (state.isSendClosed) return true;
-    const { length } = message;
+    const { length } = sendMessage;
     const bytes = MESSAGE_PREFIX_BYTES + length;
     if (!this.#mayWriteNow(state, bytes)) {
       const prefix = Buffer.alloc(MESSAGE_PREFIX_BYTES);
       prefix.writeUInt32BE(length, 1);
       this.#enqueue(state, prefix, length === 0 ? 0 : undefined);
-      if (length > 0) this.#enqueue(state, message, length);
+      if (length > 0) this.#enqueue(state, sendMessage, length);
       return false;
     }
-    this.#takeWindows(state, bytes);
-    let at = this.#begin(bytes, frameType.data, 0, state.id, length);
+    this.#consumeWindows(state, bytes);
+    let at = this.#beginFrame(bytes, frameType.data, 0, state.id, length);
     const { chunk } = this.#output;
     chunk[at] = 0;
     at = writeUint32(chunk, at + 1, length);
-    this.#finishWith(at, message);
+    this.#finishFrameWith(at, sendMessage);
     this.workFrames++;
     return true;
   }
 
-  /** A piece of a body that is not gRPC. False: it has to wait. */
-  data(state: SendState, bytes: Buffer): boolean {
+  /** Writes a part of a non-gRPC response body. Returns false if it had to be queued. */
+  sendData(state: SendState, bytes: Buffer): boolean {
     if (state.isSendClosed || bytes.length === 0) return true;
     if (!this.#mayWriteNow(state, bytes.length)) {
       this.#enqueue(state, bytes, bytes.length);
       return false;
     }
-    this.#takeWindows(state, bytes.length);
-    this.#finishWith(this.#begin(bytes.length, frameType.data, 0, state.id, bytes.length), bytes);
+    this.#consumeWindows(state, bytes.length);
+    this.#finishFrameWith(this.#beginFrame(bytes.length, frameType.data, 0, state.id, bytes.length), bytes);
     this.workFrames++;
     return true;
   }
 
-  /** Ends the stream with trailers, or with an empty DATA frame, behind everything that waits. */
-  end(state: SendState, fields: HeaderFields | "data"): void {
+  /** Ends the stream after all queued data, with trailers or with an empty DATA frame. */
+  endStream(state: SendState, fields: HeaderFields | "data"): void {
     if (state.isSendClosed || state.pendingEnd !== undefined) return;
     if (state.pieces === undefined) this.#writeEnd(state, fields);
     else state.pendingEnd = fields;
   }
 
-  /** Headers, one message and the trailers of a call that went well, in one go where the windows allow. */
-  answer(state: SendState, message: Buffer): void {
+  /**
+   * Writes the headers, message and trailers of a successful unary call. A small response that fits in the
+   * windows is written in one step.
+   */
+  sendUnaryResponse(state: SendState, sendMessage: Buffer): void {
     if (state.isSendClosed) return;
-    const { length } = message;
+    const { length } = sendMessage;
     const bytes = MESSAGE_PREFIX_BYTES + length;
     if (length > COPIED_BYTES_MAX || !this.#mayWriteNow(state, bytes)) {
-      this.headers(state, usual);
-      this.message(state, message);
-      this.end(state, usual);
+      this.sendHeaders(state, grpcOkFields);
+      this.sendMessage(state, sendMessage);
+      this.endStream(state, grpcOkFields);
       return;
     }
-    this.#takeWindows(state, bytes);
+    this.#consumeWindows(state, bytes);
     const output = this.#output;
     const { id } = state;
     const start = output.reserve(3 * FRAME_HEADER_BYTES + ResponseHeaderEncoder.fixedBytesMax + bytes);
@@ -220,7 +236,7 @@ export class Sender {
     at = writeFrameHeader(chunk, at, bytes, frameType.data, 0, id);
     chunk[at] = 0;
     at = writeUint32(chunk, at + 1, length);
-    at += message.copy(chunk, at);
+    at += sendMessage.copy(chunk, at);
     const trailers = at;
     at = this.#encoder.writeOkTrailers(chunk, at + FRAME_HEADER_BYTES);
     writeFrameHeader(
@@ -232,66 +248,72 @@ export class Sender {
       id,
     );
     this.workFrames++;
-    this.#finish(at);
+    this.#finishFrame(at);
     state.isSendClosed = true;
     state.onSendEnded();
   }
 
   /**
-   * The peer takes so many more bytes of the connection. False: more than a window can be. What waits goes with the next
-   * flush: a peer that gives a window byte by byte gets no frame for each.
+   * Applies a WINDOW_UPDATE for the connection. Returns false if the window overflows.
+   *
+   * Queued data is written at the next flush, so a client that grants credit byte by byte does not get a
+   * frame for each byte.
    */
   addConnectionWindow(bytes: number): boolean {
     this.#windowBytes += bytes;
     if (this.#windowBytes > WINDOW_BYTES_MAX) return false;
-    if (this.#ring.size > 0) this.#requestFlush();
+    if (this.#readyStreams.size > 0) this.#requestFlush();
     return true;
   }
 
-  /** The same for one stream. */
+  /** Applies a WINDOW_UPDATE for one stream, like `addConnectionWindow`. */
   addStreamWindow(state: SendState, bytes: number): boolean {
     state.windowBytes += bytes;
     if (state.windowBytes > WINDOW_BYTES_MAX) return false;
-    this.#enterRing(state);
-    if (this.#ring.has(state)) this.#requestFlush();
+    this.#markReady(state);
+    if (this.#readyStreams.has(state)) this.#requestFlush();
     return true;
   }
 
   /**
-   * The peer's settings, one by one; values are checked by the caller. False: a stream's window overflows. Nothing is
-   * written by them: the acknowledgement comes first, since peers count with a larger window only from there on.
+   * Applies one of the client's settings, which the caller has validated. Returns false if a stream's window
+   * overflows.
+   *
+   * No data is written here. The SETTINGS acknowledgement must come first, because clients expect a larger
+   * window to be used only after it.
    */
   applySetting(id: number, value: number, states: Iterable<SendState>): boolean {
     if (id === setting.headerTableSize) this.#encoder.setTableBytesMax(value);
-    // maxFrameSize is left aside: a frame of mebibytes would be on the socket whole, and be taken for answers unread.
+    // SETTINGS_MAX_FRAME_SIZE is ignored. A frame of several MiB would be queued on the socket at once and
+    // look like unread responses.
     else if (id === setting.initialWindowSize) {
       const change = value - this.streamWindowBytes;
       this.streamWindowBytes = value;
       for (const state of states) {
         state.windowBytes += change;
         if (state.windowBytes > WINDOW_BYTES_MAX) return false;
-        this.#enterRing(state);
+        this.#markReady(state);
       }
     }
     return true;
   }
 
-  /** Writes what waits, as far as windows and socket allow. */
-  pump(): void {
-    if (this.#ring.size === 0) return;
-    // Who enters again meanwhile has its next turn behind all others.
-    for (const state of this.#ring) {
+  /** Writes queued data as far as the windows and the socket's backlog allow. */
+  writeQueued(): void {
+    if (this.#readyStreams.size === 0) return;
+    // A stream that is added again during the loop is visited after all others.
+    for (const state of this.#readyStreams) {
       if (this.#windowBytes <= 0 || this.#output.isCongested) return;
-      this.#ring.delete(state);
-      // A setting may have made its window smaller meanwhile, below zero even.
+      this.#readyStreams.delete(state);
+      // A SETTINGS frame may have reduced the window, even below zero, since the stream was added.
       if (state.windowBytes <= 0) continue;
       this.#writePieces(state);
-      this.#enterRing(state);
+      this.#markReady(state);
     }
   }
 
   #writePing(payload: Buffer, flags: number): void {
-    const at = this.#begin(PING_BYTES, frameType.ping, flags, 0);
+    const at = this.#beginFrame(PING_BYTES, frameType.ping, flags, 0);
     payload.copy(this.#output.chunk, at);
     this.#output.offset = at + PING_BYTES;
   }
@@ -302,12 +324,12 @@ export class Sender {
       bytes <= state.windowBytes &&
       bytes <= this.#windowBytes &&
       bytes <= FRAME_PAYLOAD_BYTES_MAX &&
-      this.#ring.size === 0 &&
+      this.#readyStreams.size === 0 &&
       !this.#output.isCongested
     );
   }
 
-  #takeWindows(state: SendState, bytes: number): void {
+  #consumeWindows(state: SendState, bytes: number): void {
     state.windowBytes -= bytes;
     this.#windowBytes -= bytes;
   }
@@ -317,16 +339,19 @@ export class Sender {
     state.pieces.push({ bytes, position: 0, messageBytes });
     state.waitingBytes += bytes.length;
     this.queuedBytes += bytes.length;
-    unreadAnswers.add(bytes.length);
-    this.#enterRing(state);
+    responseBudget.add(bytes.length);
+    this.#markReady(state);
     this.#requestFlush();
   }
 
-  #enterRing(state: SendState): void {
-    if (state.pieces !== undefined && state.windowBytes > 0) this.#ring.add(state);
+  #markReady(state: SendState): void {
+    if (state.pieces !== undefined && state.windowBytes > 0) this.#readyStreams.add(state);
   }
 
-  /** One DATA frame of what waits on the stream, and its end when that was all. */
+  /**
+   * Writes one DATA frame from the stream's queue, and ends the stream if the queue is now empty and an end
+   * is pending.
+   */
   #writePieces(state: SendState): void {
     const pieces = state.pieces as Piece[];
     const budget = Math.min(
@@ -335,13 +360,13 @@ export class Sender {
       this.#windowBytes,
       FRAME_PAYLOAD_BYTES_MAX,
     );
-    assert(budget > 0, "a stream in the ring has bytes and a window for them");
-    this.#takeWindows(state, budget);
+    assert(budget > 0, "a ready stream must have queued data and an open window");
+    this.#consumeWindows(state, budget);
     state.waitingBytes -= budget;
     this.queuedBytes -= budget;
-    unreadAnswers.add(-budget);
+    responseBudget.add(-budget);
     this.workFrames++;
-    this.#finish(this.#begin(budget, frameType.data, 0, state.id));
+    this.#finishFrame(this.#beginFrame(budget, frameType.data, 0, state.id));
     let left = budget;
     let done = 0;
     while (left > 0) {
@@ -352,16 +377,16 @@ export class Sender {
       left -= bytes;
       if (piece.position === piece.bytes.length) done++;
     }
-    const gone = pieces.splice(0, done);
+    const sent = pieces.splice(0, done);
     if (pieces.length === 0) {
       state.pieces = undefined;
-      const end = state.pendingEnd;
-      if (end !== undefined) {
+      const endStream = state.pendingEnd;
+      if (endStream !== undefined) {
         state.pendingEnd = undefined;
-        this.#writeEnd(state, end);
+        this.#writeEnd(state, endStream);
       }
     }
-    for (const { messageBytes } of gone) if (messageBytes !== undefined) state.onTaken(messageBytes);
+    for (const { messageBytes } of sent) if (messageBytes !== undefined) state.onMessageSent(messageBytes);
   }
 
   #append(bytes: Buffer, start: number, length: number): void {
@@ -376,7 +401,8 @@ export class Sender {
   }
 
   #writeEnd(state: SendState, fields: HeaderFields | "data"): void {
-    if (fields === "data") this.#finish(this.#begin(0, frameType.data, frameFlag.endStream, state.id));
+    if (fields === "data")
+      this.#finishFrame(this.#beginFrame(0, frameType.data, frameFlag.endStream, state.id));
     else this.#writeHeaders(state, fields, true);
     this.workFrames++;
     state.isSendClosed = true;
@@ -386,25 +412,25 @@ export class Sender {
   #writeHeaders(state: SendState, fields: HeaderFields, isEnd: boolean): void {
     const flags = isEnd ? frameFlag.endStream : 0;
     this.workFrames++;
-    if (fields !== usual && ResponseHeaderEncoder.boundOf(fields) > FRAME_PAYLOAD_BYTES_MAX / 2) {
+    if (fields !== grpcOkFields && ResponseHeaderEncoder.boundOf(fields) > FRAME_PAYLOAD_BYTES_MAX / 2) {
       this.#writeLongHeaders(state.id, fields, flags);
       return;
     }
     const bound =
-      fields === usual ? ResponseHeaderEncoder.fixedBytesMax : ResponseHeaderEncoder.boundOf(fields);
+      fields === grpcOkFields ? ResponseHeaderEncoder.fixedBytesMax : ResponseHeaderEncoder.boundOf(fields);
     const output = this.#output;
     const start = output.reserve(FRAME_HEADER_BYTES + bound);
     const block = start + FRAME_HEADER_BYTES;
     const { chunk } = output;
     let at: number;
-    if (fields !== usual) at = this.#encoder.writeFields(chunk, block, fields);
+    if (fields !== grpcOkFields) at = this.#encoder.writeFields(chunk, block, fields);
     else if (isEnd) at = this.#encoder.writeOkTrailers(chunk, block);
     else at = this.#encoder.writeGrpcHeaders(chunk, block);
     writeFrameHeader(chunk, start, at - block, frameType.headers, flags | frameFlag.endHeaders, state.id);
-    this.#finish(at);
+    this.#finishFrame(at);
   }
 
-  /** A block that may need CONTINUATION frames. */
+  /** Writes a header block that may need CONTINUATION frames. */
   #writeLongHeaders(streamId: number, fields: readonly string[], flags: number): void {
     const whole = Buffer.allocUnsafe(ResponseHeaderEncoder.boundOf(fields));
     const block = whole.subarray(0, this.#encoder.writeFields(whole, 0, fields));
@@ -413,27 +439,30 @@ export class Sender {
       const type = from === 0 ? frameType.headers : frameType.continuation;
       const isLast = from + FRAME_PAYLOAD_BYTES_MAX >= block.length;
       const partFlags = (from === 0 ? flags : 0) | (isLast ? frameFlag.endHeaders : 0);
-      this.#finish(this.#begin(part.length, type, partFlags, streamId));
+      this.#finishFrame(this.#beginFrame(part.length, type, partFlags, streamId));
       this.#append(part, 0, part.length);
     }
   }
 
-  /** Begins a frame; returns where its payload goes, with room for control payloads or `copied` bytes. */
-  #begin(payloadBytes: number, type: number, flags: number, streamId: number, copied = 0): number {
-    const room =
+  /**
+   * Writes a frame header and returns the payload's offset. Space is reserved for a control frame's payload,
+   * or for a message prefix and `copied` bytes.
+   */
+  #beginFrame(payloadBytes: number, type: number, flags: number, streamId: number, copied = 0): number {
+    const reservedBytes =
       type === frameType.data || type === frameType.headers || type === frameType.continuation
         ? MESSAGE_PREFIX_BYTES + (copied > COPIED_BYTES_MAX ? 0 : copied)
         : payloadBytes;
-    const at = this.#output.reserve(FRAME_HEADER_BYTES + room);
+    const at = this.#output.reserve(FRAME_HEADER_BYTES + reservedBytes);
     return writeFrameHeader(this.#output.chunk, at, payloadBytes, type, flags, streamId);
   }
 
-  #finish(at: number): void {
+  #finishFrame(at: number): void {
     this.#output.offset = at;
     this.#requestFlush();
   }
 
-  #finishWith(at: number, payload: Buffer): void {
+  #finishFrameWith(at: number, payload: Buffer): void {
     const output = this.#output;
     if (payload.length > COPIED_BYTES_MAX) {
       output.offset = at;

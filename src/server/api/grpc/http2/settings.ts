@@ -10,7 +10,10 @@ import {
 const SETTING_BYTES = 6;
 const FRAME_BYTES_MAX_MAX = 16_777_215;
 
-/** Hands on each setting of a SETTINGS payload (RFC 9113 section 6.5.2). Throws ConnectionError for values that are none. */
+/**
+ * Calls `apply` for each setting of a SETTINGS payload (RFC 9113 section 6.5.2). Throws ConnectionError for
+ * an invalid length or value.
+ */
 export function readSettings(
   source: Buffer,
   start: number,
@@ -18,7 +21,7 @@ export function readSettings(
   apply: (id: number, value: number) => void,
 ): void {
   if ((end - start) % SETTING_BYTES !== 0)
-    throw new ConnectionError(http2Error.frameSizeError, "SETTINGS that end in the middle of one");
+    throw new ConnectionError(http2Error.frameSizeError, "SETTINGS payload is not a multiple of 6 bytes");
   for (let at = start; at < end; at += SETTING_BYTES) {
     const id = source.readUInt16BE(at);
     const value = readUint32(source, at + 2);

@@ -1,46 +1,62 @@
+/**
+ * The contract between an HTTP/2 connection and its streams (RFC 9113 section 5). gRPC calls and proxied HTTP
+ * requests extend `Http2Stream`.
+ */
+
 import type { Http2ErrorCode } from "./frames.ts";
 import type { ReceiveWindow } from "./receive-window.ts";
 import { type Sender, SendState } from "./sender.ts";
 
-/** What a stream may ask of its connection. */
+/** The operations that a connection offers to its streams. */
 export interface StreamHost {
   readonly sender: Sender;
-  /** Address of the peer, for logs. */
+  /** Address of the client, for logs. */
   readonly peer: string;
-  /** As CallContext.commonName. */
+  /** See CallContext.commonName. */
   readonly commonName: string | undefined;
   readonly isTls: boolean;
   /** See CallContext.markAuthenticated. */
   markAuthenticated(): void;
-  /** So many bytes of DATA frames are out of the way: the peer gets credit for them. */
-  consumed(stream: WireStream, bytes: number): void;
+  /**
+   * Reports that `bytes` of DATA have been processed, so that the client gets flow-control credit for them.
+   */
+  consumed(stream: Http2Stream, bytes: number): void;
   /** Ends the stream with RST_STREAM. */
-  abort(stream: WireStream, code: Http2ErrorCode): void;
-  /** The stream's END_STREAM has been written. */
-  sendEnded(stream: WireStream): void;
-  /** Calls of the connection that are over for their peer, while what they have begun still runs. */
+  abort(stream: Http2Stream, code: Http2ErrorCode): void;
+  /** Reports that the stream's END_STREAM has been written. */
+  sendEnded(stream: Http2Stream): void;
+  /** Number of calls whose stream has closed while their handler is still running. */
   abandonedCalls: number;
-  /** Requests of the connection that are not gRPC. */
+  /** Number of open requests that are not gRPC. */
   plainRequests: number;
-  /** So much waits for the peer that calls should wait until it has taken some; see `waitForPeer`. */
-  readonly isChoked: boolean;
-  /** Calls the stream's `peerHasTaken` when the connection is not choked any more, unless the stream is over by then. */
-  waitForPeer(stream: WireStream): void;
-  /** Bytes of unfinished messages kept for the connection change by so much. False: there are too many. */
-  keep(bytes: number): boolean;
+  /**
+   * Whether calls should stop reading requests because the client has too many unread response bytes. See
+   * `waitUntilWritable`.
+   */
+  readonly hasBackpressure: boolean;
+  /** Calls the stream's `onWritable` when the backpressure has ended, unless the stream closes first. */
+  waitUntilWritable(stream: Http2Stream): void;
+  /**
+   * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if a
+   * budget is exceeded.
+   */
+  trackPartialBytes(bytes: number): boolean;
 }
 
-/** One stream of a connection, from its HEADERS to its end on both sides. */
-export abstract class WireStream extends SendState {
+/** One stream of a connection, from its HEADERS frame until it is closed. */
+export abstract class Http2Stream extends SendState {
   readonly host: StreamHost;
-  /** END_STREAM has arrived. */
+  /** True once the client's END_STREAM has arrived. */
   isRemoteClosed = false;
-  /** What `content-length` promises; -1: nothing. */
+  /** The value of `content-length`, or -1 if it is absent. */
   readonly declaredBytes: number;
   receivedBytes = 0;
   /** How many streams this one counts as toward the process-wide limit. */
   weight = 0;
-  /** Made when the stream sends more than one DATA frame: most send one. */
+  /**
+   * Created on the first DATA frame that does not end the stream. Most requests have a single DATA frame and
+   * need no window.
+   */
   receiveWindow: ReceiveWindow | undefined;
 
   constructor(host: StreamHost, id: number, declaredBytes: number) {
@@ -53,23 +69,26 @@ export abstract class WireStream extends SendState {
     this.host.sendEnded(this);
   }
 
-  /** The last DATA frame has ended nothing: more of the same message must come. */
+  /** Whether the last DATA frame left a message incomplete. */
   get isInMessage(): boolean {
     return false;
   }
 
-  /** What the peer did not take has become less: see StreamHost.waitForPeer. */
-  peerHasTaken(): void {}
+  /** Called when the connection's backpressure has ended. See StreamHost.waitUntilWritable. */
+  onWritable(): void {}
 
-  /** The stream is known to its connection: it may answer, or end. */
-  abstract begin(): void;
+  /** Called once the connection has registered the stream. From now on the stream may respond. */
+  abstract onOpen(): void;
   /**
-   * source[start, end) of a DATA frame; views of it stay valid. `frameBytes` (padding included) are to be given to
-   * `host.consumed` when they are out of the way.
+   * Receives the data of a DATA frame as `source[start, end)`. Views of it stay valid. Once the data has been
+   * processed, the stream must pass `frameBytes`, which includes padding, to `host.consumed`.
    */
   abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;
-  /** END_STREAM has arrived, behind all data. */
+  /** Called after the last data, when the client's END_STREAM has arrived. */
   abstract onRemoteEnd(): void;
-  /** The stream is over, in whatever way: its end on both sides, a reset by either, the loss of the connection. */
-  abstract onGone(): void;
+  /**
+   * Called exactly once when the stream closes: after END_STREAM in both directions, a reset by either side,
+   * or the loss of the connection.
+   */
+  abstract onClose(): void;
 }

@@ -1,48 +1,53 @@
 import type { Duplex } from "node:stream";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 
-/** Small frames of one turn of the loop share a chunk. */
+/** Size of the pooled chunks that small frames are written into. */
 const CHUNK_BYTES = 16_384;
-/** Chunks kept for later use: 4 MiB. */
+/** Maximum number of free chunks in the pool (4 MiB). */
 const CHUNKS_KEPT_MAX = 256;
-/** More than this for the socket to take: nothing more is put on it but what control needs. */
+/** Backlog above which no more DATA is written to the socket. */
 const CONGESTED_BYTES = 1_048_576;
 
 const freeChunks: Buffer[] = [];
 const noBytes = Buffer.alloc(0);
 
 /**
- * What one connection has to write, gathered until the end of the turn and written at once. Small frames are written
- * into a shared chunk, large payloads are passed on by reference. Chunks come from a pool, since allocating one for
- * each write costs more than all the rest of it (performance.md section 2).
+ * Collects the outgoing frames of one connection until the end of the event-loop iteration, and writes them
+ * to the socket together.
+ *
+ * Small frames are written into a shared chunk, and large payloads are passed by reference. Chunks are pooled
+ * because allocating one per write would cost more than the rest of the write.
  */
-export class Output {
-  /** Where frames are written to; valid from `reserve` to the next call. */
+export class WriteBuffer {
+  /** The chunk to write frames into. It is valid from `reserve` until the next method call. */
   chunk: Buffer = noBytes;
-  /** Where the next byte goes: whoever has reserved moves it. */
+  /** Position of the next byte in `chunk`. The caller of `reserve` advances it. */
   offset = 0;
 
   readonly #socket: Duplex;
-  /** Bytes of the chunk before it are in #parts. */
+  /** Start of the bytes in `chunk` that have not been added to `#parts` yet. */
   #start = 0;
   #parts: Buffer[] | undefined;
   #usedChunks: Buffer[] | undefined;
   #partBytes = 0;
   #flushedBytes = 0;
-  /** Of what was flushed, so much is in this process still, and counted as unread. */
+  /** Flushed bytes that are still queued in the socket and are counted in the response budget. */
   #heldBytes = 0;
 
   constructor(socket: Duplex) {
     this.#socket = socket;
   }
 
-  /** Makes room for `bytes` (at most CHUNK_BYTES) in one piece; returns where it begins. */
+  /**
+   * Ensures that `bytes` (at most CHUNK_BYTES) contiguous bytes are free in `chunk`, and returns their
+   * offset.
+   */
   reserve(bytes: number): number {
     if (this.chunk.length - this.offset < bytes) this.#nextChunk();
     return this.offset;
   }
 
-  /** Takes a large payload as it is: it must not change any more. */
+  /** Appends a large payload without copying it. The payload must not be modified afterwards. */
   reference(payload: Buffer): void {
     this.#closePart();
     this.#parts ??= [];
@@ -50,7 +55,7 @@ export class Output {
     this.#partBytes += payload.length;
   }
 
-  /** Bytes that neither the socket's queue nor the system has taken. */
+  /** Bytes that have not reached the kernel: unflushed frames and the socket's write queue. */
   get waitingBytes(): number {
     return this.#partBytes + this.offset - this.#start + this.#socket.writableLength;
   }
@@ -60,13 +65,13 @@ export class Output {
     return this.#partBytes > 0 || this.offset > this.#start;
   }
 
-  /** What the socket holds for a peer that does not read; what the system will soon have taken is not counted. */
+  /** Bytes in the socket's write queue at the last count. A queue below the high-water mark counts as 0. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  /** All that the system has taken so far. */
-  get takenBytes(): number {
+  /** Total number of flushed bytes that are no longer held. */
+  get drainedBytes(): number {
     return this.#flushedBytes - this.#heldBytes;
   }
 
@@ -89,36 +94,39 @@ export class Output {
       this.#parts = undefined;
       this.#partBytes = 0;
     }
-    // Nothing left to write: the system has copied it all, and the chunks are free again.
-    const isTaken = socket.writableLength === 0 && !socket.destroyed;
+    // If the write queue is empty, the kernel has copied everything and the chunks can be reused.
+    const isDrained = socket.writableLength === 0 && !socket.destroyed;
     if (this.#usedChunks !== undefined) {
-      if (isTaken) for (const chunk of this.#usedChunks) release(chunk);
+      if (isDrained) for (const chunk of this.#usedChunks) release(chunk);
       this.#usedChunks = undefined;
     }
-    if (isTaken && this.chunk.length > 0) release(this.chunk);
-    this.#forgetChunk();
-    if (!isTaken || this.#heldBytes > 0) this.countHeld();
+    if (isDrained && this.chunk.length > 0) release(this.chunk);
+    this.#detachChunk();
+    if (!isDrained || this.#heldBytes > 0) this.countHeld();
   }
 
-  /** To be called when the socket drains or closes too. */
+  /**
+   * Updates the response budget from the socket's write queue. Must also be called when the socket drains or
+   * closes.
+   */
   countHeld(): void {
     const { writableLength, writableHighWaterMark, closed } = this.#socket;
-    // Below the mark it does not tell when it has drained.
+    // Below the high-water mark the socket emits no "drain", so those bytes would never be released.
     const held = closed || writableLength < writableHighWaterMark ? 0 : writableLength;
     if (held === this.#heldBytes) return;
-    unreadAnswers.add(held - this.#heldBytes);
+    responseBudget.add(held - this.#heldBytes);
     this.#heldBytes = held;
   }
 
-  /** Nothing will be written any more. */
+  /** Drops all unflushed frames. */
   discard(): void {
     this.#parts = undefined;
     this.#usedChunks = undefined;
     this.#partBytes = 0;
-    this.#forgetChunk();
+    this.#detachChunk();
   }
 
-  #forgetChunk(): void {
+  #detachChunk(): void {
     this.chunk = noBytes;
     this.offset = 0;
     this.#start = 0;

@@ -10,7 +10,7 @@ import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import type { Log } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import { deadlineExceeded } from "../../transport/status.ts";
 import type { MethodTable, UnaryHandler } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
@@ -136,11 +136,11 @@ async function jsonOf(
   clock: Clock,
 ): Promise<string | Buffer> {
   if (isWriteResponse[type]?.(message) !== true) return jsonText(type, message);
-  unreadAnswers.add(message.length);
+  responseBudget.add(message.length);
   try {
     return await chunkedJson(type, message, clock, () => !res.destroyed && !res.headersSent);
   } finally {
-    unreadAnswers.add(-message.length);
+    responseBudget.add(-message.length);
   }
 }
 

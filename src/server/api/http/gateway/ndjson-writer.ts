@@ -6,7 +6,7 @@
 import type { ServerResponse } from "node:http";
 import { toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import { chunkedJson } from "../io/chunked-json.ts";
 import { StreamBackpressure } from "../io/stream-backpressure.ts";
 import { responseYieldQueue } from "../io/yield-queue.ts";
@@ -109,7 +109,7 @@ export class NdjsonWriter {
 
   #count(bytes: number): void {
     this.#waitingBytes += bytes;
-    unreadAnswers.add(bytes);
+    responseBudget.add(bytes);
   }
 
   async #sendWaiting(): Promise<void> {

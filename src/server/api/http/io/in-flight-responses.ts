@@ -4,7 +4,7 @@ import type { Duplex } from "node:stream";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { WritesAnswered } from "../../transport/transport.ts";
+import type { WaitForPendingWrites } from "../../transport/transport.ts";
 import { responseBodyBudget } from "./body-budget.ts";
 
 /**
@@ -73,7 +73,7 @@ export class InFlightResponses {
    * Closes all connections once their responses have been sent. After `graceMs` and `writesSettled`, only
    * responses that have already ended are waited for, up to a fixed time limit.
    */
-  async close(graceMs: number, writesSettled?: WritesAnswered): Promise<void> {
+  async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     this.#isClosing = true;
     for (const responses of this.#connections.values())
       for (const res of responses) res.shouldKeepAlive = false;

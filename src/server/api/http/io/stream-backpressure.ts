@@ -5,7 +5,7 @@
 
 import type { ServerResponse } from "node:http";
 import type { Clock, Timer } from "../../../../lib/clock.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 
 /**
  * Interval between progress checks. While the response budget is exhausted, a client must read a tenth of its
@@ -73,7 +73,7 @@ export class StreamBackpressure {
   }
 
   #count(bytes: number): void {
-    unreadAnswers.add(bytes - this.#bytes);
+    responseBudget.add(bytes - this.#bytes);
     this.#bytes = bytes;
   }
 
@@ -84,7 +84,7 @@ export class StreamBackpressure {
         Math.max(this.#flushedBytes, this.#baselineBytes - bytes) >= 0.1 * this.#baselineBytes;
       this.#baselineBytes = bytes;
       this.#flushedBytes = 0;
-      if (isReading || !unreadAnswers.isFull) {
+      if (isReading || !responseBudget.isFull) {
         this.#checkTimer = this.#scheduleCheck();
         return;
       }

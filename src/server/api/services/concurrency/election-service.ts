@@ -44,7 +44,7 @@ export function createElectionService(context: ServiceContext): Record<string, M
   };
 
   const proclaim: UnaryHandler = async (bytes, call) => {
-    context.guard.admit(call, false);
+    context.guard.checkPreconditions(call, false);
     const { leader, value } = recorded(decodeProclaimRequest(bytes), call);
     const response = await queue.setValue(waiterOf(leader), value, call);
     return encodeHeaderOnlyResponse({ header: response.header });
@@ -62,7 +62,7 @@ export function createElectionService(context: ServiceContext): Record<string, M
   };
 
   const resign: UnaryHandler = async (bytes, call) => {
-    context.guard.admit(call, false);
+    context.guard.checkPreconditions(call, false);
     const { header } = await queue.withdraw(
       waiterOf(recorded(decodeResignRequest(bytes), call).leader),
       call,
@@ -120,10 +120,10 @@ class Observer {
    */
   async run(name: ByteString): Promise<never> {
     const { node, guard, credentials } = this.#context;
-    guard.admit(this.#stream.context, false);
+    guard.checkPreconditions(this.#stream.context, false);
     await node.readBarrier();
     // As for a watch, the user is identified once, so the stream may outlast the token.
-    this.#caller = await credentials.callerOf(this.#stream.context);
+    this.#caller = await credentials.identifyCaller(this.#stream.context);
     for (let revision = CURRENT_REVISION; ; ) {
       try {
         revision = await this.#observeFrom(name, revision);

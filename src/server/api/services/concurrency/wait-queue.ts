@@ -85,8 +85,8 @@ export class WaitQueue {
    */
   async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
     const { name, value } = request;
-    this.#context.guard.admit(call, false);
-    const caller = await this.#context.credentials.callerOf(call);
+    this.#context.guard.checkPreconditions(call, false);
+    const caller = await this.#context.credentials.identifyCaller(call);
     const isOwnLease = request.lease === 0n;
     const lease = isOwnLease ? await this.#grant(call) : request.lease;
     let waiter: EnqueuedWaiter | undefined;
@@ -211,7 +211,7 @@ export class WaitQueue {
   /** Performs a linearizable read with the current permissions of `caller`. */
   async #read(request: RangeRequest, caller: Caller | undefined, call: CallContext): Promise<RangeResponse> {
     const { node, guard } = this.#context;
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     await node.readBarrier();
     node.authorizer.assertRead(request, caller);
     return completeHeader(await node.kv.range(request), node);

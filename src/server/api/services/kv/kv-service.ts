@@ -55,7 +55,7 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
 
   const compact: UnaryHandler = async (bytes, call) => {
     const request = recorded(decodeCompactionRequest(bytes), call);
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     try {
       const response = await operations.propose<"compaction">({ kind: "compaction", request }, call);
       return encodeCompactionResponse(completeHeader(response, node));

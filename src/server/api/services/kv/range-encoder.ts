@@ -9,7 +9,7 @@ import {
 } from "../../../../codec/index.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import {
   isLarge,
   isLargeTxn,
@@ -37,27 +37,27 @@ export class RangeEncoder {
 
   encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
-    if (!isLong(kvs) && !(unreadAnswers.isFull && isLarge(kvs))) return encodeRangeResponse(response);
+    if (!isLong(kvs) && !(responseBudget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
     return this.#queue.make(() => partsOfRange(response), call);
   }
 
   /** Encodes a range response as one message of KV.RangeStream. */
   encodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
-    if (!isLong(kvs) && !(unreadAnswers.isFull && isLarge(kvs)))
+    if (!isLong(kvs) && !(responseBudget.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
     return this.#queue.make(() => partsOfChunk(response), call);
   }
 
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
-    if (!isLong(prevKvs) && !(unreadAnswers.isFull && isLarge(prevKvs)))
+    if (!isLong(prevKvs) && !(responseBudget.isFull && isLarge(prevKvs)))
       return encodeDeleteRangeResponse(response);
     return this.#queue.make(() => partsOfDeleteRange(response), call);
   }
 
   encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
-    if (!isLongTxn(response) && !(unreadAnswers.isFull && isLargeTxn(response)))
+    if (!isLongTxn(response) && !(responseBudget.isFull && isLargeTxn(response)))
       return encodeTxnResponse(response);
     return this.#queue.make(() => partsOfTxn(response), call);
   }

@@ -10,7 +10,7 @@ import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
 import { recorded } from "../../dispatch/audit.ts";
 import { completeHeader } from "../../response-header.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { roomOf } from "../shared/wait-writable.ts";
@@ -29,7 +29,7 @@ export function createRangeStream(context: ServiceContext, encoder: RangeEncoder
 
   const serve = async (bytes: Buffer, stream: ServerStream): Promise<void> => {
     const request = recorded(decodeRangeRequest(bytes), stream.context);
-    guard.admit(stream.context, false);
+    guard.checkPreconditions(stream.context, false);
     assertValidRangeStream(request);
     if (!request.serializable) await node.readBarrier();
     if (request.countOnly) {
@@ -69,7 +69,7 @@ async function sendChunks(
   for (;;) {
     // Wait before reading. Chunks that are read ahead for thousands of stalled clients would also exhaust the
     // memory.
-    if (unreadAnswers.isFull) await unreadAnswers.room();
+    if (responseBudget.isFull) await responseBudget.waitForCapacity();
     if (stream.context.isCancelled) return;
     const limit = Math.min(chunkKeys, keysMax - sentKeys);
     // Only the last chunk reports a count.

@@ -41,7 +41,9 @@ export class KeepAliveCall {
 
   /** Starts serving the stream. Throws RequestError if the member cannot accept the call. */
   open(): void {
-    this.#stopRequiringLeader = this.#context.guard.admitStream(this.#stream, () => this.#close());
+    this.#stopRequiringLeader = this.#context.guard.checkStreamPreconditions(this.#stream, () =>
+      this.#close(),
+    );
     this.#stream.context.onCancel(() => this.#close());
     this.#stream.onDrain(() => this.#resumeReading());
     this.#stream.onHalfClose(() => {
@@ -80,7 +82,7 @@ export class KeepAliveCall {
 
   async #renew(id: bigint): Promise<number> {
     const { node, credentials } = this.#context;
-    return await credentials.admit(
+    return await credentials.authorize(
       this.#stream.context,
       (caller) => node.authorizer.assertLease(id, caller),
       () => {

@@ -39,7 +39,7 @@ export function createMaintenanceService(context: ServiceContext): Record<string
 
   const alarm: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeAlarmRequest(bytes), call);
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     const assertPossible = (): void => {
       if (request.action === alarmAction.activate) assertRaisable(request, node);
     };
@@ -50,12 +50,12 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   };
 
   const status: UnaryHandler = (_bytes, call) => {
-    guard.admit(call, true);
+    guard.checkPreconditions(call, true);
     return encodeStatusResponse(statusOf(node));
   };
 
   const defragment: UnaryHandler = (_bytes, call) => {
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     return node.defragment().then(
       () => encodeHeaderOnlyResponse({ header: undefined }),
       (error: Error) => {
@@ -66,13 +66,13 @@ export function createMaintenanceService(context: ServiceContext): Record<string
 
   /** etcd hashes its file here; any value that is equal on equal members serves clients as well. */
   const hash: UnaryHandler = (_bytes, call) => {
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     return node.kv.hashKv(0).then((read) => encodeHashResponse({ header: currentHeader(), hash: read.hash }));
   };
 
   const hashKv: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeHashKvRequest(bytes), call);
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     return node.kv
       .hashKv(request.revision)
       .then((read) => encodeHashKvResponse({ header: currentHeader(), ...read }));
@@ -81,14 +81,14 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   /** Whoever is not the leader cannot hand leadership over, not even by asking it. */
   const moveLeader: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeMoveLeaderRequest(bytes), call);
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     if (node.leaderId !== node.memberId) throw new RequestError("notLeader");
     return node.moveLeader(request.targetId).then(() => encodeHeaderOnlyResponse({ header: undefined }));
   };
 
   const downgrade: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeDowngradeRequest(bytes), call);
-    guard.admit(call, false);
+    guard.checkPreconditions(call, false);
     return encodeDowngradeResponse(downgraded(request, node));
   };
 

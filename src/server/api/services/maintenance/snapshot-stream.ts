@@ -22,7 +22,7 @@ export function createSnapshotStream(context: ServiceContext): MethodHandler {
   let running = 0;
 
   const serve = async (stream: ServerStream): Promise<void> => {
-    context.guard.admit(stream.context, true);
+    context.guard.checkPreconditions(stream.context, true);
     if (running >= limits.backupsMax) {
       throw new StatusError(
         grpcCode.resourceExhausted,
@@ -102,7 +102,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
 function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext): () => Promise<void> {
   let caller: Caller | undefined;
   return async () => {
-    caller ??= await credentials.callerOf(stream.context);
+    caller ??= await credentials.identifyCaller(stream.context);
     node.authorizer.assertRoot(caller);
   };
 }

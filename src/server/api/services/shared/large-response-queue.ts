@@ -1,6 +1,6 @@
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { type AnswerParts, joined } from "./chunked-encoder.ts";
 
@@ -34,7 +34,7 @@ export class LongAnswers {
 
   async #make(begin: () => MaybePromise<AnswerParts>, call: Call): Promise<Buffer> {
     if (call.isCancelled) return NOTHING;
-    if (unreadAnswers.isFull) await unreadAnswers.room();
+    if (responseBudget.isFull) await responseBudget.waitForCapacity();
     if (call.isCancelled) return NOTHING;
     const answer = joined(await begin());
     for (;;) {

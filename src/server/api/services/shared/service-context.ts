@@ -3,13 +3,13 @@ import type { Log } from "../../../../lib/logger.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
 import type { Operations } from "../../operations.ts";
-import type { Guard } from "../../request-checks.ts";
+import type { RequestGuard } from "../../request-checks.ts";
 import type { BackupSpace } from "./spill-files.ts";
 
 /** What every service works with. */
 export interface ServiceContext {
   readonly node: ServerNode;
-  readonly guard: Guard;
+  readonly guard: RequestGuard;
   readonly operations: Operations;
   readonly credentials: Credentials;
   readonly clock: Clock;

@@ -2,7 +2,7 @@ import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WatchDelivery } from "../../../mvcc/index.ts";
-import { unreadAnswers } from "../../transport/response-budget.ts";
+import { responseBudget } from "../../transport/response-budget.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 import { LARGE_BYTES } from "../shared/chunked-encoder.ts";
 import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
@@ -26,7 +26,7 @@ export class LongWatchResponses {
   make(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#made = this.#made.then(async () => {
       await yieldToEventLoop(this.#clock);
-      if (isWanted() && unreadAnswers.isFull) await unreadAnswers.room();
+      if (isWanted() && responseBudget.isFull) await responseBudget.waitForCapacity();
       if (!isWanted()) return;
       for (const message of this.#encoder.encodeInBites(delivery)) {
         if (message !== undefined) send(message);
@@ -96,7 +96,7 @@ export class WatchOutput {
 
   /** Undefined: it is long, or large while there is no room for answers, and has to wait for its turn. */
   #encodeAtOnce(delivery: WatchDelivery): readonly Buffer[] | undefined {
-    if (unreadAnswers.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
+    if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
     return this.#encoder.encode(delivery);
   }
 

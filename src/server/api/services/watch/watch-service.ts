@@ -59,7 +59,7 @@ class WatchCall implements WatchSink, PermittedCall {
 
   open(): void {
     const stream = this.#stream;
-    this.#stopRequiringLeader = this.#context.guard.admitStream(stream, () => this.#close());
+    this.#stopRequiringLeader = this.#context.guard.checkStreamPreconditions(stream, () => this.#close());
     this.#watchers = this.#context.node.watchHub.openStream(this);
     this.#permissions.add(this);
     stream.context.onCancel(() => {
@@ -130,7 +130,7 @@ class WatchCall implements WatchSink, PermittedCall {
     this.#stream.pause();
     Promise.resolve()
       .then(() =>
-        credentials.admit(
+        credentials.authorize(
           this.#stream.context,
           (caller) => node.authorizer.assertRead(range, caller),
           (caller) => {
@@ -168,7 +168,7 @@ class WatchCall implements WatchSink, PermittedCall {
     let refusal: RequestError | undefined;
     try {
       // They may be from before authentication was on.
-      this.#caller ??= await credentials.callerOf(this.#stream.context);
+      this.#caller ??= await credentials.identifyCaller(this.#stream.context);
     } catch (error) {
       refusal = error instanceof RequestError ? error : undefined;
     }

@@ -5,7 +5,7 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { type JwtSettings, JwtTokens } from "../../../../../src/server/api/credentials/jwt-tokens.ts";
 import { SimpleTokens } from "../../../../../src/server/api/credentials/simple-tokens.ts";
-import { KnownTokens, type Tokens } from "../../../../../src/server/api/credentials/tokens.ts";
+import { TokenCache, type Tokens } from "../../../../../src/server/api/credentials/tokens.ts";
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
@@ -58,9 +58,9 @@ for (const [kind, create] of Object.entries(kinds)) {
     it("tell any member whom they were given to", async () => {
       const token = await create(new SystemClock()).issue(caller);
       const elsewhere = create(new SystemClock());
-      assert.equal(elsewhere.recall(token), undefined);
+      assert.equal(elsewhere.findCached(token), undefined);
       assert.deepEqual(await elsewhere.verify(token), caller);
-      assert.deepEqual(elsewhere.recall(token), caller);
+      assert.deepEqual(elsewhere.findCached(token), caller);
     });
 
     it("are no good when a byte is another, or after their time", async () => {
@@ -79,7 +79,7 @@ for (const [kind, create] of Object.entries(kinds)) {
         assert.equal(await tokens.verify(noise), undefined, noise);
       assert.deepEqual(await tokens.verify(token), caller);
       clock.lateMs = 2 * TTL_MS;
-      assert.equal(tokens.recall(token), undefined);
+      assert.equal(tokens.findCached(token), undefined);
       assert.equal(await tokens.verify(token), undefined);
     });
   });
@@ -94,10 +94,10 @@ describe("Simple tokens", () => {
     await tokens.verify(token);
     for (let use = 0; use < 5; use++) {
       clock.lateMs += TTL_MS - 1_000;
-      assert.deepEqual(tokens.recall(token), caller);
+      assert.deepEqual(tokens.findCached(token), caller);
     }
     users.tokenKey = "another" as ByteString;
-    assert.equal(tokens.recall(token), undefined);
+    assert.equal(tokens.findCached(token), undefined);
     users.tokenKey = EMPTY;
     assert.equal(await tokens.verify(token), undefined);
     await assert.rejects(tokens.issue(caller), { code: "authNotEnabled" });
@@ -191,8 +191,8 @@ describe("JSON Web Tokens", () => {
 
 describe("Tokens that a member knows", () => {
   it("are tokensCachedMax at most: the one that came first goes", () => {
-    const known = new KnownTokens();
-    for (let at = 0; at <= limits.tokensCachedMax; at++) known.add(String(at), { caller, untilMs: 1 });
+    const known = new TokenCache();
+    for (let at = 0; at <= limits.tokensCachedMax; at++) known.add(String(at), { caller, expiresAtMs: 1 });
     assert.equal(known.get("0", 0), undefined);
     assert.deepEqual(known.get("1", 0)?.caller, caller);
     assert.equal(known.get("1", 1), undefined);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { grpcCode } from "../../../../../src/lib/errors.ts";
 import { type LogFields, silentLogger } from "../../../../../src/lib/logger.ts";
-import { tellingSlowRequests } from "../../../../../src/server/api/dispatch/slow-requests.ts";
+import { withSlowRequestLog } from "../../../../../src/server/api/dispatch/slow-requests.ts";
 import { ManualClock } from "../../watch/watch-fixture.ts";
 
 describe("Slow requests", () => {
@@ -9,7 +9,7 @@ describe("Slow requests", () => {
     const clock = new ManualClock();
     const told: LogFields[] = [];
     const handled: string[] = [];
-    const observer = tellingSlowRequests(
+    const observer = withSlowRequestLog(
       { started() {}, received() {}, sent() {}, handled: (path) => handled.push(path) },
       {
         slowMs: 300,

@@ -2,7 +2,7 @@
 import { Duplex } from "node:stream";
 import { setImmediate as turnEnd } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
-import { WireTransport } from "../../../../../src/server/api/grpc/grpc-server.ts";
+import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
 import { transportOptions } from "../../../../contract/transport-suite.ts";
 
 const AT_A_TIME = 4;
@@ -13,7 +13,7 @@ const oldBytes = (): number => {
   return spaces.find(({ space_name }) => space_name === "old_space")!.space_used_size;
 };
 
-const transport = new WireTransport(new Map(), transportOptions);
+const transport = new GrpcServer(new Map(), transportOptions);
 let last: Duplex[] = [];
 
 async function comeAndGo(): Promise<void> {

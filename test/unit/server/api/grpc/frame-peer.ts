@@ -1,7 +1,7 @@
 import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { WireTransport } from "../../../../../src/server/api/grpc/grpc-server.ts";
+import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
 import { HpackDecoder } from "../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import {
   frameFlag,
@@ -75,7 +75,7 @@ export const defaults: TransportOptions = {
 export class FramePeer {
   readonly clock = new SimClock();
   readonly socket = new PeerSocket();
-  readonly transport: WireTransport;
+  readonly transport: GrpcServer;
   /** What the handlers of /t.T/Chat and /t.T/Stream were given, in the order of the calls. */
   readonly chats: DuplexStream[] = [];
   readonly streams: ServerStream[] = [];
@@ -114,7 +114,7 @@ export class FramePeer {
         },
       ],
     ]);
-    this.transport = new WireTransport(methods, { ...defaults, clock: this.clock, ...options });
+    this.transport = new GrpcServer(methods, { ...defaults, clock: this.clock, ...options });
     this.socket.on("error", () => {});
     this.transport.connect(this.socket, "peer:1");
     this.clock.runDeferred();

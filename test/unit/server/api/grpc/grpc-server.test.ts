@@ -13,9 +13,9 @@ import { Client, credentials } from "@grpc/grpc-js";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { PREFACE } from "../../../../../src/server/api/grpc/http2/frames.ts";
-import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
-import { ConnectionRoom } from "../../../../../src/server/api/transport/connection-limiter.ts";
-import { unreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
+import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
+import { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
+import { responseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { CallContext, MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import type { CertifiedKey } from "../../../../../src/tls/index.ts";
 import { describeTransport, transportOptions } from "../../../../contract/transport-suite.ts";
@@ -24,7 +24,7 @@ import { authority, certificate } from "../../../tls/tls-fixture.ts";
 
 const run = promisify(execFile);
 
-describeTransport("Our own HTTP/2", createWireTransport);
+describeTransport("Our own HTTP/2", createGrpcServer);
 
 describe("Our own HTTP/2, as connections come and go", () => {
   it("lets V8 collect those that are gone while they are young, however long it has served", async function () {
@@ -44,7 +44,7 @@ describe("Our own HTTP/2, when it closes", () => {
       await written.promise;
       return Buffer.from("written");
     };
-    const transport = createWireTransport(
+    const transport = createGrpcServer(
       new Map([["/t.T/Write", { kind: "unary", handle }]]),
       transportOptions,
     );
@@ -74,7 +74,7 @@ describe("Our own HTTP/2, on a port that serves HTTP/1.1 too", () => {
     });
     Object.assign(http, { httpAllowHalfOpen: true });
     const onHttp1 = (socket: unknown): void => void http.emit("connection", socket);
-    const transport = createWireTransport(new Map(), { ...transportOptions, onHttp1 });
+    const transport = createGrpcServer(new Map(), { ...transportOptions, onHttp1 });
     const client = connect({ port: await transport.listen(), host: "127.0.0.1", allowHalfOpen: true });
     client.end("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     await once(http, "request");
@@ -98,7 +98,7 @@ describe("Our own HTTP/2, where clients show certificates", () => {
     const call = async (isClientCertRequired: boolean, shown: CertifiedKey): Promise<void> => {
       const tls = { rules: { isClientCertRequired }, material: { ...pair, ca: Buffer.from(ca.cert) } };
       const methods: MethodTable = new Map([["/t.T/Echo", { kind: "unary", handle }]]);
-      const transport = createWireTransport(methods, { ...transportOptions, tls });
+      const transport = createGrpcServer(methods, { ...transportOptions, tls });
       const pem = [ca.cert, shown.key, shown.cert].map((text) => Buffer.from(text));
       const client = new Client(`localhost:${await transport.listen()}`, credentials.createSsl(...pem));
       await new Promise((resolve) =>
@@ -116,8 +116,8 @@ describe("Our own HTTP/2, where clients show certificates", () => {
 describe("Our own HTTP/2, where there is room for no more connections", () => {
   it("closes an idle one that does not go when it is asked to", async () => {
     const roomClock = new SimClock();
-    const room = new ConnectionRoom(4, roomClock, transportOptions.log);
-    const transport = createWireTransport(new Map(), { ...transportOptions, room });
+    const room = new ConnectionLimiter(4, roomClock, transportOptions.log);
+    const transport = createGrpcServer(new Map(), { ...transportOptions, connectionLimiter: room });
     const port = await transport.listen();
     const sockets: Socket[] = [];
     /** Whether the server speaks to a new client, who hears of no goodbye. */
@@ -144,11 +144,11 @@ describe("Our own HTTP/2, where there is room for no more connections", () => {
 
   it("closes none that still takes an answer", async () => {
     const roomClock = new SimClock();
-    const room = new ConnectionRoom(1, roomClock, transportOptions.log);
+    const room = new ConnectionLimiter(1, roomClock, transportOptions.log);
     const part = Buffer.alloc(500_000);
     const handle = (): Buffer => part;
     const methods: MethodTable = new Map([["/t.T/Read", { kind: "unary", handle }]]);
-    const transport = createWireTransport(methods, { ...transportOptions, room });
+    const transport = createGrpcServer(methods, { ...transportOptions, connectionLimiter: room });
     const port = await transport.listen();
     const socket = connect(port, "127.0.0.1");
     const [near, far] = duplexPair();
@@ -159,9 +159,9 @@ describe("Our own HTTP/2, where there is room for no more connections", () => {
     });
     client.setLocalWindowSize(2 ** 31 - 1);
     let [asked, read] = [0, 0];
-    const before = unreadAnswers.bytes;
+    const before = responseBudget.bytes;
     // Until the system takes no more: the last answer is whole, and some of it still in the process.
-    for (; unreadAnswers.bytes === before; asked++) {
+    for (; responseBudget.bytes === before; asked++) {
       const call = client.request({
         ":method": "POST",
         ":path": "/t.T/Read",
@@ -211,7 +211,7 @@ describe("Our own HTTP/2, beside a peer that breaks the protocol on connection a
         material: { cert: tlsFile("localhost.cert.pem"), key: tlsFile("localhost.key.pem") },
       };
       const alsoListen = [{ host: "127.0.0.1", port: 0, tls }];
-      const transport = createWireTransport(new Map(), {
+      const transport = createGrpcServer(new Map(), {
         ...transportOptions,
         alsoListen,
         clock: new StillClock(),

@@ -5,7 +5,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } f
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { WireTransport } from "../../../../../src/server/api/grpc/grpc-server.ts";
+import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
 import { frameFlag } from "../../../../../src/server/api/grpc/http2/frames.ts";
 import { contentOf, dataFrame, defaults, FramePeer, headersFrame, resetFrame } from "./frame-peer.ts";
 
@@ -23,7 +23,7 @@ async function answerOf(stream: ClientHttp2Stream): Promise<{ headers: Headers; 
 }
 
 describe("HttpStream", () => {
-  let transport: WireTransport;
+  let transport: GrpcServer;
   let http: Server;
   let session: ClientHttp2Session;
 
@@ -33,7 +33,7 @@ describe("HttpStream", () => {
       else listener(request, response);
     });
     const onHttp1 = (socket: unknown) => http.emit("connection", socket);
-    transport = new WireTransport(new Map(), { ...defaults, clock: new SystemClock(), onHttp1 });
+    transport = new GrpcServer(new Map(), { ...defaults, clock: new SystemClock(), onHttp1 });
     const port = await transport.listen();
     session = connect(`http://127.0.0.1:${port}`);
     session.on("error", () => {});

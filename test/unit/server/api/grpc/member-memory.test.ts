@@ -7,8 +7,8 @@ import { gzipSync } from "node:zlib";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
-import { unreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
+import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
+import { responseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-suite.ts";
 import { until } from "../fake-call.ts";
@@ -32,7 +32,7 @@ describe("The memory that the connections of a member share", () => {
     clock = new SystemClock(),
   ): Promise<void> {
     const methods = new Map([["/a.B/Call", handle]]);
-    transport = createWireTransport(methods, {
+    transport = createGrpcServer(methods, {
       ...transportOptions,
       messageBytesMax,
       clock,
@@ -88,7 +88,7 @@ describe("The memory that the connections of a member share", () => {
 
   it("is unreadResponseBytesMax for answers: beyond it, who reads nothing loses his connection, with most of it first", async () => {
     // What other tests of this process have left with peers that they made up.
-    unreadAnswers.add(-unreadAnswers.bytes);
+    responseBudget.add(-responseBudget.bytes);
     const answer = Buffer.alloc(limits.unreadResponseBytesMax / 6);
     await start(
       { kind: "unary", handle: (request) => (request.length === 0 ? answer : request) },
@@ -99,19 +99,19 @@ describe("The memory that the connections of a member share", () => {
     const ask = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
     for (let i = 0; i < 3; i++) ask(small);
     for (let i = 0; i < 2; i++) ask(large);
-    await until(() => unreadAnswers.bytes > 4.9 * answer.length);
-    assert.ok(!large.destroyed && !unreadAnswers.isFull);
+    await until(() => responseBudget.bytes > 4.9 * answer.length);
+    assert.ok(!large.destroyed && !responseBudget.isFull);
     for (let i = 0; i < 2; i++) ask(large);
     await until(() => large.destroyed);
     assert.equal(small.destroyed, false);
     const echo = call(sound, Buffer.from("hello"));
     echo.end();
     assert.equal(String((await once(echo, "data"))[0]).slice(5), "hello");
-    assert.equal(unreadAnswers.isFull, false);
+    assert.equal(responseBudget.isFull, false);
   });
 
   it("is not taken from a client that reads slowly, unless others have waited for it", async () => {
-    unreadAnswers.add(-unreadAnswers.bytes);
+    responseBudget.add(-responseBudget.bytes);
     const answer = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
     await start({ kind: "unary", handle: () => answer }, 1_000, new HastyClock());
     const slow = await session();
@@ -124,25 +124,25 @@ describe("The memory that the connections of a member share", () => {
       setTimeout(() => list.resume(), 1);
     });
     await until(() => readBytes > 2 * MEBIBYTE);
-    assert.ok(unreadAnswers.isFull && !slow.destroyed);
-    const room = unreadAnswers.room();
+    assert.ok(responseBudget.isFull && !slow.destroyed);
+    const room = responseBudget.waitForCapacity();
     await until(() => slow.destroyed);
     await room;
   });
 
   it("keeps a client with answers unread from more of them only until others have let go of it", async () => {
-    unreadAnswers.add(-unreadAnswers.bytes);
+    responseBudget.add(-responseBudget.bytes);
     const list = Buffer.alloc(MEBIBYTE);
     await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);
     const from = await session();
     call(from, Buffer.alloc(0)).pause().end();
-    await until(() => unreadAnswers.bytes > 0);
-    unreadAnswers.add(limits.unreadResponseBytesMax);
+    await until(() => responseBudget.bytes > 0);
+    responseBudget.add(limits.unreadResponseBytesMax);
     const echo = call(from, Buffer.from("hello"));
     const answered = once(echo, "data").then(([answer]) => String(answer).slice(5));
     echo.end();
     assert.equal(await Promise.race([answered, delay(50, "waits")]), "waits");
-    unreadAnswers.add(-limits.unreadResponseBytesMax);
+    responseBudget.add(-limits.unreadResponseBytesMax);
     assert.equal(await Promise.race([answered, delay(5_000, "waits for ever")]), "hello");
   });
 

@@ -17,22 +17,22 @@ class Sink implements MessageSink {
   keptBytesMax = Number.POSITIVE_INFINITY;
   onMessage: () => void = () => {};
 
-  takeMessage(message: Buffer, isCompressed: boolean): void {
+  onRequestMessage(message: Buffer, isCompressed: boolean): void {
     this.copies.push(Buffer.from(message));
     this.views.push(message);
     this.compressed.push(isCompressed);
     this.onMessage();
   }
 
-  refuseOversized(bytes: number): void {
+  rejectOversized(bytes: number): void {
     this.refused.push(bytes);
   }
 
-  refuseCrowded(): void {
+  rejectOverBudget(): void {
     this.crowded++;
   }
 
-  keepBytes(bytes: number): boolean {
+  trackPartialBytes(bytes: number): boolean {
     this.keptBytes += bytes;
     this.keptBytesHighest = Math.max(this.keptBytesHighest, this.keptBytes);
     return bytes <= 0 || this.keptBytes <= this.keptBytesMax;

@@ -9,7 +9,7 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpServer, type HttpServerOptions } from "../../../../../src/server/api/http/index.ts";
-import type { ConnectionRoom } from "../../../../../src/server/api/transport/connection-limiter.ts";
+import type { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import { HttpWorld } from "./http-fixture.ts";
 
 const quick = { headersMs: 150, requestMs: 300, checkMs: 50, idleMs: 1_000 };
@@ -224,7 +224,7 @@ describe("An HTTP endpoint without room for more connections", () => {
       ...bare(),
       listener: (req, res) => res.end(req.url === "/long" ? Buffer.alloc(bytes) : "ok"),
       address: { host: "127.0.0.1", port: 0 },
-      connectionLimiter: { guard: () => {}, onFull } as unknown as ConnectionRoom,
+      connectionLimiter: { guard: () => {}, onFull } as unknown as ConnectionLimiter,
     });
     const port = await endpoint.listen();
     const [idle, reader, beginner] = [1, 2, 3].map(() => connect(port, "127.0.0.1")) as [

@@ -6,9 +6,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { createWireTransport } from "../../../../../src/server/api/grpc/index.ts";
+import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
 import {
-  ConnectionRoom,
+  ConnectionLimiter,
   clientConnectionsMax,
   metricsConnectionsMax,
 } from "../../../../../src/server/api/transport/connection-limiter.ts";
@@ -18,7 +18,7 @@ import { transportOptions } from "../../../../contract/transport-suite.ts";
 describe("The room for connections of clients", () => {
   const warnings: string[] = [];
   const log = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-  let room: ConnectionRoom;
+  let room: ConnectionLimiter;
   let server: Server;
   let served: Socket[];
   const clients: Socket[] = [];
@@ -26,12 +26,12 @@ describe("The room for connections of clients", () => {
   beforeEach(async () => {
     warnings.length = 0;
     served = [];
-    room = new ConnectionRoom(4, new SystemClock(), log);
+    room = new ConnectionLimiter(4, new SystemClock(), log);
     server = createServer((socket) => {
       served.push(socket.on("error", () => {}));
       socket.on("data", (bytes) => socket.write(bytes));
     });
-    room.guard(server);
+    room.attach(server);
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   });
   afterEach(() => {
@@ -84,9 +84,9 @@ describe("The room for connections of clients", () => {
 
   it("is made by clients of HTTP/2 without a call, when others come, and by nobody who waits for something", async () => {
     const clock = new SystemClock();
-    const small = new ConnectionRoom(3, clock, log);
+    const small = new ConnectionLimiter(3, clock, log);
     const methods: MethodTable = new Map([["/a.B/Wait", { kind: "duplex", handle: () => {} }]]);
-    const transport = createWireTransport(methods, { ...transportOptions, room: small });
+    const transport = createGrpcServer(methods, { ...transportOptions, connectionLimiter: small });
     const port = await transport.listen();
     const sessions: ClientHttp2Session[] = [];
     const session = async (): Promise<ClientHttp2Session> => {

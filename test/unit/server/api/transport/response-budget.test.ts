@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import { UnreadAnswers } from "../../../../../src/server/api/transport/response-budget.ts";
+import { ResponseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
 
 describe("Answers that nobody has read yet", () => {
   it("keep others waiting only while they take all that they may", async () => {
-    const unread = new UnreadAnswers(100);
-    await unread.room();
+    const unread = new ResponseBudget(100);
+    await unread.waitForCapacity();
     unread.add(60);
     assert.deepEqual([unread.isHalfFull, unread.isFull], [true, false]);
     unread.add(60);
     let hasRoom = false;
-    const room = unread.room().then(() => {
+    const room = unread.waitForCapacity().then(() => {
       hasRoom = true;
     });
     unread.add(-20);

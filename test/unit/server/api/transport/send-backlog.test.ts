@@ -17,12 +17,12 @@ describe("SendBacklog", () => {
   it("has room until it holds bytesMax or messagesMax", () => {
     const { backlog: byBytes } = backlog();
     byBytes.add(bytesMax - 1);
-    assert.equal(byBytes.hasRoom(), true);
+    assert.equal(byBytes.hasCapacity(), true);
     byBytes.add(1);
-    assert.equal(byBytes.hasRoom(), false);
+    assert.equal(byBytes.hasCapacity(), false);
     const { backlog: byMessages } = backlog();
     for (let i = 0; i < messagesMax; i++) byMessages.add(0);
-    assert.equal(byMessages.hasRoom(), false);
+    assert.equal(byMessages.hasCapacity(), false);
   });
 
   it("calls back once when it is half empty again, and only after it had no room", () => {
@@ -31,7 +31,7 @@ describe("SendBacklog", () => {
     queue.remove(bytesMax / 2, false);
     assert.equal(drains(), 0);
     for (let i = 0; i < 4; i++) queue.add(bytesMax / 4);
-    assert.equal(queue.hasRoom(), false);
+    assert.equal(queue.hasCapacity(), false);
     queue.remove(bytesMax / 4, false);
     assert.equal(drains(), 0);
     queue.remove(bytesMax / 4, false);
@@ -43,7 +43,7 @@ describe("SendBacklog", () => {
   it("calls nobody back when the stream is over", () => {
     const { backlog: queue, drains } = backlog();
     queue.add(bytesMax);
-    assert.equal(queue.hasRoom(), false);
+    assert.equal(queue.hasCapacity(), false);
     queue.remove(bytesMax, true);
     assert.equal(drains(), 0);
     assert.deepEqual([queue.bytes, queue.messages], [0, 0]);

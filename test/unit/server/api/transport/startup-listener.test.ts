@@ -8,7 +8,7 @@ import { connect as dialTls } from "node:tls";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { ConnectionRoom, EarlyPort } from "../../../../../src/server/api/index.ts";
+import { ConnectionLimiter, StartupListener } from "../../../../../src/server/api/index.ts";
 import { startServer } from "../../../../../src/server/server.ts";
 import { freePorts } from "../../../../support/harness/ports.ts";
 import { ServerWorld, tlsFile } from "../../server-fixture.ts";
@@ -105,14 +105,14 @@ describe("Clients that come before a member can serve", () => {
         return super.after(delayMs === limits.startWaitMsMax ? 10 : delayMs, fn);
       }
     })();
-    const early = await EarlyPort.open(
+    const early = await StartupListener.open(
       { host: "127.0.0.1", port },
-      new ConnectionRoom(10, clock, silentLogger),
+      new ConnectionLimiter(10, clock, silentLogger),
       clock,
     );
     await once(await reach(port), "close");
     const server = createServer(() => assert.fail("it was handed over"));
-    await early!.handTo(server, assert.fail);
+    await early!.transferTo(server, assert.fail);
     server.close();
   });
 });

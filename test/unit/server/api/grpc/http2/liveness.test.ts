@@ -29,7 +29,7 @@ describe("PeerLiveness", () => {
     const { clock, liveness: peer, isGone } = liveness();
     peer.needsPing();
     assert.equal(peer.needsPing(), true);
-    peer.hasRead();
+    peer.recordRead();
     clock.advance(10_000);
     assert.equal(isGone(), false);
     assert.equal(peer.needsPing(), false);
@@ -51,7 +51,7 @@ describe("PeerLiveness", () => {
       override after(delayMs: number, fn: () => void): Timer {
         return super.after(delayMs, () => {
           fn();
-          peer?.hasRead();
+          peer?.recordRead();
         });
       }
     })();

@@ -5,18 +5,18 @@ import { ReceiveWindow } from "../../../../../../src/server/api/grpc/http2/recei
 describe("ReceiveWindow", () => {
   it("takes what it is large, and not a byte more", () => {
     const window = new ReceiveWindow(100);
-    assert.equal(window.take(60), true);
-    assert.equal(window.take(40), true);
-    assert.equal(window.take(0), true);
-    assert.equal(window.take(1), false);
+    assert.equal(window.receive(60), true);
+    assert.equal(window.receive(40), true);
+    assert.equal(window.receive(0), true);
+    assert.equal(window.receive(1), false);
   });
 
   it("gives credit in halves of itself", () => {
     const window = new ReceiveWindow(100);
-    window.take(100);
+    window.receive(100);
     assert.equal(window.consume(49), 0);
     assert.equal(window.consume(1), 50);
-    assert.equal(window.take(51), false);
+    assert.equal(window.receive(51), false);
     assert.equal(window.consume(49), 0);
   });
 
@@ -30,7 +30,7 @@ describe("ReceiveWindow", () => {
         for (const [isTake, bytes] of steps) {
           if (isTake) {
             const some = Math.min(bytes, credit);
-            assert.equal(window.take(some), true);
+            assert.equal(window.receive(some), true);
             credit -= some;
             unconsumed += some;
           } else {
@@ -40,7 +40,7 @@ describe("ReceiveWindow", () => {
           }
           assert.ok(credit + unconsumed <= 100 && credit + unconsumed > 50);
         }
-        assert.equal(window.take(credit + 1), false);
+        assert.equal(window.receive(credit + 1), false);
       }),
     );
   });

@@ -3,15 +3,15 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import { frameFlag, frameType, setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
-import { Sender, SendState, usual } from "../../../../../../src/server/api/grpc/http2/sender.ts";
-import { Output } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
+import { grpcOkFields, Sender, SendState } from "../../../../../../src/server/api/grpc/http2/sender.ts";
+import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
 
 class State extends SendState {
   readonly taken: number[] = [];
   ends = 0;
 
-  override onTaken(messageBytes: number): void {
+  override onMessageSent(messageBytes: number): void {
     this.taken.push(messageBytes);
   }
 
@@ -22,11 +22,11 @@ class State extends SendState {
 
 function createSender() {
   const socket = new PeerSocket();
-  const output = new Output(socket);
+  const output = new WriteBuffer(socket);
   const sender = new Sender(output, () => {});
   /** Type, flags and payload of what was written since the last call. */
   const written = (): { type: number; flags: number; payload: Buffer }[] => {
-    sender.pump();
+    sender.writeQueued();
     output.flush();
     const bytes = Buffer.concat(socket.written.splice(0));
     const frames: { type: number; flags: number; payload: Buffer }[] = [];
@@ -45,7 +45,7 @@ describe("Sender", () => {
     const { sender, written } = createSender();
     const state = new State(1, 65_535);
     const fields = [":status", "200", "x", "~\\".repeat(30_000), "y", "z"];
-    sender.end(state, fields);
+    sender.endStream(state, fields);
     const frames = written();
     assert.ok(frames.length > 1);
     assert.deepEqual(
@@ -68,9 +68,9 @@ describe("Sender", () => {
     const state = new State(1, bytes + 5);
     assert.equal(sender.applySetting(setting.maxFrameSize, 16_777_215, [state]), true);
     assert.equal(sender.addConnectionWindow(bytes), true);
-    sender.headers(state, usual);
-    sender.message(state, contentOf(bytes));
-    sender.pump();
+    sender.sendHeaders(state, grpcOkFields);
+    sender.sendMessage(state, contentOf(bytes));
+    sender.writeQueued();
     const data = written().filter(({ type }) => type === frameType.data);
     assert.equal(
       data.reduce((sum, { payload }) => sum + payload.length, 0),
@@ -83,20 +83,20 @@ describe("Sender", () => {
     const { sender, written } = createSender();
     const ended = new State(1, 65_535);
     const reset = new State(3, 0);
-    sender.headers(ended, usual);
-    sender.end(ended, usual);
-    sender.headers(reset, usual);
-    sender.message(reset, contentOf(10));
-    sender.end(reset, usual);
+    sender.sendHeaders(ended, grpcOkFields);
+    sender.endStream(ended, grpcOkFields);
+    sender.sendHeaders(reset, grpcOkFields);
+    sender.sendMessage(reset, contentOf(10));
+    sender.endStream(reset, grpcOkFields);
     sender.reset(reset, 3, 8);
     assert.equal(written().length, 4);
     for (const state of [ended, reset]) {
-      sender.headers(state, usual);
-      assert.equal(sender.message(state, contentOf(1)), true);
-      assert.equal(sender.data(state, contentOf(1)), true);
-      sender.answer(state, contentOf(1));
-      sender.end(state, usual);
-      sender.end(state, "data");
+      sender.sendHeaders(state, grpcOkFields);
+      assert.equal(sender.sendMessage(state, contentOf(1)), true);
+      assert.equal(sender.sendData(state, contentOf(1)), true);
+      sender.sendUnaryResponse(state, contentOf(1));
+      sender.endStream(state, grpcOkFields);
+      sender.endStream(state, "data");
       sender.addStreamWindow(state, 1_000);
     }
     assert.deepEqual(written(), []);
@@ -110,11 +110,11 @@ describe("Sender", () => {
     const collect = runInNewContext("gc") as () => void;
     const { sender, written } = createSender();
     const waiting = new State(1, 100_000);
-    sender.message(waiting, contentOf(65_536));
+    sender.sendMessage(waiting, contentOf(65_536));
     written();
     const reset = (): WeakRef<State> => {
       const state = new State(3, 65_535);
-      assert.equal(sender.message(state, contentOf(10)), false);
+      assert.equal(sender.sendMessage(state, contentOf(10)), false);
       sender.reset(state, 3, 8);
       return new WeakRef(state);
     };
@@ -130,20 +130,20 @@ describe("Sender", () => {
   it("tells of each message that had to wait, once it has gone whole, and ends behind the last", () => {
     const { sender, written } = createSender();
     const state = new State(1, 15);
-    assert.equal(sender.message(state, contentOf(10)), true);
-    assert.equal(sender.message(state, contentOf(20)), false);
-    assert.equal(sender.message(state, contentOf(0)), false);
-    sender.end(state, usual);
+    assert.equal(sender.sendMessage(state, contentOf(10)), true);
+    assert.equal(sender.sendMessage(state, contentOf(20)), false);
+    assert.equal(sender.sendMessage(state, contentOf(0)), false);
+    sender.endStream(state, grpcOkFields);
     assert.equal(sender.queuedBytes, 30);
     assert.equal(sender.addStreamWindow(state, 24), true);
-    sender.pump();
+    sender.writeQueued();
     assert.deepEqual(state.taken, []);
     sender.addStreamWindow(state, 5);
-    sender.pump();
+    sender.writeQueued();
     assert.deepEqual(state.taken, [20]);
     assert.equal(state.ends, 0);
     sender.addStreamWindow(state, 1);
-    sender.pump();
+    sender.writeQueued();
     assert.deepEqual(state.taken, [20, 0]);
     assert.equal(state.ends, 1);
     assert.equal(sender.queuedBytes, 0);
@@ -157,8 +157,8 @@ describe("Sender", () => {
     for (const bytes of [0, 1, 4_096, 4_097, 16_379, 16_380, 40_000]) {
       const { sender, written } = createSender();
       const state = new State(1, 65_535);
-      sender.answer(state, contentOf(bytes));
-      sender.pump();
+      sender.sendUnaryResponse(state, contentOf(bytes));
+      sender.writeQueued();
       const frames = written();
       const [first, last] = [frames[0]!, frames.at(-1)!];
       assert.deepEqual([first.type, first.flags], [frameType.headers, frameFlag.endHeaders]);
@@ -179,13 +179,13 @@ describe("Sender", () => {
     const state = new State(1, 2_147_483_647);
     sender.addConnectionWindow(100_000_000);
     let sent = 0;
-    while (sender.message(state, contentOf(16_000))) sent++;
+    while (sender.sendMessage(state, contentOf(16_000))) sent++;
     assert.ok(sent >= 65 && sent <= 67, `${sent}`);
     output.flush();
-    sender.pump();
+    sender.writeQueued();
     assert.equal(sender.queuedBytes, 16_005);
     socket.release();
-    sender.pump();
+    sender.writeQueued();
     assert.equal(sender.queuedBytes, 0);
     assert.equal(written().length, sent + 1);
   });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { Output } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
-import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
+import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
 
-function write(output: Output, bytes: Buffer): void {
+function write(output: WriteBuffer, bytes: Buffer): void {
   const at = output.reserve(bytes.length);
   assert.ok(output.chunk.length - at >= bytes.length);
   bytes.copy(output.chunk, at);
@@ -21,7 +21,7 @@ describe("Output", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const socket = new PeerSocket();
-        const output = new Output(socket);
+        const output = new WriteBuffer(socket);
         const model: Buffer[] = [];
         const total = (buffers: readonly Buffer[]) => buffers.reduce((sum, { length }) => sum + length, 0);
         let turn = 0;
@@ -47,7 +47,7 @@ describe("Output", () => {
   });
 
   it("uses a chunk again when its bytes were taken", () => {
-    const output = new Output(new PeerSocket());
+    const output = new WriteBuffer(new PeerSocket());
     write(output, contentOf(10));
     const { chunk } = output;
     output.flush();
@@ -58,13 +58,13 @@ describe("Output", () => {
   it("uses no chunk again that the socket still holds, not even for another connection", () => {
     const stuck = new PeerSocket();
     stuck.isStuck = true;
-    const output = new Output(stuck);
+    const output = new WriteBuffer(stuck);
     for (let i = 0; i < 5; i++) write(output, Buffer.alloc(10_000, "a"));
     output.flush();
     write(output, Buffer.alloc(100, "b"));
     output.flush();
     const others = Array.from({ length: 20 }, () => {
-      const other = new Output(new PeerSocket());
+      const other = new WriteBuffer(new PeerSocket());
       for (let i = 0; i < 5; i++) write(other, Buffer.alloc(10_000, "x"));
       return other;
     });
@@ -75,7 +75,7 @@ describe("Output", () => {
 
   it("writes nothing when there is nothing, and nothing that was discarded", () => {
     const socket = new PeerSocket();
-    const output = new Output(socket);
+    const output = new WriteBuffer(socket);
     output.flush();
     write(output, contentOf(10));
     output.reference(contentOf(10_000));
@@ -87,30 +87,30 @@ describe("Output", () => {
   });
 
   it("counts what its socket holds as unread, until the peer has read it or is gone", async () => {
-    const before = unreadAnswers.bytes;
+    const before = responseBudget.bytes;
     for (const end of [(socket: PeerSocket) => socket.release(), (socket: PeerSocket) => socket.destroy()]) {
       const socket = new PeerSocket();
-      const output = new Output(socket);
+      const output = new WriteBuffer(socket);
       socket.on("drain", () => output.countHeld()).on("close", () => output.countHeld());
       output.reference(contentOf(100_000));
       output.flush();
-      assert.deepEqual([unreadAnswers.bytes - before, output.takenBytes], [0, 100_000]);
+      assert.deepEqual([responseBudget.bytes - before, output.drainedBytes], [0, 100_000]);
       socket.isStuck = true;
       for (let i = 0; i < 2; i++) {
         output.reference(contentOf(100_000));
         output.flush();
       }
-      assert.deepEqual([unreadAnswers.bytes - before, output.takenBytes], [200_000, 100_000]);
+      assert.deepEqual([responseBudget.bytes - before, output.drainedBytes], [200_000, 100_000]);
       end(socket);
       await new Promise((resolve) => setImmediate(resolve));
-      assert.equal(unreadAnswers.bytes, before);
+      assert.equal(responseBudget.bytes, before);
     }
   });
 
   it("is congested when more than a mebibyte waits, in it or in its socket", () => {
     const socket = new PeerSocket();
     socket.isStuck = true;
-    const output = new Output(socket);
+    const output = new WriteBuffer(socket);
     output.reference(contentOf(1_048_576));
     assert.equal(output.isCongested, false);
     output.flush();

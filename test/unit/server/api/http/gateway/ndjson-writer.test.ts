@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { encodeLeaseKeepAliveResponse } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { lineOf, NdjsonWriter } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
-import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { until } from "../../fake-call.ts";
 import { StillAnswer } from "../still-answer.ts";
 
@@ -38,25 +38,25 @@ describe("What a stream of the JSON gateway answers", () => {
   });
 
   it("waits for a turn where it is large, with all behind it, and counts meanwhile", async () => {
-    const before = unreadAnswers.bytes;
+    const before = responseBudget.bytes;
     const { answer, lines, told } = open();
     for (const message of [large(100_000), small, large(100_001)]) assert.equal(lines.send(message), false);
     lines.whenSent(() => told.push("sent"));
     assert.deepEqual([answer.written.length, lines.messages], [0, 3]);
-    assert.ok(unreadAnswers.bytes - before > 200_000);
+    assert.ok(responseBudget.bytes - before > 200_000);
     await until(() => told.length > 0);
     assert.equal(answer.written.length, 3);
     answer.read();
     assert.deepEqual(told, ["sent", "room"]);
-    assert.deepEqual([lines.bytes, lines.messages, unreadAnswers.bytes], [0, 0, before]);
+    assert.deepEqual([lines.bytes, lines.messages, responseBudget.bytes], [0, 0, before]);
   });
 
   it("is forgotten with its client, and says when it cannot be sent", async () => {
-    const before = unreadAnswers.bytes;
+    const before = responseBudget.bytes;
     const gone = open();
     gone.lines.send(large(100_000));
     gone.answer.destroy();
-    assert.equal(unreadAnswers.bytes, before);
+    assert.equal(responseBudget.bytes, before);
     const { answer, lines, told } = open();
     lines.send(Buffer.alloc(100_000));
     await until(() => told.length > 0);

@@ -8,7 +8,7 @@ import { connect } from "node:tls";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { StreamBackpressure } from "../../../../../../src/server/api/http/io/stream-backpressure.ts";
 import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
-import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { StillAnswer } from "../still-answer.ts";
 
@@ -21,16 +21,16 @@ describe("What a stream over HTTP has for a client that does not read", () => {
   };
 
   it("counts among all unread answers until it is read, or the client has gone", () => {
-    const before = unreadAnswers.bytes;
+    const before = responseBudget.bytes;
     const { answer, stream } = open();
     stream.write(Buffer.alloc(1_000));
     stream.write(Buffer.alloc(500));
-    assert.deepEqual([stream.bytes, stream.messages, unreadAnswers.bytes - before], [1_500, 2, 1_500]);
+    assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [1_500, 2, 1_500]);
     answer.read();
-    assert.deepEqual([stream.bytes, stream.messages, unreadAnswers.bytes - before], [0, 0, 0]);
+    assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [0, 0, 0]);
     stream.write(Buffer.alloc(700));
     answer.destroy();
-    assert.equal(unreadAnswers.bytes, before);
+    assert.equal(responseBudget.bytes, before);
   });
 
   it("costs the client its connection when it takes nothing while there is no room for others", () => {
@@ -83,13 +83,13 @@ describe("What a stream over HTTP has for a client that does not read", () => {
     client.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const [, answer] = (await once(server, "request")) as [unknown, ServerResponse];
     const bytes = 32 << 20;
-    unreadAnswers.add(limits.unreadResponseBytesMax);
+    responseBudget.add(limits.unreadResponseBytesMax);
     new StreamBackpressure(answer, clock, () => {}).write(Buffer.alloc(bytes));
     for await (const _ of client.iterator({ destroyOnReturn: false }))
       if (client.bytesRead > bytes / 2) break;
     clock.advance(10_000);
     const isLeft = !answer.destroyed;
-    unreadAnswers.add(-limits.unreadResponseBytesMax);
+    responseBudget.add(-limits.unreadResponseBytesMax);
     client.destroy();
     server.close();
     assert.ok(isLeft);

@@ -14,7 +14,7 @@ import {
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
-import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
 const header = { clusterId: 7n, memberId: 8n, revision: 9, raftTerm: 3 };
@@ -130,11 +130,11 @@ describe("Answers of Range", () => {
     const second = answers.readAndEncode(read, goingOn);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    unreadAnswers.add(limits.unreadResponseBytesMax);
+    responseBudget.add(limits.unreadResponseBytesMax);
     await turnsUntil(clock, first);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    unreadAnswers.add(-limits.unreadResponseBytesMax);
+    responseBudget.add(-limits.unreadResponseBytesMax);
     await turnsUntil(clock, second);
     assert.equal(reads, 2);
     assert.ok((await second).equals(await first));
@@ -145,7 +145,7 @@ describe("Answers of Range", () => {
     const answers = new RangeEncoder(clock);
     const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];
     assert.ok(Buffer.isBuffer(answers.encode(large, goingOn)));
-    unreadAnswers.add(limits.unreadResponseBytesMax);
+    responseBudget.add(limits.unreadResponseBytesMax);
     assert.ok(Buffer.isBuffer(answers.encode(small, goingOn)));
     const waiting = answers.encode(large, goingOn) as Promise<Buffer>;
     let isMade = false;
@@ -154,7 +154,7 @@ describe("Answers of Range", () => {
     });
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(isMade, false);
-    unreadAnswers.add(-limits.unreadResponseBytesMax);
+    responseBudget.add(-limits.unreadResponseBytesMax);
     await turnsUntil(clock, waiting);
     assert.ok((await waiting).equals(encodeRangeResponse(large)));
   });

@@ -10,7 +10,7 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { unreadAnswers } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeApi, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
@@ -35,13 +35,13 @@ describe("Long answers", () => {
 
   /** Begins calls while clients leave all unread that they may; `answered` tells of how many there is an answer. */
   async function waitForRoom(begin: () => void, answered: () => number, count: number): Promise<void> {
-    unreadAnswers.add(limits.unreadResponseBytesMax);
+    responseBudget.add(limits.unreadResponseBytesMax);
     try {
       begin();
       for (let i = 0; i < 20; i++) await turn();
       assert.equal(answered(), 0);
     } finally {
-      unreadAnswers.add(-limits.unreadResponseBytesMax);
+      responseBudget.add(-limits.unreadResponseBytesMax);
     }
     await until(() => answered() === count);
   }
