@@ -45,7 +45,7 @@ import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
 import type { Command } from "../state/index.ts";
 import { type AuthenticationSettings, Credentials } from "./credentials/credentials.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
-import { type GuardOptions, RequestGuard } from "./request-checks.ts";
+import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import type { CallContext } from "./transport/transport.ts";
 
 /**

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Clock, SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { LeaderMonitor } from "../../../../src/server/api/leader-monitor.ts";
-import { RequestGuard } from "../../../../src/server/api/request-checks.ts";
+import { RequestGuard } from "../../../../src/server/api/request-guard.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 

@@ -3,7 +3,7 @@ import type { Log } from "../../../../lib/logger.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
 import type { Operations } from "../../operations.ts";
-import type { RequestGuard } from "../../request-checks.ts";
+import type { RequestGuard } from "../../request-guard.ts";
 import type { BackupSpace } from "./spill-files.ts";
 
 /** What every service works with. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { encodeRangeRequest } from "../../../../src/codec/index.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { rpcTable } from "../../../../src/server/api/index.ts";
-import { RequestGuard } from "../../../../src/server/api/request-checks.ts";
+import { RequestGuard } from "../../../../src/server/api/request-guard.ts";
 import { FakeApi, FakeContext, FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { rangeRequest } from "./requests.ts";
