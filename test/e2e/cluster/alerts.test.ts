@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { connect } from "../../../src/client/index.ts";
 import { ServerProcess } from "../../support/harness/index.ts";
-import { Cluster, commandsOf, type Member, until } from "./harness/index.ts";
+import { Cluster, type Member, readCommandBlocks, until } from "./harness/index.ts";
 
 interface Rule {
   readonly alert: string;
   readonly expr: string;
 }
 
-const [block = ""] = commandsOf("operations/deployment.md").get("Alerts") ?? [];
+const [block = ""] = readCommandBlocks("operations/deployment.md").get("Alerts") ?? [];
 const [, file = ""] = /^cat > alerts.yml <<'END'\n(.*?)^END$/ms.exec(block) ?? [];
 const rules: readonly Rule[] = parse(file).groups[0].rules;
 

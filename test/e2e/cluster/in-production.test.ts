@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { commandsOf, Terminal } from "./harness/index.ts";
+import { readCommandBlocks, Terminal } from "./harness/index.ts";
 
-const page = commandsOf("operations/deployment.md");
+const page = readCommandBlocks("operations/deployment.md");
 const isForServices = (block: string): boolean => block.includes("systemctl");
 const blocksOf = (section: string): readonly string[] => page.get(section) ?? assert.fail(section);
 

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
-import { liveOneLife } from "./operator/one-life.ts";
+import { runIncidentDrill } from "./operator/one-life.ts";
 import { broken, report } from "./report.ts";
 import type { ScenarioResult } from "./scenarios/scenario.ts";
 
@@ -38,7 +38,7 @@ async function live(folder: string, storage: string): Promise<ScenarioResult> {
   const say = (text: string): void =>
     console.log(`  ${((performance.now() - beganMs) / 1_000).toFixed(1)} s: ${text}`);
   try {
-    return await liveOneLife({ folder, storage, say });
+    return await runIncidentDrill({ folder, storage, log: say });
   } catch (error) {
     return broken(error);
   }

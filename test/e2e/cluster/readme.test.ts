@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { commandsOf, Terminal } from "./harness/index.ts";
+import { readCommandBlocks, Terminal } from "./harness/index.ts";
 
 /** metastore is on the path already, other clients may be missing, and a busy computer takes longer. */
 const standIns = `
@@ -24,7 +24,7 @@ describe("README.md", () => {
     const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-readme-")));
     try {
       await terminal.type(standIns);
-      const blocks = [...commandsOf("../README.md").values()].flat();
+      const blocks = [...readCommandBlocks("../README.md").values()].flat();
       // The live screen is for a terminal: test/integration/commands/terminal.test.ts has one.
       for (const block of blocks) if (!block.includes("--tui")) await terminal.type(withPorts(block));
     } finally {

@@ -6,12 +6,12 @@ import type { DiskOperation } from "../../../src/server/storage/disk/database.ts
 import { openRocksDatabase } from "../../../src/server/storage/disk/rocks/rocks-database.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Hosts, page } from "./harness/index.ts";
+import { Hosts, runbook } from "./harness/index.ts";
 
 /** Every command of docs/operations/troubleshooting.md is run as it stands there. */
-const [startCluster = ""] = page.get("") ?? [];
+const [startCluster = ""] = runbook.get("") ?? [];
 const [first = "", second = "", third = ""] = startCluster.split("\n");
-const [askMembers = ""] = page.get("Which members run?") ?? [];
+const [askMembers = ""] = runbook.get("Which members run?") ?? [];
 
 interface Situation {
   readonly hosts: Hosts;
@@ -148,7 +148,7 @@ describe("What docs/operations/troubleshooting.md says", () => {
   });
 
   it("is all tried here", () => {
-    const withCommands = [...page].filter(([title, blocks]) => title !== "" && blocks.length > 0);
+    const withCommands = [...runbook].filter(([title, blocks]) => title !== "" && blocks.length > 0);
     assert.deepEqual(Object.keys(flows).sort(), withCommands.map(([title]) => title).sort());
   });
 
@@ -162,7 +162,7 @@ describe("What docs/operations/troubleshooting.md says", () => {
         const folder = mkdtempSync(join(tmpdir(), "metastore-page-"));
         folders.push(folder);
         const hosts = await Hosts.prepare(folder, storage);
-        const blocks = [...(page.get(title) ?? [])];
+        const blocks = [...(runbook.get(title) ?? [])];
         const type = async (): Promise<string> =>
           hosts.runBlock(blocks.shift() ?? assert.fail("no block left"));
         try {

@@ -4,6 +4,6 @@ export { Cluster, type ClusterOptions, DEFAULT_ELECTION_TIMEOUT_MS } from "./clu
 export { Hosts, type Ran } from "./hosts.ts";
 export { type LinkFault, type LinkScope, Links } from "./links.ts";
 export { type ClusterKind, Member } from "./member.ts";
-export { commandsOf, page } from "./page.ts";
+export { readCommandBlocks, runbook } from "./page.ts";
 export { patiently, until } from "./patience.ts";
 export { Terminal } from "./terminal.ts";

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 
 /** The blocks of commands of a page in docs/, by section; those before the first section have the title "". */
-export function commandsOf(name: string): ReadonlyMap<string, readonly string[]> {
+export function readCommandBlocks(name: string): ReadonlyMap<string, readonly string[]> {
   const text = readFileSync(new URL(`../../../../docs/${name}`, import.meta.url), "utf8");
   return new Map(
     text
@@ -14,4 +14,4 @@ export function commandsOf(name: string): ReadonlyMap<string, readonly string[]>
 }
 
 /** The page for operators in trouble; what stands before its first section starts the cluster. */
-export const page = commandsOf("operations/troubleshooting.md");
+export const runbook = readCommandBlocks("operations/troubleshooting.md");

@@ -1,15 +1,15 @@
 import { mkdirSync } from "node:fs";
 import { converge } from "../checks/convergence.ts";
-import { Admin, Hosts, page } from "../harness/index.ts";
+import { Admin, Hosts, runbook } from "../harness/index.ts";
 import type { ScenarioResult } from "../scenarios/scenario.ts";
-import { troubles } from "./troubles.ts";
+import { incidents } from "./troubles.ts";
 import { Writers } from "./writers.ts";
 
-export interface OneLifeOptions {
+export interface DrillOptions {
   readonly folder: string;
   readonly storage: string;
   /** Progress, for people. */
-  readonly say: (text: string) => void;
+  readonly log: (text: string) => void;
 }
 
 const CLIENTS = 8;
@@ -20,30 +20,30 @@ const addresses = [1, 2, 3, 4].map((host) => `10.0.0.${host}:2379`);
  * One cluster of three goes through all that docs/operations/troubleshooting.md is about while eight clients write. After each
  * trouble, and on each member at the end, all is there that was acknowledged.
  */
-export async function liveOneLife({ folder, storage, say }: OneLifeOptions): Promise<ScenarioResult> {
+export async function runIncidentDrill({ folder, storage, log }: DrillOptions): Promise<ScenarioResult> {
   mkdirSync(folder, { recursive: true });
   const hosts = await Hosts.prepare(folder, storage);
   const endpoints = hosts.onThisHost(addresses.join(","));
   const writers = Writers.start(CLIENTS, endpoints);
   try {
-    await hosts.runBlock(`export METASTORE_ENDPOINTS=${addresses}\n${page.get("")?.[0]}`);
-    for (const { title, meet } of troubles) {
-      say(title);
-      await writers.goOn();
-      await meet({ hosts, writers, say });
-      await writers.goOn();
-      const lost = await writers.lost();
+    await hosts.runBlock(`export METASTORE_ENDPOINTS=${addresses}\n${runbook.get("")?.[0]}`);
+    for (const { title, run } of incidents) {
+      log(title);
+      await writers.waitForProgress();
+      await run({ hosts, writers, log });
+      await writers.waitForProgress();
+      const lost = await writers.findLostWrites();
       if (lost.length > 0) return { violations: lost.map((text) => `${title}: ${text}`), figures: {} };
     }
     await writers.stop();
-    return await judge(endpoints.split(",").slice(0, 3), writers);
+    return await checkFinalState(endpoints.split(",").slice(0, 3), writers);
   } finally {
     await writers.stop();
     await hosts.close();
   }
 }
 
-async function judge(endpoints: readonly string[], writers: Writers): Promise<ScenarioResult> {
+async function checkFinalState(endpoints: readonly string[], writers: Writers): Promise<ScenarioResult> {
   const members = endpoints.map((endpoint, i) => ({ name: `n${i + 1}`, admin: new Admin(endpoint) }));
   try {
     const violations: string[] = [];
@@ -51,7 +51,7 @@ async function judge(endpoints: readonly string[], writers: Writers): Promise<Sc
       violations.push(error.message);
     });
     for (const { name, admin } of members) {
-      const lost = await writers.lost(admin.client);
+      const lost = await writers.findLostWrites(admin.client);
       violations.push(...lost.map((text) => `${name}: ${text}`));
     }
     const { counts, errors, finalErrors } = writers.recorder;

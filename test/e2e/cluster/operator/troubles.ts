@@ -2,53 +2,53 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Hosts, page, until } from "../harness/index.ts";
+import { type Hosts, runbook, until } from "../harness/index.ts";
 import type { Writers } from "./writers.ts";
 
 /** A cluster of n1 to n3 with its clients, and who looks after it. */
-export interface Situation {
+export interface IncidentContext {
   readonly hosts: Hosts;
   readonly writers: Writers;
-  readonly say: (text: string) => void;
+  readonly log: (text: string) => void;
 }
 
-export interface Trouble {
+export interface Incident {
   readonly title: string;
   /** Makes the trouble, sees what the page promises, and types what it says. The cluster is whole again afterwards. */
-  readonly meet: (situation: Situation) => Promise<void>;
+  readonly run: (situation: IncidentContext) => Promise<void>;
 }
 
 const blockOf = (section: string, index = 0): string =>
-  page.get(section)?.[index] ?? assert.fail(`the page has no block ${index} under "${section}"`);
-const startLines = blockOf("").trim().split("\n");
-const [first, second, third] = startLines as [string, string, string];
+  runbook.get(section)?.[index] ?? assert.fail(`the page has no block ${index} under "${section}"`);
+const serveCommands = blockOf("").trim().split("\n");
+const [first, second, third] = serveCommands as [string, string, string];
 const names = ["n1", "n2", "n3"] as const;
 const peerUrl = (host: number, scheme = "http"): string => `${scheme}://10.0.0.${host}:2380`;
 const allPeers = names.map((name, i) => `${name}=${peerUrl(i + 1)}`).join(",");
 
 /** In this order: at first the operator still begins anew, from nothing and from a backup; later nothing may be lost. */
-export const troubles: readonly Trouble[] = [
-  { title: "a cluster begun anew, one old directory left", meet: beginAnew },
+export const incidents: readonly Incident[] = [
+  { title: "a cluster begun anew, one old directory left", run: bootstrapAgain },
   {
     title: "a backup restored beside empty members, then once more beside a directory of the first time",
-    meet: restore,
+    run: restore,
   },
-  { title: "a lost disk and a power cut", meet: loseDiskAndPower },
-  { title: "a survivor without quorum, a mistyped URL, a forgotten --join", meet: survive },
-  { title: "directories swapped", meet: swapDirectories },
-  { title: "a directory copied", meet: copyDirectory },
-  { title: "members replaced", meet: replaceMembers },
-  { title: "member update ahead of all moves", meet: (situation) => moveAll(situation) },
-  { title: "peers from http to https, one by one", meet: moveAllToHttps },
+  { title: "a lost disk and a power cut", run: loseDiskAndPower },
+  { title: "a survivor without quorum, a mistyped URL, a forgotten --join", run: loseMajority },
+  { title: "directories swapped", run: swapDirectories },
+  { title: "a directory copied", run: copyDirectory },
+  { title: "members replaced", run: replaceMembers },
+  { title: "member update ahead of all moves", run: (situation) => moveAll(situation) },
+  { title: "peers from http to https, one by one", run: moveAllToHttps },
 ];
 
-async function beginAnew({ hosts, writers, say }: Situation): Promise<void> {
+async function bootstrapAgain({ hosts, writers, log }: IncidentContext): Promise<void> {
   for (const name of names) await hosts.stop(name);
   await hosts.lose("n1", "n2");
-  say(`${writers.goBackTo(new Map())} writes given up: the operator wants an empty cluster`);
+  log(`${writers.rollBackTo(new Map())} writes given up: the operator wants an empty cluster`);
   await hosts.runBlock(`${first}\n${second}`);
-  await writers.goOn();
-  await refused(
+  await writers.waitForProgress();
+  await assertStartFails(
     hosts,
     third,
     /the data directory is from another cluster than the one that most members form/,
@@ -56,73 +56,78 @@ async function beginAnew({ hosts, writers, say }: Situation): Promise<void> {
   await hosts.runBlock(blockOf("A member has the data of another cluster"));
 }
 
-async function restore({ hosts, writers, say }: Situation): Promise<void> {
+async function restore({ hosts, writers, log }: IncidentContext): Promise<void> {
   const restored = (host: number): string =>
     `metastore snapshot restore backup.snap --data-dir n${host}.metastore --name n${host} --initial-cluster ${allPeers} --initial-advertise-peer-urls ${peerUrl(host)}`;
   await hosts.runBlock("metastore snapshot save backup.snap");
   const kept = writers.upTo(await revisionOf(hosts, "backup.snap"));
-  await writers.goOn();
+  await writers.waitForProgress();
   await hosts.lose(...names);
 
   await hosts.runBlock([second, third].join("\n"));
-  await writers.goOn();
+  await writers.waitForProgress();
   await hosts.runBlock(restored(1));
   const alone = hosts.serve(first);
-  for (const name of names) await logs(hosts, name, "cluster ID mismatch");
+  for (const name of names) await waitForLogLine(hosts, name, "cluster ID mismatch");
   await hosts.lose("n2", "n3");
-  say(`${writers.goBackTo(kept)} writes given up: the backup is older, or empty members took them`);
+  log(`${writers.rollBackTo(kept)} writes given up: the backup is older, or empty members took them`);
   await hosts.runBlock([restored(2), restored(3), second, third].join("\n"));
   assert.equal((await alone).exitCode, 0);
-  await writers.goOn();
-  assert.deepEqual(await writers.lost(), [], "all that the backup's revision covers");
+  await writers.waitForProgress();
+  assert.deepEqual(await writers.findLostWrites(), [], "all that the backup's revision covers");
 
   for (const name of names) await hosts.stop(name);
   await hosts.lose("n1", "n2");
-  say(`${writers.goBackTo(kept)} writes given up: the same backup once more`);
+  log(`${writers.rollBackTo(kept)} writes given up: the same backup once more`);
   await hosts.runBlock([restored(1), restored(2)].join("\n"));
   await hosts.runBlock(`${first}\n${second}`);
-  await writers.goOn();
-  await refused(hosts, third, /from another cluster.*restore it from the same backup/s);
+  await writers.waitForProgress();
+  await assertStartFails(hosts, third, /from another cluster.*restore it from the same backup/s);
   await hosts.runBlock(["mv n3.metastore n3.first-time", restored(3), third].join("\n"));
 }
 
-async function loseDiskAndPower({ hosts, writers }: Situation): Promise<void> {
+async function loseDiskAndPower({ hosts, writers }: IncidentContext): Promise<void> {
   await hosts.stop("n1");
-  await writers.goOn();
+  await writers.waitForProgress();
   await hosts.kill("n2", "n3");
   await hosts.lose("n3");
   const stale = hosts.serve(first);
   const wiped = /has already been bootstrapped, and the data directory does not hold its data/;
-  await refused(hosts, third, wiped);
+  await assertStartFails(hosts, third, wiped);
   await hosts.runBlock(second);
   assert.equal((await stale).exitCode, 0);
-  await writers.goOn();
+  await writers.waitForProgress();
   await hosts.runBlock(blockOf("A member has already been bootstrapped"));
 }
 
-async function survive({ hosts, writers }: Situation): Promise<void> {
+async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> {
   const section = "The majority is lost";
   await hosts.lose("n2");
   // From here on every acknowledged write is on n1 and n3, and with it all that was before.
-  await writers.goOn();
+  await writers.waitForProgress();
   await hosts.kill("n3");
   await hosts.stop("n1");
   const alreadyLogged = hosts.logged("n1").length;
   const waits = hosts.serve(first);
-  await logs(hosts, "n1", "no quorum: 2 of 3 voting members are needed, and 1 can be reached", alreadyLogged);
+  await waitForLogLine(
+    hosts,
+    "n1",
+    "no quorum: 2 of 3 voting members are needed, and 1 can be reached",
+    alreadyLogged,
+  );
   await hosts.stop("n1");
   await waits;
   await hosts.runBlock(blockOf(section));
   const rescued = await revisionOf(hosts, "rescued.snap");
   assert.equal(writers.upTo(rescued).size, writers.acknowledged.size, "the rescued backup has every write");
   await hosts.runBlock(blockOf(section, 1));
-  await writers.goOn();
-  await refused(hosts, third, /the member has been permanently removed from the cluster/);
+  await writers.waitForProgress();
+  await assertStartFails(hosts, third, /the member has been permanently removed from the cluster/);
   await hosts.lose("n3");
 
   // From one voter to two, with the URL of a host where nobody answers.
   await hosts.runBlock(`metastore member add n2 --peer-urls ${peerUrl(4)}`);
-  await writers.goOn();
+  await writers.waitForProgress();
   const { output } = await hosts.run("metastore member list");
   const [, id] = /^(\w+), unstarted/m.exec(output) ?? assert.fail(output);
   const [, serveSecond = ""] = blockOf(section, 2).split("\n");
@@ -133,31 +138,31 @@ async function survive({ hosts, writers }: Situation): Promise<void> {
   });
 
   await hosts.runBlock(`metastore member add n3 --peer-urls ${peerUrl(3)} --learner`);
-  await refused(hosts, third, /waits for this member.*--initial-cluster-state=existing/s);
+  await assertStartFails(hosts, third, /waits for this member.*--initial-cluster-state=existing/s);
   await hosts.runBlock(
     `${blockOf("A member does not start: the cluster waits for it")}metastore member promote n3`,
   );
 }
 
-async function swapDirectories({ hosts }: Situation): Promise<void> {
+async function swapDirectories({ hosts }: IncidentContext): Promise<void> {
   await hosts.stop("n2");
   await hosts.stop("n3");
-  await refused(hosts, `${second} --data-dir n3.metastore`, /is the data directory of member n3 /);
-  await refused(hosts, `${third} --data-dir n2.metastore`, /is the data directory of member n2 /);
+  await assertStartFails(hosts, `${second} --data-dir n3.metastore`, /is the data directory of member n3 /);
+  await assertStartFails(hosts, `${third} --data-dir n2.metastore`, /is the data directory of member n2 /);
   await hosts.runBlock(blockOf("A directory is that of another member"));
 }
 
-async function copyDirectory({ hosts, writers }: Situation): Promise<void> {
+async function copyDirectory({ hosts, writers }: IncidentContext): Promise<void> {
   await hosts.stop("n1");
   cpSync(join(hosts.folder, "n1.metastore"), join(hosts.folder, "n4.metastore"), { recursive: true });
   await hosts.runBlock(first);
-  await writers.goOn();
+  await writers.waitForProgress();
   const copy = `metastore serve --name n4 --listen-client-urls http://10.0.0.4:2379 --initial-advertise-peer-urls ${peerUrl(4)} --initial-cluster ${allPeers},n4=${peerUrl(4)}`;
-  await refused(hosts, copy, /member n1 .*runs already.*metastore member add/s);
+  await assertStartFails(hosts, copy, /member n1 .*runs already.*metastore member add/s);
   await hosts.lose("n4");
 }
 
-async function replaceMembers({ hosts, writers }: Situation): Promise<void> {
+async function replaceMembers({ hosts, writers }: IncidentContext): Promise<void> {
   await hosts.kill("n2");
   const { exitCode, output } = await hosts.run(
     `metastore member replace n3 --name n4 --peer-urls ${peerUrl(4)}`,
@@ -167,60 +172,60 @@ async function replaceMembers({ hosts, writers }: Situation): Promise<void> {
   await hosts.runBlock(second);
   await hosts.lose("n3");
   await hosts.runBlock(blockOf("One member is lost"));
-  await writers.goOn();
+  await writers.waitForProgress();
   const [, serveThird = ""] = blockOf("A member has already been bootstrapped").split("\n");
   await hosts.runBlock(`metastore member replace n4 --name n3 --peer-urls ${peerUrl(3)}\n${serveThird}`);
   await hosts.lose("n4");
 }
 
 /** All are told of all moves before the first member goes: the connections that there are stay until it does. */
-async function moveAll({ hosts, writers }: Situation): Promise<void> {
+async function moveAll({ hosts, writers }: IncidentContext): Promise<void> {
   for (const [i, name] of names.entries()) {
     await hosts.runBlock(`metastore member update ${name} --peer-urls ${peerUrl(i + 4)}`);
-    await writers.goOn();
+    await writers.waitForProgress();
   }
-  await healthy(hosts);
+  await waitUntilHealthy(hosts);
   for (const [i, name] of names.entries()) {
     await hosts.stop(name);
-    await hosts.runBlock(movedLine(i));
-    await writers.goOn();
+    await hosts.runBlock(serveCommandAfterMove(i));
+    await writers.waitForProgress();
   }
-  await healthy(hosts);
+  await waitUntilHealthy(hosts);
 }
 
-const tlsFile = (name: string): string =>
+const tlsFixture = (name: string): string =>
   fileURLToPath(new URL(`../../../support/fixtures/tls/localhost.${name}.pem`, import.meta.url));
-const certificates = `--peer-cert-file ${tlsFile("cert")} --peer-key-file ${tlsFile("key")} --peer-trusted-ca-file ${tlsFile("cert")}`;
+const certificates = `--peer-cert-file ${tlsFixture("cert")} --peer-key-file ${tlsFixture("key")} --peer-trusted-ca-file ${tlsFixture("cert")}`;
 
-async function moveAllToHttps({ hosts, writers }: Situation): Promise<void> {
+async function moveAllToHttps({ hosts, writers }: IncidentContext): Promise<void> {
   for (const [i, name] of names.entries()) {
     await hosts.runBlock(`metastore member update ${name} --peer-urls ${peerUrl(i + 4, "https")}`);
     await hosts.stop(name);
-    await writers.goOn();
-    await hosts.runBlock(`${movedLine(i, "https")} ${certificates}`);
-    await writers.goOn();
+    await writers.waitForProgress();
+    await hosts.runBlock(`${serveCommandAfterMove(i, "https")} ${certificates}`);
+    await writers.waitForProgress();
   }
-  await healthy(hosts);
+  await waitUntilHealthy(hosts);
 }
 
 /** The start of a member whose peers find it at another host. */
-function movedLine(index: number, scheme = "http"): string {
-  return startLines[index]!.replaceAll(peerUrl(index + 1), peerUrl(index + 4, scheme));
+function serveCommandAfterMove(index: number, scheme = "http"): string {
+  return serveCommands[index]!.replaceAll(peerUrl(index + 1), peerUrl(index + 4, scheme));
 }
 
 /** The member does not serve: it ends and says why. */
-async function refused(hosts: Hosts, line: string, reason: RegExp): Promise<void> {
+async function assertStartFails(hosts: Hosts, line: string, reason: RegExp): Promise<void> {
   const { exitCode, output } = await hosts.serve(line);
   assert.notEqual(exitCode, 0, `it serves: ${line}`);
   assert.match(output, reason);
 }
 
 /** Waits until a member has logged `text`, after so many characters. */
-async function logs(hosts: Hosts, name: string, text: string, after = 0): Promise<void> {
+async function waitForLogLine(hosts: Hosts, name: string, text: string, after = 0): Promise<void> {
   await until(`${name} logs "${text}"`, 20_000, () => hosts.logged(name).includes(text, after));
 }
 
-async function healthy(hosts: Hosts): Promise<void> {
+async function waitUntilHealthy(hosts: Hosts): Promise<void> {
   await until("all members are healthy", 20_000, async () => {
     const { exitCode } = await hosts.run("metastore cluster health --cluster");
     return exitCode === 0;

@@ -22,7 +22,7 @@ export class Writers {
   readonly #running: Promise<unknown>;
   #acknowledged = new Map<string, number>();
   /** Becomes another one when the operator goes back to a backup. */
-  #era = 0;
+  #generation = 0;
   #isStopped = false;
 
   private constructor(count: number, endpoints: string) {
@@ -42,7 +42,7 @@ export class Writers {
   }
 
   /** Waits until each client has had a write acknowledged that it began from now on. */
-  async goOn(limitMs = 20_000): Promise<void> {
+  async waitForProgress(limitMs = 20_000): Promise<void> {
     const before = [...this.#counts];
     // The first one may have been under way.
     await until("every client writes", limitMs, () =>
@@ -59,15 +59,15 @@ export class Writers {
    * The operator gives up all but `kept`, with the disks that it was on. No member that has more than that may run. Answers
    * how many writes are gone.
    */
-  goBackTo(kept: Acknowledged): number {
+  rollBackTo(kept: Acknowledged): number {
     const before = this.#acknowledged.size;
     this.#acknowledged = new Map(kept);
-    this.#era += 1;
+    this.#generation += 1;
     return before - kept.size;
   }
 
   /** Acknowledged writes that are not there as they were written. */
-  async lost(client: MetaStoreClient = this.#clients[0]!): Promise<string[]> {
+  async findLostWrites(client: MetaStoreClient = this.#clients[0]!): Promise<string[]> {
     const expected = [...this.#acknowledged];
     const { kvs } = await client.kv.range(prefix(KEY_PREFIX), { timeoutMs: READ_TIMEOUT_MS });
     const found = new Map(kvs.map((kv) => [kv.keyString(), kv]));
@@ -89,13 +89,13 @@ export class Writers {
 
   async #write(client: MetaStoreClient, writer: number): Promise<void> {
     for (let serial = 1; !this.#isStopped; serial++) {
-      const [key, era] = [`${KEY_PREFIX}${writer}/${serial}`, this.#era];
+      const [key, era] = [`${KEY_PREFIX}${writer}/${serial}`, this.#generation];
       try {
         const { header } = await client.kv.put(key, key);
         this.recorder.count("put", "ok");
         this.#counts[writer]! += 1;
         // By a member that is gone: its answer came late.
-        if (era === this.#era) this.#acknowledged.set(key, header.revision);
+        if (era === this.#generation) this.#acknowledged.set(key, header.revision);
         await sleep(PAUSE_MS);
       } catch (error) {
         this.recorder.failed("put", error);
