@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
-import { runIncidentDrill } from "./operator/one-life.ts";
+import { runIncidentDrill } from "./operator/incident-drill.ts";
 import { broken, report } from "./report.ts";
 import type { ScenarioResult } from "./scenarios/scenario.ts";
 

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readCommandBlocks, Terminal } from "./harness/index.ts";
+import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
 
 /** metastore is on the path already, other clients may be missing, and a busy computer takes longer. */
 const standIns = `

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { connect } from "../../../src/client/index.ts";
 import { ServerProcess } from "../../support/harness/index.ts";
-import { Cluster, type Member, readCommandBlocks, until } from "./harness/index.ts";
+import { Cluster, type Member, readCommandBlocks, until } from "../cluster/harness/index.ts";
 
 interface Rule {
   readonly alert: string;

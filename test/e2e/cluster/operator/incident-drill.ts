@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { converge } from "../checks/convergence.ts";
 import { Admin, Hosts, runbook } from "../harness/index.ts";
 import type { ScenarioResult } from "../scenarios/scenario.ts";
-import { incidents } from "./troubles.ts";
+import { incidents } from "./incidents.ts";
 import { Writers } from "./writers.ts";
 
 export interface DrillOptions {

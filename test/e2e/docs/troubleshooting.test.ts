@@ -6,7 +6,7 @@ import type { DiskOperation } from "../../../src/server/storage/disk/database.ts
 import { openRocksDatabase } from "../../../src/server/storage/disk/rocks/rocks-database.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Hosts, runbook } from "./harness/index.ts";
+import { Hosts, runbook } from "../cluster/harness/index.ts";
 
 /** Every command of docs/operations/troubleshooting.md is run as it stands there. */
 const [startCluster = ""] = runbook.get("") ?? [];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readCommandBlocks, Terminal } from "./harness/index.ts";
+import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
 
 const page = readCommandBlocks("operations/deployment.md");
 const isForServices = (block: string): boolean => block.includes("systemctl");
@@ -10,7 +10,7 @@ const blocksOf = (section: string): readonly string[] => page.get(section) ?? as
 
 /**
  * Takes the place of what a test does not have: root, systemd, which here runs a service once when it is enabled, and Prometheus.
- * test/e2e/cluster/alerts.test.ts judges the rules.
+ * test/e2e/docs/alert-rules.test.ts judges the rules.
  */
 const standIns = `
 useradd() { :; }
