@@ -36,7 +36,7 @@ interface ListenerSinks {
  */
 class Listener {
   readonly #address: ListenAddress;
-  readonly #options: Pick<TransportOptions, "clock" | "log" | "room">;
+  readonly #options: Pick<TransportOptions, "clock" | "log" | "connectionLimiter">;
   readonly #sinks: ListenerSinks;
   readonly #server: Server;
   /**
@@ -54,7 +54,7 @@ class Listener {
 
   constructor(
     address: ListenAddress,
-    options: Pick<TransportOptions, "clock" | "log" | "room">,
+    options: Pick<TransportOptions, "clock" | "log" | "connectionLimiter">,
     sinks: ListenerSinks,
   ) {
     this.#address = address;
