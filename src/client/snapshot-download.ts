@@ -67,7 +67,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
           continue;
         }
         const isTrouble = isMemberTrouble(error.grpc);
-        if (chosen === undefined && isTrouble) pool.leave(connection);
+        if (chosen === undefined && isTrouble) pool.failOver(connection);
         triesLeft--;
         if (!isUntouched || triesLeft === 0 || !isTrouble) throw this.#toError(error);
       }
@@ -77,7 +77,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
   async *#download(connection: Connection): AsyncGenerator<Buffer, void> {
     const { authenticator, resolved, silenceMsMax, signal } = this.#options;
     if (signal?.aborted) throw abortedFailure(false);
-    await unlessAborted(connection.settle(Math.min(silenceMsMax, resolved.connectTimeoutMs)), signal);
+    await unlessAborted(connection.waitForConnect(Math.min(silenceMsMax, resolved.connectTimeoutMs)), signal);
     const tokenDeadlineMs = performance.now() + resolved.timeoutMs;
     this.#metadata = await unlessAborted(authenticator.metadata(connection, tokenDeadlineMs), signal);
     const call = connection.read(snapshotPath, noBytes, this.#metadata);

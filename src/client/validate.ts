@@ -1,70 +1,78 @@
-/** What a value must be: a test, and the words that say so. */
+/**
+ * Run-time validation of the arguments and options of the public API, for callers that TypeScript does not
+ * check.
+ */
+
+/** A type of value: a predicate, and its description for error messages. */
 export interface Kind {
-  readonly words: string;
-  readonly fits: (value: unknown) => boolean;
+  readonly description: string;
+  readonly matches: (value: unknown) => boolean;
 }
 
 export const kinds = {
-  flag: { words: "true or false", fits: (value) => typeof value === "boolean" },
-  text: { words: "a string", fits: (value) => typeof value === "string" },
-  bytes: { words: "a Buffer", fits: (value): boolean => Buffer.isBuffer(value) },
+  flag: { description: "true or false", matches: (value) => typeof value === "boolean" },
+  text: { description: "a string", matches: (value) => typeof value === "string" },
+  bytes: { description: "a Buffer", matches: (value): boolean => Buffer.isBuffer(value) },
   whole: {
-    words: "a whole number from 0 on",
-    fits: (value) => Number.isSafeInteger(value) && (value as number) >= 0,
+    description: "a non-negative integer",
+    matches: (value) => Number.isSafeInteger(value) && (value as number) >= 0,
   },
-  integer: { words: "a whole number", fits: Number.isSafeInteger },
-  above0: { words: "a number above 0", fits: (value) => typeof value === "number" && value > 0 },
+  integer: { description: "an integer", matches: Number.isSafeInteger },
+  above0: { description: "a positive number", matches: (value) => typeof value === "number" && value > 0 },
   id: {
-    words: "a bigint of 64 bits",
-    fits: (value) => typeof value === "bigint" && BigInt.asIntN(64, value) === value,
+    description: "a signed 64-bit bigint",
+    matches: (value) => typeof value === "bigint" && BigInt.asIntN(64, value) === value,
   },
   memberId: {
-    words: "a bigint of 64 bits without a sign",
-    fits: (value) => typeof value === "bigint" && BigInt.asUintN(64, value) === value,
+    description: "an unsigned 64-bit bigint",
+    matches: (value) => typeof value === "bigint" && BigInt.asUintN(64, value) === value,
   },
-  signal: { words: "an AbortSignal", fits: (value) => value instanceof AbortSignal },
-  object: { words: "an object", fits: (value) => typeof value === "object" && value !== null },
+  signal: { description: "an AbortSignal", matches: (value) => value instanceof AbortSignal },
+  object: { description: "an object", matches: (value) => typeof value === "object" && value !== null },
   texts: {
-    words: "a string or a list of strings",
-    fits: (value) => [value].flat().every((text) => typeof text === "string"),
+    description: "a string or an array of strings",
+    matches: (value) => [value].flat().every((text) => typeof text === "string"),
   },
   textList: {
-    words: "a list of strings",
-    fits: (value) => Array.isArray(value) && value.every((text) => typeof text === "string"),
+    description: "an array of strings",
+    matches: (value) => Array.isArray(value) && value.every((text) => typeof text === "string"),
   },
 } as const satisfies Record<string, Kind>;
 
-/** Every option of a call with what its value must be. */
+/** Maps every option of a call to the type of its value. */
 export type OptionKinds<Options> = { readonly [Name in keyof Options]-?: Kind };
 
-/** One of a few words. */
-export function oneOf(...words: readonly string[]): Kind {
+/** Returns a type that accepts only the given strings. */
+export function oneOf(...choices: readonly string[]): Kind {
   return {
-    words: words.map((word) => JSON.stringify(word)).join(" or "),
-    fits: (value) => words.includes(value as string),
+    description: choices.map((choice) => JSON.stringify(choice)).join(" or "),
+    matches: (value) => choices.includes(value as string),
   };
 }
 
-/** @throws TypeError when `value` is not of the kind */
+/** Throws a TypeError if `value` is not of the type `kind`. */
 export function checkArgument(call: string, name: string, value: unknown, kind: Kind): void {
-  if (!kind.fits(value)) throw new TypeError(`${call}: ${name} must be ${kind.words}, not ${nameOf(value)}`);
+  if (!kind.matches(value))
+    throw new TypeError(`${call}: ${name} must be ${kind.description}, not ${describeValue(value)}`);
 }
 
 /**
- * For names and passwords, which the error does not tell.
+ * Validates a name or password without quoting the string in the error message.
  *
- * @throws TypeError when it is no string, or holds half of a character: all such halves have the same bytes
+ * @throws TypeError if the value is not a string or contains an unpaired surrogate. All unpaired surrogates
+ *   have the same UTF-8 encoding, so different strings would collide.
  */
 export function checkText(call: string, name: string, value: unknown): void {
   checkArgument(call, name, value, kinds.text);
   if (!(value as string).isWellFormed())
-    throw new TypeError(`${call}: ${name} holds half of a character, as of an emoji that was cut in two`);
+    throw new TypeError(`${call}: ${name} is not valid Unicode (unpaired surrogate)`);
 }
 
 /**
- * A misspelt option would be ignored without a word, and its default used.
+ * Validates an options object. Unknown options are rejected, so that a misspelt name does not silently select
+ * the default.
  *
- * @throws TypeError when an option is unknown, or its value not of its kind
+ * @throws TypeError if an option is unknown or has a value of the wrong type.
  */
 export function checkOptions<Options extends object>(
   call: string,
@@ -75,16 +83,16 @@ export function checkOptions<Options extends object>(
   for (const [name, value] of Object.entries(options)) {
     if (!Object.hasOwn(optionKinds, name)) {
       const known = Object.keys(optionKinds).join(", ");
-      throw new TypeError(`${call}: there is no option ${JSON.stringify(name)}, only ${known}`);
+      throw new TypeError(`${call}: unknown option ${JSON.stringify(name)}; valid options are ${known}`);
     }
     if (value !== undefined) checkArgument(call, name, value, optionKinds[name as keyof Options]);
   }
 }
 
-/** A short name of a value that does not belong where it was found. */
-export function nameOf(value: unknown): string {
+/** Returns a short description of an invalid value for an error message. */
+export function describeValue(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value);
   if (typeof value === "object" && value !== null)
-    return `an object of ${value.constructor?.name ?? "no class"}`;
+    return `an instance of ${value.constructor?.name ?? "no class"}`;
   return typeof value === "bigint" ? `${value}n` : String(value);
 }

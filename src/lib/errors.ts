@@ -68,7 +68,7 @@ export const errorTable = {
   // Specific to MetaStore: etcd does not limit the number of keys that a transaction visits.
   txnKeysTooMany: request(
     grpcCode.invalidArgument,
-    "etcdserver: txn request looks at too many keys, ask for smaller ranges",
+    "etcdserver: txn request visits too many keys, use smaller ranges",
   ),
   duplicateKey: request(grpcCode.invalidArgument, "etcdserver: duplicate key given in txn request"),
   invalidClientApiVersion: request(grpcCode.invalidArgument, "etcdserver: invalid client api version"),
@@ -103,17 +103,17 @@ export const errorTable = {
   ),
   requestTooLarge: request(grpcCode.invalidArgument, "etcdserver: request is too large"),
   /** Specific to MetaStore: etcd allocates whatever the response needs, or runs out of memory. */
-  answerTooLarge: request(
+  responseTooLarge: request(
     grpcCode.resourceExhausted,
-    "etcdserver: the answer would be too large: ask for fewer keys at a time (limit), or without their values",
+    "etcdserver: response is too large: request fewer keys at a time (limit), or only the keys",
   ),
   /**
    * Specific to MetaStore. Only the waiting client sees this error; the transaction has the same effect on
    * every member.
    */
-  answerLost: request(
+  responseLost: request(
     grpcCode.resourceExhausted,
-    "etcdserver: the transaction was applied, but its answer is too large: read again, fewer keys at a time",
+    "etcdserver: the transaction was applied, but its response is too large: read again with fewer keys at a time",
   ),
   learner: request(grpcCode.failedPrecondition, "etcdserver: rpc not supported for learner"),
   corrupt: request(grpcCode.dataLoss, "etcdserver: corrupt cluster"),
@@ -180,7 +180,7 @@ export const errorTable = {
   // Specific to MetaStore: etcd lets a second membership change wait until it times out.
   memberChangeUnderWay: unavailable(
     grpcCode.unavailable,
-    "etcdserver: another membership change is under way, try again",
+    "etcdserver: another membership change is in progress, try again",
   ),
   notPrimaryLessor: unavailable(grpcCode.unknown, "not a primary lessor"),
 } as const satisfies Record<string, ErrorRow>;

@@ -6,7 +6,7 @@
 /** Structured fields of a log line. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-export interface Log {
+export interface Logger {
   /**
    * False if debug lines are discarded, so that callers can skip building them. Undefined if the level is not
    * known.
@@ -18,4 +18,4 @@ export interface Log {
   error(message: string, fields?: LogFields): void;
 }
 
-export const silentLogger: Log = { isDebugEnabled: false, debug() {}, info() {}, warn() {}, error() {} };
+export const silentLogger: Logger = { isDebugEnabled: false, debug() {}, info() {}, warn() {}, error() {} };

@@ -9,7 +9,7 @@ import { type Clock, SystemClock } from "../lib/clock.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
 import { errorCode, type Fs, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
-import type { Log } from "../lib/logger.ts";
+import type { Logger } from "../lib/logger.ts";
 import { refuseOtherMembers, takeOver } from "./backup/index.ts";
 import type { MemberStorage, OpenedMember } from "./bootstrap/index.ts";
 import {
@@ -44,7 +44,7 @@ export interface RunningServer {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly addresses: ServerAddresses;
-  readonly log: Log;
+  readonly log: Logger;
   /**
    * Resolves when the member hits a fatal error, such as a disk failure. It then serves no more requests, and
    * the process should exit.
@@ -247,7 +247,7 @@ async function close({ storage, node, network, metrics, tls, failing, tracing }:
 }
 
 function logDataDirOpened(
-  log: Log,
+  log: Logger,
   path: string,
   { opened, state: { store } }: MemberStorage,
   tookMs: number,
@@ -262,7 +262,7 @@ function logDataDirOpened(
 }
 
 function logReady(
-  log: Log,
+  log: Logger,
   name: string,
   { memberId, clusterId }: MemberIdentity,
   { client, keys, metrics }: ServerAddresses,

@@ -7,7 +7,7 @@ import { constants } from "node:crypto";
 import type { Server as NetServer, Socket } from "node:net";
 import type { SecureContext, SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
-import type { Log, LogFields } from "../lib/logger.ts";
+import type { LogFields, Logger } from "../lib/logger.ts";
 import { queueHandshakes } from "./handshake-queue.ts";
 import { protocolOptions, type TlsSource, type Trust } from "./source.ts";
 import { admitConnection } from "./verify-peer.ts";
@@ -53,7 +53,7 @@ export interface SecureOptions {
    */
   readonly sendRejection?: (socket: TLSSocket, reason: string) => void;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**

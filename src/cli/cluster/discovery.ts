@@ -6,7 +6,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { connect, type MetaStoreClient, MetaStoreError, prefix } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { readCaFile, readPair } from "../input/pem-files.ts";
 
 /**
@@ -44,7 +44,7 @@ const RETRY_MS = 2_000;
 export async function findMembers(
   service: DiscoveryService,
   { id, entry }: { readonly id: string; readonly entry: string },
-  log: Log,
+  log: Logger,
   signal: AbortSignal | undefined,
 ): Promise<string> {
   const client = await connectTo(service);
@@ -70,7 +70,7 @@ class Registry {
     this.#ownKey = `${this.#keyPrefix}/members/${id}`;
   }
 
-  async join(entry: string, log: Log, signal: AbortSignal | undefined): Promise<string> {
+  async join(entry: string, log: Logger, signal: AbortSignal | undefined): Promise<string> {
     const size = await this.#size();
     await this.#first(size);
     await this.#client.kv.put(this.#ownKey, entry);
@@ -119,7 +119,7 @@ class Registry {
 }
 
 async function retryUntilSuccess<T>(
-  log: Log,
+  log: Logger,
   signal: AbortSignal | undefined,
   attempt: () => Promise<T>,
 ): Promise<T> {

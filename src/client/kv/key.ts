@@ -1,5 +1,5 @@
 import { type ByteString, EMPTY, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
-import { nameOf } from "../validate.ts";
+import { describeValue } from "../validate.ts";
 
 /** A key or value: text is sent as UTF-8, bytes as they are. */
 export type Bytes = string | Uint8Array;
@@ -51,7 +51,7 @@ export function toByteString(bytes: Bytes): ByteString {
     );
   }
   if (bytes instanceof Uint8Array) return fromBytes(bytes);
-  throw new TypeError(`a key or value must be a string or a Uint8Array, not ${nameOf(bytes)}`);
+  throw new TypeError(`a key or value must be a string or a Uint8Array, not ${describeValue(bytes)}`);
 }
 
 /** The (key, rangeEnd) pair that requests carry. */

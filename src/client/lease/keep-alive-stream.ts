@@ -1,3 +1,8 @@
+/**
+ * Renews all leases of a client over one LeaseKeepAlive stream, and tracks the earliest time at which each of
+ * them can expire. All times are `performance.now()` values.
+ */
+
 import {
   decodeLeaseKeepAliveResponse,
   encodeLeaseKeepAliveRequest,
@@ -10,60 +15,83 @@ import { CallFailure } from "../transport/call-failure.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
 import { LeaseKeeper } from "./keep-alive.ts";
 
-/** How long the first renewal may take before a lease that this client did not grant counts as lost: its TTL is not known. */
+/**
+ * Maximum time for the first renewal of a lease whose TTL is unknown, in milliseconds. The lease is
+ * considered lost after that.
+ */
 const firstRenewalMsMax = 6_000;
-/** Longest wait for the answer to a renewal before another member is asked. */
-const answerMsMax = 5_000;
-/** Leases granted by this client and not kept alive that are remembered with their time. */
+/**
+ * Maximum time to wait for the response to a renewal before it is also sent to another member, in
+ * milliseconds.
+ */
+const renewalTimeoutMsMax = 5_000;
+/** Maximum number of leases without an active keep-alive whose expiry time is remembered. */
 const grantsRemembered = 1_000;
 
-/** What is known of a lease. */
+/** The client's state for one lease. */
 interface Lease {
   readonly id: bigint;
-  /** Also those that were stopped and have given away their signal: others may renew the lease, or revoke it. */
-  readonly keepers: Set<LeaseKeeper>;
-  /** undefined when others granted it, or its time was over, until it is renewed. */
+  /**
+   * The lease's keep-alives, including stopped ones whose signal is in use, because the lease can still be
+   * renewed or revoked.
+   */
+  readonly keepAlives: Set<LeaseKeeper>;
+  /**
+   * The TTL. Undefined until the first renewal if another client granted the lease or its known expiry time
+   * has passed.
+   */
   ttlMs: number | undefined;
-  /** When it may end at the server, by performance.now(); undefined when others granted it, until it is renewed. */
+  /**
+   * Earliest time at which the server may expire the lease. Undefined until the first renewal if another
+   * client granted it.
+   */
   expiresMs: number | undefined;
-  /** Whether a keeper waits for the server to renew it. */
-  isAsked: boolean;
-  /** When the last renewal was asked for, by performance.now(). */
-  askedMs: number;
-  /** How many renewals were asked for. */
-  asked: number;
-  /** Of so many of them the answers count no more: a later one was answered, or the lease was revoked or granted since. */
+  /** True if a keep-alive is waiting for the response to a renewal. */
+  isRenewalPending: boolean;
+  /** Time at which the latest renewal was sent. */
+  sentMs: number;
+  /** Number of renewals sent. */
+  pending: number;
+  /**
+   * Responses to renewals up to this number are ignored, because a later renewal has completed or the lease
+   * has since been revoked or granted again.
+   */
   outdated: number;
-  /** When this client last asked for its grant, by performance.now(): what had its id before has ended. */
+  /**
+   * Time at which this client last sent a grant for this id. Any earlier lease with the same id has ended.
+   */
   grantedMs: number;
   timer: NodeJS.Timeout | undefined;
 }
 
-/** A renewal that was asked for. */
+/** A renewal request that has been sent. */
 interface Renewal {
   readonly lease: Lease;
-  /** Which of those of its lease, from 1 on. */
+  /** Sequence number among the renewals of the lease, starting at 1. */
   readonly number: number;
-  /** By performance.now(). */
-  readonly askedMs: number;
+  /** Time at which the request was sent. */
+  readonly sentMs: number;
 }
 
-/** All lease keepers of a client on one LeaseKeepAlive call. */
+/** Multiplexes all keep-alives of a client on one LeaseKeepAlive call. */
 export class KeepAliveStream {
   readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
-  /** Those that a keeper wants renewed. */
-  readonly #kept = new Map<bigint, Lease>();
+  /** Leases that have an active keep-alive. */
+  readonly #active = new Map<bigint, Lease>();
   readonly #granted = new Map<bigint, Lease>();
   /**
-   * What the server has yet to answer on the present call, also for leases that nobody keeps any more. It answers in order,
-   * a proxy in that of each lease: so it is known which request an answer belongs to.
+   * Pending renewals on the current call, including those of leases that are no longer kept alive. A server
+   * responds in order, and a proxy in order for each lease, so every response can be matched to its request.
    */
-  #unanswered: Renewal[] = [];
-  /** How many renewals may be without an answer at a time. */
-  #unansweredMax = Number.POSITIVE_INFINITY;
-  /** Whether any was asked for since the last refusal: else it was about no lease. */
-  #wasAsked = false;
-  /** Those that are renewed when there is room. */
+  #pending: Renewal[] = [];
+  /** Maximum number of pending renewals. */
+  #pendingMax = Number.POSITIVE_INFINITY;
+  /**
+   * True if a renewal was sent since the last rejection. Otherwise a rejection cannot be about a particular
+   * lease.
+   */
+  #hasSentRenewal = false;
+  /** Leases whose renewal is delayed because too many renewals are pending. */
   readonly #waiting = new Set<Lease>();
   #stream: ResumingStream | undefined;
 
@@ -71,130 +99,146 @@ export class KeepAliveStream {
     this.#openStream = openStream;
   }
 
-  /** A lease was granted for `ttl` seconds after `askedMs`, by performance.now(). */
-  granted(id: bigint, ttl: number, askedMs: number): void {
+  /** Records that a lease was granted for `ttl` seconds by a request that was sent at `sentMs`. */
+  granted(id: bigint, ttl: number, sentMs: number): void {
     const lease = this.#known(id) ?? unknownLease(id);
-    lease.grantedMs = askedMs;
-    lease.outdated = lease.asked;
+    lease.grantedMs = sentMs;
+    lease.outdated = lease.pending;
     lease.ttlMs = ttl * 1_000;
-    lease.expiresMs = askedMs + lease.ttlMs;
-    if (!this.#kept.has(id)) this.#remember(lease);
-    for (const keeper of [...lease.keepers]) {
-      if (keeper.vouchesSinceMs < askedMs) keeper.loseEnded();
-      else keeper.granted(lease.expiresMs);
+    lease.expiresMs = sentMs + lease.ttlMs;
+    if (!this.#active.has(id)) this.#remember(lease);
+    for (const keepAlive of [...lease.keepAlives]) {
+      if (keepAlive.vouchesSinceMs < sentMs) keepAlive.loseEnded();
+      else keepAlive.granted(lease.expiresMs);
     }
-    // For those that were begun beside the grant.
-    if (this.#kept.has(id)) this.#renew(lease);
+    // Renew immediately for keep-alives that were started while the grant was in flight.
+    if (this.#active.has(id)) this.#renew(lease);
   }
 
-  /** The lease was revoked. */
+  /** Records that a lease was revoked or no longer exists. */
   revoked(id: bigint): void {
     const lease = this.#known(id);
     if (lease === undefined) return;
-    lease.outdated = lease.asked;
+    lease.outdated = lease.pending;
     lease.expiresMs = performance.now();
-    for (const keeper of [...lease.keepers]) keeper.loseEnded();
+    for (const keepAlive of [...lease.keepAlives]) keepAlive.loseEnded();
   }
 
-  /** @param expiresMs when the keeper gives up unless the lease is renewed, by performance.now(); absent: when it may have ended */
+  /**
+   * Starts a keep-alive for a lease.
+   *
+   * @param expiresMs - Time at which the keep-alive fails unless the lease is renewed. Defaults to the
+   *   earliest time at which the lease may expire.
+   */
   keep(id: bigint, expiresMs?: number): LeaseKeeper {
-    const lease = this.#kept.get(id) ?? this.#recall(id);
+    const lease = this.#active.get(id) ?? this.#recall(id);
     const knownMs = lease.ttlMs === undefined ? undefined : lease.expiresMs;
     const endMs = expiresMs ?? knownMs ?? performance.now() + firstRenewalMsMax;
-    const keeper = new LeaseKeeper(id, endMs, {
-      stopped: () => this.#stopped(lease, keeper),
+    const keepAlive = new LeaseKeeper(id, endMs, {
+      stopped: () => this.#stopped(lease, keepAlive),
       held: () => {
-        lease.keepers.add(keeper);
-        return keeper.vouchesSinceMs < lease.grantedMs ? lease.grantedMs : lease.expiresMs;
+        lease.keepAlives.add(keepAlive);
+        return keepAlive.vouchesSinceMs < lease.grantedMs ? lease.grantedMs : lease.expiresMs;
       },
-      isAsked: () => lease.isAsked,
+      isAsked: () => lease.isRenewalPending,
       endpoint: () => this.#stream?.endpoint ?? "",
     });
-    if (lease.ttlMs !== undefined) keeper.vouchesSinceMs = performance.now();
-    lease.keepers.add(keeper);
-    this.#kept.set(id, lease);
+    if (lease.ttlMs !== undefined) keepAlive.vouchesSinceMs = performance.now();
+    lease.keepAlives.add(keepAlive);
+    this.#active.set(id, lease);
     this.#stream ??= this.#open();
-    // One that was asked for and is not answered yet serves this keeper too.
-    if (!lease.isAsked) this.#renew(lease);
-    return keeper;
+    // A renewal that is already pending serves this keep-alive too.
+    if (!lease.isRenewalPending) this.#renew(lease);
+    return keepAlive;
   }
 
   close(): void {
-    this.#forEach((keeper) => keeper.stop());
+    this.#forEach((keepAlive) => keepAlive.stop());
   }
 
   #open(): ResumingStream {
     return this.#openStream({
       isWriting: true,
       onOpen: () => {
-        // First those that the last call did not answer: one of them may have ended it.
-        const ids = new Set([...this.#unanswered.map(({ lease }) => lease.id), ...this.#kept.keys()]);
-        this.#unanswered = [];
+        // Start with the renewals that were pending on the previous call, because one of them may have caused
+        // its rejection.
+        const ids = new Set([...this.#pending.map(({ lease }) => lease.id), ...this.#active.keys()]);
+        this.#pending = [];
         this.#waiting.clear();
         for (const id of ids) {
-          const lease = this.#kept.get(id);
+          const lease = this.#active.get(id);
           if (lease !== undefined) this.#renew(lease);
         }
       },
-      onMessage: (message) => this.#receive(message, this.#unanswered),
+      onMessage: (message) => this.#receive(message, this.#pending),
       onLost: (error) => this.#forEach((each) => each.interrupted(error)),
       onHalt: (error) => {
-        // A listener that keeps its lease again needs another call.
+        // Clear the stream first, because a "lost" listener that starts a new keep-alive needs a new call.
         this.#stream = undefined;
-        this.#refused(error);
-        if (this.#kept.size > 0) this.#stream ??= this.#open();
+        this.#handleRejection(error);
+        if (this.#active.size > 0) this.#stream ??= this.#open();
       },
     });
   }
 
   /**
-   * One lease with a key that the user may not write ends the call for all. Where several may be the one, the next call
-   * begins with a single one of them, and takes more with each answer.
+   * Handles a rejection of the whole call. The server ends the call if a single lease has a key that the user
+   * may not write. If several leases could be the cause, the next call starts with one pending renewal and
+   * doubles that limit with each response, until the lease is identified.
    */
-  #refused(error: MetaStoreError): void {
-    const [suspect, ...others] = new Set(this.#unanswered.map(({ lease }) => lease.id));
-    const isAboutOne = error.code === "PERMISSION_DENIED" && this.#wasAsked;
-    this.#wasAsked = false;
+  #handleRejection(error: MetaStoreError): void {
+    const [suspect, ...others] = new Set(this.#pending.map(({ lease }) => lease.id));
+    const isAboutOne = error.code === "PERMISSION_DENIED" && this.#hasSentRenewal;
+    this.#hasSentRenewal = false;
     if (!isAboutOne || suspect === undefined) {
-      this.#forEach((keeper) => keeper.lose(error));
+      this.#forEach((keepAlive) => keepAlive.lose(error));
     } else if (others.length > 0) {
-      this.#unansweredMax = 1;
+      this.#pendingMax = 1;
     } else {
-      for (const keeper of [...(this.#kept.get(suspect)?.keepers ?? [])]) keeper.lose(error);
+      for (const keepAlive of [...(this.#active.get(suspect)?.keepAlives ?? [])]) keepAlive.lose(error);
     }
   }
 
-  /** Without an open call nothing is sent; the next one renews every lease as it opens. */
+  /**
+   * Sends a renewal. Does nothing if no call is open, because the next call renews every lease when it opens.
+   */
   #renew(lease: Lease): void {
     clearTimeout(lease.timer);
     if (!this.#stream?.isOpen) return;
-    if (this.#unanswered.length >= this.#unansweredMax) {
+    if (this.#pending.length >= this.#pendingMax) {
       this.#waiting.add(lease);
       return;
     }
-    this.#wasAsked = true;
-    lease.isAsked = true;
-    lease.askedMs = performance.now();
-    this.#unanswered.push({ lease, number: ++lease.asked, askedMs: lease.askedMs });
+    this.#hasSentRenewal = true;
+    lease.isRenewalPending = true;
+    lease.sentMs = performance.now();
+    this.#pending.push({ lease, number: ++lease.pending, sentMs: lease.sentMs });
     this.#stream.send(encodeLeaseKeepAliveRequest({ id: lease.id }));
-    const patienceMs = Math.min((lease.ttlMs ?? firstRenewalMsMax) / 3, answerMsMax);
-    lease.timer = setTimeout(() => this.#renewElsewhere(lease), patienceMs);
+    const timeoutMs = Math.min((lease.ttlMs ?? firstRenewalMsMax) / 3, renewalTimeoutMsMax);
+    lease.timer = setTimeout(() => this.#renewElsewhere(lease), timeoutMs);
   }
 
-  /** Another member is asked too, and the first answer counts: all may be slow. */
+  /**
+   * Retries an overdue renewal on another member. The earlier request stays open and the first response is
+   * used, because all members may be slow.
+   */
   #renewElsewhere(lease: Lease): void {
     if (!this.#stream?.isMovable) {
       this.#renew(lease);
       return;
     }
-    const asked = this.#unanswered;
-    this.#unanswered = [];
-    const failure = new CallFailure(grpcCode.unavailable, "a renewal was not answered in time", true);
-    this.#stream.moveOn(failure, (message) => this.#receive(message, asked));
+    const pending = this.#pending;
+    this.#pending = [];
+    const failure = new CallFailure(
+      grpcCode.unavailable,
+      "the server did not respond to a lease renewal in time",
+      true,
+    );
+    this.#stream.failOver(failure, (message) => this.#receive(message, pending));
   }
 
-  /** @param asked what the call that it came over has yet to answer */
-  #receive(message: Buffer, asked: Renewal[]): void {
+  /** @param pending - The pending renewals of the call on which the message arrived. */
+  #receive(message: Buffer, pending: Renewal[]): void {
     let response: LeaseKeepAliveResponse;
     try {
       response = decodeLeaseKeepAliveResponse(message);
@@ -202,26 +246,27 @@ export class KeepAliveStream {
       if (!(error instanceof DecodeError)) throw error;
       const failure = new MetaStoreError({
         grpc: grpcCode.internal,
-        message: `a keep-alive answer does not decode: ${error.message}`,
+        message: `cannot decode a keep-alive response: ${error.message}`,
         endpoint: this.#stream?.endpoint ?? "",
       });
-      this.#forEach((keeper) => keeper.lose(failure));
+      this.#forEach((keepAlive) => keepAlive.lose(failure));
       return;
     }
-    const index = asked.findIndex(({ lease }) => lease.id === response.id);
+    const index = pending.findIndex(({ lease }) => lease.id === response.id);
     if (index === -1) return;
-    const [renewal] = asked.splice(index, 1);
-    // The present call was asked about every lease that is kept: the calls before it have no more to tell.
-    if (asked === this.#unanswered && asked.length + this.#waiting.size === 0) this.#stream?.leaveLate();
-    this.#answered(renewal!, response.ttl);
-    this.#unansweredMax *= 2;
+    const [renewal] = pending.splice(index, 1);
+    // Every lease has been renewed on the current call, so the abandoned calls are no longer needed.
+    if (pending === this.#pending && pending.length + this.#waiting.size === 0)
+      this.#stream?.cancelAbandoned();
+    this.#handleResponse(renewal!, response.ttl);
+    this.#pendingMax *= 2;
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const lease of waiting) this.#renew(lease);
   }
 
-  /** @param ttl seconds; 0 or less: there is no such lease */
-  #answered({ lease, number, askedMs }: Renewal, ttl: number): void {
+  /** @param ttl - The TTL in seconds. Zero or less means that the lease does not exist. */
+  #handleResponse({ lease, number, sentMs }: Renewal, ttl: number): void {
     const { id } = lease;
     if (lease !== this.#known(id) || number <= lease.outdated) return;
     lease.outdated = number;
@@ -230,41 +275,47 @@ export class KeepAliveStream {
       return;
     }
     lease.ttlMs = ttl * 1_000;
-    // Counted from the request: the server may have renewed any time after it.
-    lease.expiresMs = askedMs + lease.ttlMs;
-    if (this.#kept.has(id)) {
-      lease.isAsked = false;
+    // The TTL is counted from the request, because the server may have renewed the lease at any time after
+    // it.
+    lease.expiresMs = sentMs + lease.ttlMs;
+    if (this.#active.has(id)) {
+      lease.isRenewalPending = false;
       clearTimeout(lease.timer);
-      // Also from the last request on: waiting for late answers first, renewals would come too rarely.
-      const waitMs = lease.askedMs + lease.ttlMs / 3 - performance.now();
+      // The interval is also counted from the latest request. Otherwise slow responses would make renewals
+      // too infrequent.
+      const waitMs = lease.sentMs + lease.ttlMs / 3 - performance.now();
       lease.timer = setTimeout(() => this.#renew(lease), Math.min(Math.max(waitMs, 0), TIMER_MS_MAX));
     }
-    for (const keeper of [...lease.keepers]) keeper.renewed(ttl, lease.expiresMs);
+    for (const keepAlive of [...lease.keepAlives]) keepAlive.renewed(ttl, lease.expiresMs);
   }
 
-  /** Over a copy: the callbacks may remove keepers, and add others. */
-  #forEach(fn: (keeper: LeaseKeeper) => void): void {
-    for (const keeper of [...this.#kept.values()].flatMap(({ keepers }) => [...keepers])) fn(keeper);
+  /**
+   * Calls `fn` for every keep-alive. It iterates over a copy, because listeners may stop and start
+   * keep-alives.
+   */
+  #forEach(fn: (keepAlive: LeaseKeeper) => void): void {
+    for (const keepAlive of [...this.#active.values()].flatMap(({ keepAlives }) => [...keepAlives]))
+      fn(keepAlive);
   }
 
-  #stopped(lease: Lease, keeper: LeaseKeeper): void {
-    if (!keeper.isHeld) lease.keepers.delete(keeper);
-    if ([...lease.keepers].some(({ isActive }) => isActive)) return;
+  #stopped(lease: Lease, keepAlive: LeaseKeeper): void {
+    if (!keepAlive.isHeld) lease.keepAlives.delete(keepAlive);
+    if ([...lease.keepAlives].some(({ isActive }) => isActive)) return;
     clearTimeout(lease.timer);
-    lease.isAsked = false;
+    lease.isRenewalPending = false;
     this.#waiting.delete(lease);
-    this.#kept.delete(lease.id);
+    this.#active.delete(lease.id);
     this.#remember(lease);
-    if (this.#kept.size > 0) return;
+    if (this.#active.size > 0) return;
     this.#stream?.close();
     this.#stream = undefined;
   }
 
   #known(id: bigint): Lease | undefined {
-    return this.#kept.get(id) ?? this.#granted.get(id);
+    return this.#active.get(id) ?? this.#granted.get(id);
   }
 
-  /** Keeps what is known of a lease that nobody wants renewed. */
+  /** Remembers the state of a lease that has no active keep-alive. */
   #remember(lease: Lease): void {
     this.#granted.set(lease.id, lease);
     if (this.#granted.size > grantsRemembered) this.#granted.delete(this.#granted.keys().next().value!);
@@ -275,21 +326,22 @@ export class KeepAliveStream {
     this.#granted.delete(id);
     if (lease === undefined) return unknownLease(id);
     const { expiresMs } = lease;
-    // Others may have renewed what should be over by now: a server is asked, but no signal vouches for it until one has answered.
-    const isOver = expiresMs !== undefined && expiresMs <= performance.now();
-    return isOver ? { ...unknownLease(id), expiresMs } : lease;
+    // Another client may have renewed a lease that appears to have expired. Try to renew it, but treat it as
+    // expired for signals until a server confirms it.
+    const isExpired = expiresMs !== undefined && expiresMs <= performance.now();
+    return isExpired ? { ...unknownLease(id), expiresMs } : lease;
   }
 }
 
 function unknownLease(id: bigint): Lease {
   return {
     id,
-    keepers: new Set(),
+    keepAlives: new Set(),
     ttlMs: undefined,
     expiresMs: undefined,
-    isAsked: false,
-    askedMs: 0,
-    asked: 0,
+    isRenewalPending: false,
+    sentMs: 0,
+    pending: 0,
     outdated: 0,
     grantedMs: 0,
     timer: undefined,

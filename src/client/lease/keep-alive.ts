@@ -2,7 +2,7 @@ import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError, type Outcome } from "../errors.ts";
-import { lookingFirst } from "../transport/abort.ts";
+import { checkOnRead } from "../transport/abort.ts";
 
 interface LeaseKeeperEvents {
   /** The server renewed the lease for so many seconds. */
@@ -58,7 +58,7 @@ export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
    */
   get signal(): AbortSignal {
     if (this.#signal === undefined) {
-      this.#signal = lookingFirst(this.#abort.signal, () => this.#look());
+      this.#signal = checkOnRead(this.#abort.signal, () => this.#look());
       // It may have been stopped before, and not have heard of its lease since.
       if (!this.#isLost) this.#expiresMs = this.#feed.held() ?? this.#expiresMs;
       this.#arm();

@@ -1,11 +1,13 @@
+/** Helpers for cancelling calls with an AbortSignal. */
+
 import { setMaxListeners } from "node:events";
 import { grpcCode } from "../../lib/errors.ts";
 import { CallFailure } from "./call-failure.ts";
 
-/** Calls `listener` when `signal` is aborted, unless the function that it answers was called before. */
+/** Calls `listener` when `signal` is aborted. Returns a function that removes the listener. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal === undefined) return () => undefined;
-  // One signal for many calls at a time is what signals are for: Node would warn from the eleventh on.
+  // Many concurrent calls may share one signal, and Node would warn about more than ten listeners.
   setMaxListeners(0, signal);
   signal.addEventListener("abort", listener, { once: true });
   return () => signal.removeEventListener("abort", listener);
@@ -18,7 +20,7 @@ export function abortedFailure(isSent: boolean): CallFailure {
   return new CallFailure(grpcCode.canceled, message, isSent);
 }
 
-/** What `preparation` of a call comes to, or a CallFailure as soon as `signal` is aborted. */
+/** Awaits a step that precedes sending a call. Rejects with a CallFailure as soon as `signal` is aborted. */
 export async function unlessAborted<T>(preparation: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return preparation;
   let stopListening = (): void => undefined;
@@ -34,13 +36,13 @@ export async function unlessAborted<T>(preparation: Promise<T>, signal: AbortSig
 }
 
 /**
- * Makes `signal` call `look` before it says whether it is aborted. Timers are late while the event loop is blocked, and who
- * asks may be who blocks it.
+ * Makes `signal.aborted` and `signal.throwIfAborted()` call `check` first, so that `check` can abort the
+ * signal. A timer alone would be too late if the code that reads the signal is also blocking the event loop.
  */
-export function lookingFirst(signal: AbortSignal, look: () => void): AbortSignal {
+export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal {
   const { get } = Object.getOwnPropertyDescriptor(AbortSignal.prototype, "aborted")!;
   const aborted = (): boolean => {
-    look();
+    check();
     return get!.call(signal);
   };
   const throwIfAborted = (): void => {

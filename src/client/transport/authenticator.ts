@@ -1,3 +1,5 @@
+/** Password authentication: obtains a token with Auth.Authenticate and supplies it to every call. */
+
 import { Metadata } from "@grpc/grpc-js";
 import { decoder, encoder } from "../../codec/index.ts";
 import { isTokenRefusal } from "../errors.ts";
@@ -5,7 +7,10 @@ import { CallFailure } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
 
 const authenticatePath = "/etcdserverpb.Auth/Authenticate";
-/** (field 1 or 2 << 3) | length-delimited: the name and password of the request, the token of the response. */
+/**
+ * Protobuf tags of the length-delimited fields 1 and 2: the name and password in the request, and the token
+ * (2) in the response.
+ */
 const firstTag = 0x0a;
 const secondTag = 0x12;
 
@@ -16,7 +21,7 @@ interface Credentials {
   readonly password: string;
 }
 
-/** The Writer fills messages from their end. */
+/** Writes the fields in reverse order, because the Writer fills its buffer from the end. */
 const encodeAuthenticateRequest = encoder<Credentials>((writer, user) => {
   writer.text(secondTag, user.password);
   writer.text(firstTag, user.name);
@@ -32,12 +37,18 @@ const decodeAuthenticateToken = decoder((reader) => {
   return token;
 });
 
-/** Gets a token for the user once, puts it on every call, and gets a new one when the server refuses it. */
+/**
+ * Obtains a token for the configured user, attaches it to every call, and obtains a new token when the server
+ * rejects it.
+ */
 export class Authenticator {
   readonly #user: Credentials | undefined;
-  /** What calls carry; undefined while there is a user and no token. */
+  /** The metadata that calls send. Undefined if a user is configured and there is no token yet. */
   #metadata: Metadata | undefined;
-  /** Under way, for all calls at that member: one that is cut off does not answer, and the others do. */
+  /**
+   * Authentications in flight, shared by all calls to the same member. They are kept per member so that a
+   * partitioned member does not block calls to the others.
+   */
   readonly #pending = new Map<Connection, Promise<Metadata>>();
 
   constructor(user: Credentials | undefined) {
@@ -46,10 +57,11 @@ export class Authenticator {
   }
 
   /**
-   * The metadata of a call; authenticates first when there is a user and no token yet.
+   * Returns the metadata for a call, and authenticates first if a user is configured and there is no token
+   * yet.
    *
-   * @param deadlineMs by performance.now()
-   * @throws CallFailure, as of a call that was not sent
+   * @param deadlineMs - Deadline as a `performance.now()` value.
+   * @throws CallFailure with `isSent` false if authentication fails.
    */
   async metadata(connection: Connection, deadlineMs: number): Promise<Metadata> {
     if (this.#metadata !== undefined) return this.#metadata;
@@ -61,8 +73,8 @@ export class Authenticator {
   }
 
   /**
-   * Whether `failure`, of a call that carried `metadata`, says that its token no longer counts. The next call asks for
-   * another, unless one has come since.
+   * Returns true if `failure` means that the token in `metadata` is no longer valid. The token is then
+   * discarded so that the next call authenticates again, unless it has already been replaced.
    */
   forgetIfStale(metadata: Metadata, failure: { readonly message: string }): boolean {
     if (this.#user === undefined || !isTokenRefusal(failure.message)) return false;
@@ -86,7 +98,7 @@ export class Authenticator {
       return metadata;
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
-      // As etcd's own clients do: a user is no reason to fail where nobody needs one.
+      // Like etcd's clients, continue without a token if the cluster has authentication disabled.
       if (error.message === authOffText) {
         this.#metadata = new Metadata();
         return this.#metadata;

@@ -1,14 +1,22 @@
+/** Retry delays and random endpoint order. */
+
 const firstDelayMs = 50;
-/** As etcd's own client has it: leases last for seconds, and must be renewed once a server is back. */
+/**
+ * The delay stays short, as in etcd's client, because leases last only seconds and must be renewed as soon as
+ * a server is back.
+ */
 const longestDelayMs = 500;
 
-/** Delay before round `round` + 1 (from 1): doubling, with jitter so that many clients do not return at once. */
+/**
+ * Returns the delay after round number `round` (counted from 1), in milliseconds. It doubles with each round,
+ * with jitter so that clients do not all retry together.
+ */
 export function backoffMs(round: number): number {
   const ceilingMs = Math.min(longestDelayMs, firstDelayMs * 2 ** Math.min(round - 1, 10));
   return ceilingMs * (0.5 + Math.random() / 2);
 }
 
-/** The same items in an order of chance. */
+/** Returns a copy of `items` in random order. */
 export function shuffled<T>(items: readonly T[]): T[] {
   const rest = [...items];
   return items.map(() => rest.splice(Math.floor(Math.random() * rest.length), 1)[0]!);

@@ -1,9 +1,14 @@
+/**
+ * Converts errors of grpc-js into the transport's internal error type, which records whether the request may
+ * have reached the server.
+ */
+
 import type { ServiceError } from "@grpc/grpc-js";
 import { grpcCode, outcomeTrailer } from "../../lib/errors.ts";
 
 /**
- * A call that did not end with OK; `isSent` is false only when its request surely never left this process, `isUnapplied` is true
- * where the server says that nothing was changed.
+ * A call that ended with a status other than OK. `isSent` is false only if the request certainly never left
+ * this process. `isUnapplied` is true if the server reported that it changed nothing.
  */
 export class CallFailure extends Error {
   override readonly name = "CallFailure";
@@ -19,29 +24,38 @@ export class CallFailure extends Error {
   }
 }
 
-/** What lies within "No connection established. Last error: ... (time). Resolution note: ". */
+/**
+ * Extracts the cause from the grpc-js message "No connection established. Last error: ... (time). Resolution
+ * note: ".
+ */
 const lastErrorText = /Last error: (?:Error: )?(.*?)\s*(?:\([^()]*Z\))?\. Resolution note:/s;
-/** What grpc-js says when it could not pick a connection to put the call on. */
+/** Matches the messages of grpc-js for a call that was never assigned to a connection. */
 const notSentText = /^(No connection established|Name resolution failed|Channel closed before call started)/;
-/** What grpc-js says when the server resets a call: a server that shuts down hard, not a cancellation of ours. */
+/**
+ * The message of grpc-js when the server resets a call, for example in an abrupt shutdown. The client did not
+ * cancel such a call.
+ */
 const resetByServerText = "Call cancelled";
 
-/** What grpc-js says, with the code of a refusal, when the server answers OK and nothing else. */
-const noAnswerText = "No message received";
+/**
+ * The message of grpc-js when the server returns OK without a response. Its code, UNIMPLEMENTED, would
+ * wrongly suggest a rejection.
+ */
+const noResponseText = "No message received";
 
-/** What grpc-js says at a call's deadline, before a list of how long each of its own steps took. */
+/** The start of the message of grpc-js at a call's deadline. The remainder lists internal timings. */
 const deadlineText = "Deadline exceeded after ";
 
 export function toCallFailure(error: ServiceError): CallFailure {
   const message = error.details || error.message;
-  if (error.code === grpcCode.unimplemented && message === noAnswerText) {
-    return new CallFailure(grpcCode.internal, "the server's answer is empty", true);
+  if (error.code === grpcCode.unimplemented && message === noResponseText) {
+    return new CallFailure(grpcCode.internal, "the server sent an empty response", true);
   }
   if (error.code === grpcCode.canceled && message === resetByServerText) {
     return new CallFailure(grpcCode.unavailable, "the server reset the call", true);
   }
   if (error.code === grpcCode.deadlineExceeded && message.startsWith(deadlineText)) {
-    return new CallFailure(error.code, "the server did not answer in time", true);
+    return new CallFailure(error.code, "the server did not respond before the deadline", true);
   }
   const [outcome] = error.metadata?.get(outcomeTrailer.name) ?? [];
   const isUnapplied = outcome === outcomeTrailer.notApplied;

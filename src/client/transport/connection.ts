@@ -1,3 +1,5 @@
+/** The gRPC channel to one endpoint, and the calls that are in flight on it. */
+
 import type { Socket } from "node:net";
 import {
   type ChannelCredentials,
@@ -11,36 +13,36 @@ import { grpcCode } from "../../lib/errors.ts";
 import { closedText } from "../errors.ts";
 import { abortedFailure, onAbort } from "./abort.ts";
 import { CallFailure, toCallFailure } from "./call-failure.ts";
-import { dialled } from "./dialer.ts";
+import { toChannelOptions } from "./dialer.ts";
 import type { Endpoint } from "./endpoint.ts";
-import { LifeCheck, signMsMax } from "./liveness-probe.ts";
+import { LivenessProbe, probeTimeoutMs } from "./liveness-probe.ts";
 import { healthPath } from "./methods.ts";
 import { ObservedCredentials } from "./observed-credentials.ts";
 
 export type ReadCall = ClientReadableStream<Buffer>;
 
-/** A call on which both sides write as long as they like. */
+/** A bidirectional streaming call. */
 export interface DuplexCall {
   send(message: Buffer): void;
-  /** Nothing is heard of the call afterwards. */
+  /** Cancels the call. No handler is called afterwards. */
   cancel(): void;
 }
 
 export interface DuplexHandlers {
   onMessage(message: Buffer): void;
-  /** Once, unless the call was cancelled. */
+  /** Called once when the call ends, unless it was cancelled. */
   onEnd(failure: CallFailure): void;
 }
 
 const channelOptions = {
-  // Lists and snapshots have no upper size; requests are limited by the server.
+  // Range responses and snapshots have no size limit, and the server enforces the limit on requests.
   "grpc.max_receive_message_length": -1,
   "grpc.max_send_message_length": -1,
   "grpc.initial_reconnect_backoff_ms": 50,
   "grpc.max_reconnect_backoff_ms": 250,
-  // A name whose address has changed is looked up again as soon as the old one fails.
+  // Resolve a host name again soon after its address fails, because the address may have changed.
   "grpc.dns_min_time_between_resolutions_ms": 1_000,
-  // A pool of its own: closing the client closes its sockets.
+  // A private subchannel pool ensures that closing the client closes its sockets.
   "grpc.use_local_subchannel_pool": 1,
   "grpc.enable_http_proxy": 0,
   "grpc.service_config_disable_resolution": 1,
@@ -49,50 +51,56 @@ const channelOptions = {
 const identity = (bytes: Buffer): Buffer => bytes;
 const noBytes = Buffer.alloc(0);
 
-/** How long a server may always take to greet, though nobody waits any more: many clients at a time keep one busy for seconds. */
+/**
+ * Minimum time that a connection attempt is given to complete, even if no call waits for it any more, in
+ * milliseconds. Many clients that connect together can keep a server busy for seconds.
+ */
 const readyMsMin = 10_000;
 
-/** A time of performance.now() by the computer's clock, as grpc-js wants it: one that may be set at any moment. */
+/**
+ * Converts a `performance.now()` value to the wall-clock time that grpc-js expects. Convert as late as
+ * possible, because the wall clock can be adjusted.
+ */
 function wallMs(timeMs: number): number {
   return Date.now() + timeMs - performance.now();
 }
 
-/** One HTTP/2 channel to one server; it dials on first use and again after every loss. */
+/** One HTTP/2 channel to one server. It connects on first use and reconnects after every loss. */
 export class Connection {
   readonly endpoint: Endpoint;
   readonly #credentials: ObservedCredentials;
-  /** What ends each call under way, with the reason. */
+  /** For each unary or server-streaming call in flight, a function that fails the call. */
   readonly #calls = new Set<(failure: CallFailure) => void>();
-  /** The same of calls that last as long as both sides like. */
+  /** For each open bidirectional call, a function that fails the call. */
   readonly #duplexCalls = new Set<(failure: CallFailure) => void>();
-  readonly #lifeCheck = new LifeCheck(this, () =>
-    this.#hangUp(new CallFailure(grpcCode.unavailable, "the server is silent", true)),
+  readonly #livenessProbe = new LivenessProbe(this, () =>
+    this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
   );
   readonly #readyMsMax: number;
   #client: Client | undefined;
-  /** Those of the present client, also while they dial. */
+  /** The sockets of the current channel, including those that are still connecting. */
   #sockets = new Set<Socket>();
-  /** Why nothing more is sent; undefined while it is in use. */
+  /** The error for new calls after `close()` or `retire()`, or undefined while the connection is in use. */
   #closed: CallFailure | undefined;
 
-  /** @param connectTimeoutMs the longest that a call waits for a connection */
+  /** @param connectTimeoutMs - Maximum time that a call waits for the connection to be established. */
   constructor(endpoint: Endpoint, credentials: ChannelCredentials, connectTimeoutMs: number) {
     this.endpoint = endpoint;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
     this.#credentials = new ObservedCredentials(credentials);
   }
 
-  /** Whether a call is under way. */
+  /** True if a call is in flight. */
   get isBusy(): boolean {
     return this.#calls.size + this.#duplexCalls.size > 0;
   }
 
-  /** Whether the server's certificate was objected to last, and never found good. */
+  /** True if the last handshake rejected the server's certificate and no earlier handshake accepted one. */
   get isServerUntrusted(): boolean {
     return this.#credentials.isServerUntrusted;
   }
 
-  /** Bytes that came over the present sockets. */
+  /** Number of bytes received on the current sockets. */
   get bytesRead(): number {
     return [...this.#sockets].reduce((sum, socket) => sum + socket.bytesRead, 0);
   }
@@ -102,11 +110,12 @@ export class Connection {
   }
 
   /**
-   * Waits until the channel is ready or has failed; a failed one answers the next call at once with its reason.
+   * Waits until the channel is ready or has failed. On a failed channel, the next call fails immediately with
+   * the cause.
    *
-   * @throws CallFailure when neither happens within `timeoutMs`: a server that drops packets
+   * @throws CallFailure if neither happens within `timeoutMs`, for example because packets are dropped.
    */
-  async settle(timeoutMs: number): Promise<void> {
+  async waitForConnect(timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     for (;;) {
       const channel = this.#open().getChannel();
@@ -123,8 +132,10 @@ export class Connection {
   }
 
   /**
-   * @param deadlineMs by performance.now()
-   * @throws CallFailure for every status but OK
+   * Makes a unary call and returns the encoded response.
+   *
+   * @param deadlineMs - Deadline as a `performance.now()` value.
+   * @throws CallFailure for any status other than OK.
    */
   async unary(
     path: string,
@@ -142,28 +153,28 @@ export class Connection {
         call.cancel();
       };
       const stopListening = onAbort(signal, () => end(abortedFailure(true)));
-      const onAnswer = (error: ServiceError | null, response?: Buffer): void => {
+      const onResponse = (error: ServiceError | null, response?: Buffer): void => {
         this.#ended(end);
         stopListening();
         if (error) reject(toCallFailure(error));
         else resolve(response!);
       };
-      const call = client.makeUnaryRequest(path, identity, identity, request, metadata, options, onAnswer);
+      const call = client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse);
       this.#calls.add(end);
-      this.#lifeCheck.start();
+      this.#livenessProbe.start();
     });
   }
 
   duplex(path: string, metadata: Metadata, handlers: DuplexHandlers): DuplexCall {
     const call = this.#open().makeBidiStreamRequest(path, identity, identity, metadata);
-    // A status may follow the end or the data; only the first end of a call counts.
+    // grpc-js can emit both "error" and "end" for one call. Only the first of them is reported.
     const end = (failure: CallFailure): void => {
       if (!this.#duplexCalls.delete(end)) return;
       call.cancel();
       handlers.onEnd(failure);
     };
     this.#duplexCalls.add(end);
-    this.#lifeCheck.start();
+    this.#livenessProbe.start();
     call.on("data", (message: Buffer) => {
       if (this.#duplexCalls.has(end)) handlers.onMessage(message);
     });
@@ -178,7 +189,7 @@ export class Connection {
     };
   }
 
-  /** One request, answered by a stream. */
+  /** Starts a server-streaming call. */
   read(path: string, request: Buffer, metadata: Metadata): ReadCall {
     const call = this.#open().makeServerStreamRequest(path, identity, identity, request, metadata);
     const end = (failure: CallFailure): void => {
@@ -186,14 +197,14 @@ export class Connection {
       call.cancel();
     };
     this.#calls.add(end);
-    this.#lifeCheck.start();
+    this.#livenessProbe.start();
     call.on("close", () => this.#ended(end));
     return call;
   }
 
-  /** Asks the server something small, and waits for any answer, or `signMsMax`. */
-  async ask(): Promise<void> {
-    const deadline = wallMs(performance.now() + signMsMax);
+  /** Sends a health check and waits for any response, for at most `probeTimeoutMs`. */
+  async probe(): Promise<void> {
+    const deadline = wallMs(performance.now() + probeTimeoutMs);
     const client = this.#client;
     await new Promise((resolve) => {
       if (client === undefined) resolve(undefined);
@@ -201,50 +212,58 @@ export class Connection {
     });
   }
 
-  /** Ends all calls and closes the socket. */
+  /** Fails all calls and closes the sockets. */
   close(): void {
     this.#closed = new CallFailure(grpcCode.canceled, closedText, false);
-    this.#hangUp(new CallFailure(grpcCode.canceled, closedText, true));
+    this.#disconnect(new CallFailure(grpcCode.canceled, closedText, true));
   }
 
-  /** Takes no more calls, and ends those that would last; the socket is closed after the last of the others. */
+  /**
+   * Rejects new calls and ends the bidirectional calls. The sockets are closed when the remaining calls have
+   * finished.
+   */
   retire(): void {
     const text = "the endpoint is no longer in use";
     this.#closed = new CallFailure(grpcCode.unavailable, text, false);
     for (const end of [...this.#duplexCalls]) end(new CallFailure(grpcCode.unavailable, text, true));
-    if (!this.isBusy) this.#hangUp(this.#closed);
+    if (!this.isBusy) this.#disconnect(this.#closed);
   }
 
   #ended(end: (failure: CallFailure) => void): void {
     this.#calls.delete(end);
-    if (this.#closed && !this.isBusy) this.#hangUp(this.#closed);
+    if (this.#closed && !this.isBusy) this.#disconnect(this.#closed);
   }
 
-  /** @throws CallFailure after close() or retire() */
+  /**
+   * Returns the gRPC client, creating it if necessary.
+   *
+   * @throws CallFailure after `close()` or `retire()`.
+   */
   #open(): Client {
     if (this.#closed) throw this.#closed;
     if (this.#client !== undefined) return this.#client;
-    const dialling = dialled({
+    const dialOptions = toChannelOptions({
       sockets: this.#sockets,
       readyMsMax: this.#readyMsMax,
-      onGivenUp: () => this.#rest(),
+      onTimeout: () => this.#stopReconnecting(),
     });
-    this.#client = new Client(this.endpoint.target, this.#credentials, { ...channelOptions, ...dialling });
+    this.#client = new Client(this.endpoint.target, this.#credentials, { ...channelOptions, ...dialOptions });
     return this.#client;
   }
 
   /**
-   * Dials no more until somebody asks: a host that drops packets would hold a process that forgot to close its client. Calls may be
-   * under way on the connection before, which the server lets end, and another address of the host may have answered.
+   * Stops reconnecting until the next call. Otherwise a host that drops packets would keep a process alive
+   * that forgot to close its client. Does nothing if calls are still finishing on the previous socket, or if
+   * another address of the host has connected.
    */
-  #rest(): void {
+  #stopReconnecting(): void {
     const { isReady } = this;
     if (!isReady && !this.isBusy)
-      this.#hangUp(new CallFailure(grpcCode.unavailable, "no connection in time", false));
+      this.#disconnect(new CallFailure(grpcCode.unavailable, "the connection attempt timed out", false));
   }
 
-  /** Ends all calls; the next dials anew. */
-  #hangUp(failure: CallFailure): void {
+  /** Fails all calls and discards the channel. The next call connects again. */
+  #disconnect(failure: CallFailure): void {
     const client = this.#client;
     const sockets = this.#sockets;
     this.#client = undefined;
@@ -252,11 +271,12 @@ export class Connection {
     for (const end of [...this.#calls, ...this.#duplexCalls]) end(failure);
     const close = (): void => {
       client?.close();
-      // Closed in all form, they would wait for the other side, which may be silent.
+      // A graceful close would wait for the server, which may not be responding.
       for (const socket of sockets) socket.destroy();
     };
     close();
-    // grpc-js hands over an address a turn after it was asked for, also to a closed channel, which then connects to it.
+    // grpc-js delivers a resolved address one event-loop iteration later, even to a closed channel, which
+    // then connects to it.
     setImmediate(close);
   }
 }

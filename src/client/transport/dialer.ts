@@ -1,52 +1,60 @@
+/**
+ * Patches how grpc-js opens sockets, to add a connect timeout and to give the client access to its sockets.
+ * Channels without the option from `toChannelOptions` are not affected.
+ */
+
 import { connect, type NetConnectOpts, type Socket } from "node:net";
 import type { ChannelOptions } from "@grpc/grpc-js";
 import { Http2SubchannelConnector } from "@grpc/grpc-js/build/src/transport.js";
 
-/** The part of grpc-js that dials, which it keeps to itself; its version is fixed in package.json. */
-interface Dialler {
-  /** Until the server has greeted. */
+/** The private methods of grpc-js that open connections. Its version is pinned in package.json. */
+interface Connector {
+  /** Resolves when the HTTP/2 session is established. */
   connect(address: NetConnectOpts, secureConnector: unknown, options: ChannelOptions): Promise<unknown>;
   tcpConnect(address: NetConnectOpts, options: ChannelOptions): Promise<Socket>;
 }
 
-/** How the sockets of one channel are dialled. */
-export interface Dialling {
-  /** Has them from when they dial until they are closed. */
+/** Settings for the connection attempts of one channel. */
+export interface DialSettings {
+  /** Holds each socket from the start of its connection attempt until it closes. */
   readonly sockets: Set<Socket>;
-  /** How long a server may take to accept a connection and to greet. */
+  /** Maximum time to establish the TCP connection and the HTTP/2 session, in milliseconds. */
   readonly readyMsMax: number;
-  /** One took longer. The channel dials again at once, unless it is closed. */
-  onGivenUp(): void;
+  /** Called when an attempt has timed out. The channel tries again immediately unless it is closed. */
+  onTimeout(): void;
 }
 
-const diallingOption = "metastore.dialling";
-const dialler = Http2SubchannelConnector.prototype as unknown as Dialler;
-const { connect: makeReady, tcpConnect } = dialler;
+const dialSettingsOption = "metastore.dialling";
+const connector = Http2SubchannelConnector.prototype as unknown as Connector;
+const { connect: makeReady, tcpConnect } = connector;
 
 /**
- * grpc-js would wait for ever, and with it all calls to come, where the network forgot a connection while it was made. Channels
- * that do not ask for it wait as before.
+ * Adds a timeout. If the network drops a connection during its setup, grpc-js would wait forever and block
+ * all later calls.
  */
-dialler.connect = async function (address, secureConnector, options) {
-  const dialling: Dialling | undefined = options[diallingOption];
-  if (dialling === undefined) return makeReady.call(this, address, secureConnector, options);
-  const giveUp = new AbortController();
-  const timer = setTimeout(() => giveUp.abort(), dialling.readyMsMax).unref();
+connector.connect = async function (address, secureConnector, options) {
+  const settings: DialSettings | undefined = options[dialSettingsOption];
+  if (settings === undefined) return makeReady.call(this, address, secureConnector, options);
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), settings.readyMsMax).unref();
   try {
-    return await makeReady.call(this, { ...address, signal: giveUp.signal }, secureConnector, options);
+    return await makeReady.call(this, { ...address, signal: timeout.signal }, secureConnector, options);
   } catch (error) {
-    if (!giveUp.signal.aborted) throw error;
-    dialling.onGivenUp();
-    throw new Error(`no connection within ${dialling.readyMsMax} ms`);
+    if (!timeout.signal.aborted) throw error;
+    settings.onTimeout();
+    throw new Error(`no connection within ${settings.readyMsMax} ms`);
   } finally {
     clearTimeout(timer);
   }
 };
 
-/** grpc-js gives a socket to nobody before it is connected, and does not end it with its channel. */
-dialler.tcpConnect = function (address, options) {
-  const dialling: Dialling | undefined = options[diallingOption];
-  return dialling === undefined ? tcpConnect.call(this, address, options) : dial(address, dialling.sockets);
+/**
+ * Tracks sockets from their creation. grpc-js does not expose a socket that is still connecting, and does not
+ * close it with its channel.
+ */
+connector.tcpConnect = function (address, options) {
+  const settings: DialSettings | undefined = options[dialSettingsOption];
+  return settings === undefined ? tcpConnect.call(this, address, options) : dial(address, settings.sockets);
 };
 
 function dial(address: NetConnectOpts, sockets: Set<Socket>): Promise<Socket> {
@@ -61,7 +69,7 @@ function dial(address: NetConnectOpts, sockets: Set<Socket>): Promise<Socket> {
   });
 }
 
-/** The option of a channel whose sockets are dialled like that. */
-export function dialled(dialling: Dialling): ChannelOptions {
-  return { [diallingOption]: dialling };
+/** Returns the channel option that applies `settings` to a channel. */
+export function toChannelOptions(settings: DialSettings): ChannelOptions {
+  return { [dialSettingsOption]: settings };
 }

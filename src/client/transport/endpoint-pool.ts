@@ -1,3 +1,5 @@
+/** Chooses which endpoint the client uses, and fails over to the next. */
+
 import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
@@ -9,23 +11,24 @@ import { Connection } from "./connection.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
 
-/** A connection that takes longer is not waited for alone. */
-const dialAloneMsMax = 500;
+/** If connecting takes longer than this, the other endpoints are tried in parallel, in milliseconds. */
+const parallelDialDelayMsMax = 500;
 
 /**
- * The connections of a client. Calls and streams stay with one server while it answers and move to the next when it does
- * not. Which is first, and which next, is chance: many clients are spread over the members, also after one has died.
+ * The connections of a client. Calls and streams stay on one endpoint while it responds, and move to the next
+ * when it fails. The order is random, so that many clients spread evenly over the members, even after a
+ * member has failed.
  */
 export class EndpointPool {
   readonly #tls: TlsOptions | undefined;
   readonly #connectTimeoutMs: number;
-  /** Made for the first endpoint with TLS, since reading the system's authorities takes its time. */
+  /** TLS credentials, created on first use because loading the system's CAs is slow. */
   #secure: ChannelCredentials | undefined;
-  /** In the order given. */
+  /** The connections in the order in which the endpoints were given. */
   #connections: readonly Connection[];
-  /** The same; the first is in use. */
-  #turns: Connection[];
-  /** No longer in use, but calls may still be under way there. */
+  /** The connections in failover order. The first is in use. */
+  #failoverOrder: Connection[];
+  /** Connections to removed endpoints, which may still have calls in flight. */
   #retired: readonly Connection[] = [];
   readonly #closing = new AbortController();
 
@@ -34,7 +37,7 @@ export class EndpointPool {
     this.#tls = tls;
     this.#connectTimeoutMs = connectTimeoutMs;
     this.#connections = endpoints.map((endpoint) => this.#connect(endpoint));
-    this.#turns = shuffled(this.#connections);
+    this.#failoverOrder = shuffled(this.#connections);
   }
 
   get size(): number {
@@ -49,60 +52,70 @@ export class EndpointPool {
     return this.#closing.signal.aborted;
   }
 
-  /** Whether each server shows a certificate that is not trusted, and none ever had a good one: nobody mends that soon. */
+  /**
+   * True if every endpoint presents an untrusted certificate and none has ever presented a trusted one.
+   * Retrying is unlikely to help.
+   */
   get isNoneTrusted(): boolean {
     return this.#connections.every(({ isServerUntrusted }) => isServerUntrusted);
   }
 
-  /** The connection that calls should use now. */
+  /** Returns the connection that calls should use now. */
   current(): Connection {
-    return this.#turns[0]!;
+    return this.#failoverOrder[0]!;
   }
 
   at(index: number): Connection {
     return this.#connections[index]!;
   }
 
-  /** Moves on from `connection`; a second failure of a server already left changes nothing. */
-  leave(connection: Connection): void {
-    if (this.current() === connection) this.#turns.push(this.#turns.shift()!);
+  /**
+   * Switches to the next endpoint if `connection` is the current one. Further failures of the same connection
+   * have no effect.
+   */
+  failOver(connection: Connection): void {
+    if (this.current() === connection) this.#failoverOrder.push(this.#failoverOrder.shift()!);
   }
 
   /**
-   * Connection.settle, for a call that may go elsewhere. A member that starts takes connections and says nothing: where this one is slow
-   * the others are dialled beside it.
+   * Waits for `connection` on behalf of a call that may use another endpoint instead. A member that is
+   * starting accepts connections but does not respond, so the other endpoints are tried in parallel if this
+   * one is slow.
    *
-   * @throws CallFailure also as soon as another one answers
+   * @throws CallFailure on timeout, or as soon as another endpoint responds.
    */
-  async settle(connection: Connection, timeoutMs: number): Promise<void> {
-    if (this.size === 1 || connection.isReady) return connection.settle(timeoutMs);
+  async waitForConnect(connection: Connection, timeoutMs: number): Promise<void> {
+    if (this.size === 1 || connection.isReady) return connection.waitForConnect(timeoutMs);
     let timer: NodeJS.Timeout | undefined;
     const overtaken = new Promise<never>((_, reject) => {
-      const aloneMs = Math.min(dialAloneMsMax, timeoutMs / 2);
+      const delayMs = Math.min(parallelDialDelayMsMax, timeoutMs / 2);
       const dial = async (other: Connection): Promise<void> => {
-        await other.settle(timeoutMs - aloneMs);
+        await other.waitForConnect(timeoutMs - delayMs);
         if (!other.isReady) return;
-        // One that has long been idle is "ready" also when the network has forgotten it.
+        // An idle channel still reports "ready" after the network has dropped its connection, so probe it.
         const { bytesRead } = other;
-        await other.ask();
+        await other.probe();
         if (other.bytesRead > bytesRead)
-          reject(new CallFailure(grpcCode.unavailable, "it is slow to take a connection", false));
+          reject(new CallFailure(grpcCode.unavailable, "the server is slow to accept a connection", false));
       };
       timer = setTimeout(() => {
         for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);
-      }, aloneMs);
+      }, delayMs);
     });
-    await Promise.race([connection.settle(timeoutMs), overtaken]).finally(() => clearTimeout(timer));
+    await Promise.race([connection.waitForConnect(timeoutMs), overtaken]).finally(() => clearTimeout(timer));
   }
 
-  /** Waits; no longer than until the client is closed or `signal` aborted. */
+  /** Waits for `delayMs`, or until the client is closed or `signal` is aborted. */
   async pause(delayMs: number, signal: AbortSignal | undefined): Promise<void> {
     const closing = this.#closing.signal;
     const end = signal === undefined ? closing : AbortSignal.any([closing, signal]);
     await sleep(delayMs, undefined, { signal: end }).catch(() => undefined);
   }
 
-  /** Other servers from now on. Those that stay keep their connection; calls under way at the others may finish. */
+  /**
+   * Replaces the endpoints. Those that remain keep their connections, and calls in flight on removed
+   * endpoints may finish.
+   */
   replace(endpoints: readonly Endpoint[]): void {
     const before = this.#connections;
     const current = this.current();
@@ -112,8 +125,9 @@ export class EndpointPool {
           ({ endpoint: { target, secure } }) => target === endpoint.target && secure === endpoint.secure,
         ) ?? this.#connect(endpoint),
     );
-    this.#turns = shuffled(this.#connections);
-    if (this.#turns.includes(current)) while (this.current() !== current) this.leave(this.current());
+    this.#failoverOrder = shuffled(this.#connections);
+    if (this.#failoverOrder.includes(current))
+      while (this.current() !== current) this.failOver(this.current());
     const retired = before.filter((connection) => !this.#connections.includes(connection));
     this.#retired = [...this.#retired.filter(({ isBusy }) => isBusy), ...retired];
     for (const connection of retired) connection.retire();

@@ -1,12 +1,17 @@
+/** Parses server addresses. */
+
 import { UsageError } from "../../lib/errors.ts";
 
-/** One server address. */
+/** A parsed server address. */
 export interface Endpoint {
-  /** As people write it and as errors name it: host:port, without a scheme. */
+  /** The address as errors report it: `host:port` without a scheme, or the whole URL of a Unix socket. */
   readonly name: string;
-  /** What gRPC dials. */
+  /** The gRPC target, such as `dns:host:2379` or `unix:/path`. */
   readonly target: string;
-  /** True for https:// and unixs://, false for http:// and unix://, undefined when the address does not say. */
+  /**
+   * True for `https://` and `unixs://`, false for `http://` and `unix://`, and undefined if the address has
+   * no scheme.
+   */
   readonly secure: boolean | undefined;
 }
 
@@ -19,9 +24,10 @@ const schemes = new Map([
 const defaultPort = "2379";
 
 /**
- * Reads `host`, `host:port`, `[v6]:port`, `http(s)://host:port` or `unix(s)://path`; the port is 2379 when absent.
+ * Parses `host`, `host:port`, `[v6]:port`, `http(s)://host:port` or `unix(s)://path`. The default port is
+ * 2379.
  *
- * @throws UsageError when the text is none of these
+ * @throws {@link UsageError} if the text has none of these forms.
  */
 export function parseEndpoint(text: string): Endpoint {
   const trimmed = text.trim();
@@ -40,15 +46,18 @@ export function parseEndpoint(text: string): Endpoint {
 }
 
 /**
- * Reads one comma-separated text or a list of addresses.
+ * Parses and validates server addresses in the same way as {@link connect}, without connecting.
  *
- * @throws UsageError when one is invalid or there is none
+ * @param endpoints - A comma-separated string or an array of addresses, in the forms of
+ *   {@link ConnectOptions.endpoints}.
+ * @returns The addresses in the given order. Blank entries are skipped.
+ * @throws {@link UsageError} if an address is invalid or there is none.
  */
 export function parseEndpoints(endpoints: string | readonly string[]): Endpoint[] {
   const texts = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
   const parsed = texts.filter((text) => text.trim() !== "").map(parseEndpoint);
   if (parsed.length === 0)
-    throw new UsageError("no endpoint given", "name at least one server, such as 127.0.0.1:2379");
+    throw new UsageError("no endpoint given", "specify at least one server, such as 127.0.0.1:2379");
   return parsed;
 }
 

@@ -1,67 +1,73 @@
-import { setImmediate as turn } from "node:timers/promises";
+/** Detects dead connections while calls are in flight. */
 
-/** How often is looked whether something came, while a call is under way. */
-const lookIntervalMs = 500;
-/** After so many looks without a byte the server is asked for a sign of life. */
-const quietLooksMax = 3;
-/** How long the sign may take. */
-export const signMsMax = 2_000;
+import { setImmediate as nextIteration } from "node:timers/promises";
 
-/** What is asked of the connection. */
-export interface LifeSigns {
-  /** Whether a call is under way. */
+/** Interval between checks for received bytes while a call is in flight, in milliseconds. */
+const checkIntervalMs = 500;
+/** Number of consecutive checks without received bytes after which the server is probed. */
+const idleChecksMax = 3;
+/** Maximum time to wait for the response to a probe, in milliseconds. */
+export const probeTimeoutMs = 2_000;
+
+/** The connection that is monitored. */
+export interface ProbeTarget {
+  /** True if a call is in flight. */
   readonly isBusy: boolean;
-  /** Bytes that came from the server so far. */
+  /** Number of bytes received from the server so far. */
   readonly bytesRead: number;
-  /** Asks the server something small; resolves when it has answered, or `signMsMax` later. */
-  ask(): Promise<void>;
+  /** Sends a small request. Resolves when the server responds, or after `probeTimeoutMs`. */
+  probe(): Promise<void>;
 }
 
 /**
- * Tells a server that has nothing to say from one that is gone without a word: paused, cut off, or behind a firewall
- * that forgot the connection. It takes less than the 5 s that callers wait by default. HTTP/2 pings could not do it in
- * time: etcd's servers close a connection that pings more often than every 5 s.
+ * Distinguishes a server that has nothing to send from one that is paused, partitioned, or behind a firewall
+ * that has dropped the connection. Detection takes less than the default call timeout of 5 s. HTTP/2 pings
+ * would be too slow, because etcd closes connections that ping more often than every 5 s.
  */
-export class LifeCheck {
-  readonly #signs: LifeSigns;
-  readonly #onSilence: () => void;
+export class LivenessProbe {
+  readonly #target: ProbeTarget;
+  readonly #onUnresponsive: () => void;
   #isOn = false;
   #bytesSeen = 0;
-  /** Over all calls: each of them may end before its server can be called silent. */
-  #quietLooks = 0;
+  /**
+   * Consecutive checks without received bytes. The count spans calls, because each call may time out before
+   * the server is considered dead.
+   */
+  #idleChecks = 0;
 
-  constructor(signs: LifeSigns, onSilence: () => void) {
-    this.#signs = signs;
-    this.#onSilence = onSilence;
+  constructor(target: ProbeTarget, onUnresponsive: () => void) {
+    this.#target = target;
+    this.#onUnresponsive = onUnresponsive;
   }
 
-  /** Goes on for as long as calls are under way. */
+  /** Starts monitoring, which continues as long as calls are in flight. */
   start(): void {
     if (this.#isOn) return;
     this.#isOn = true;
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
-  #lookLater(): void {
-    setTimeout(() => void this.#look(), lookIntervalMs).unref();
+  #scheduleCheck(): void {
+    setTimeout(() => void this.#check(), checkIntervalMs).unref();
   }
 
-  async #look(): Promise<void> {
-    if (this.#isQuiet() && this.#quietLooks >= quietLooksMax && this.#signs.isBusy) {
-      await this.#signs.ask();
-      // Where the event loop was blocked timers come first: what has arrived is read in this turn.
-      await turn();
-      if (this.#isQuiet()) this.#onSilence();
+  async #check(): Promise<void> {
+    if (this.#isIdle() && this.#idleChecks >= idleChecksMax && this.#target.isBusy) {
+      await this.#target.probe();
+      // After the event loop was blocked, timers run before I/O. Yield so that a response that has already
+      // arrived is read first.
+      await nextIteration();
+      if (this.#isIdle()) this.#onUnresponsive();
     }
-    this.#isOn = this.#signs.isBusy;
-    if (this.#isOn) this.#lookLater();
+    this.#isOn = this.#target.isBusy;
+    if (this.#isOn) this.#scheduleCheck();
   }
 
-  /** Whether nothing came since the last look. */
-  #isQuiet(): boolean {
-    const { bytesRead } = this.#signs;
-    this.#quietLooks = bytesRead === this.#bytesSeen ? this.#quietLooks + 1 : 0;
+  /** Returns true if no bytes have arrived since the previous check. */
+  #isIdle(): boolean {
+    const { bytesRead } = this.#target;
+    this.#idleChecks = bytesRead === this.#bytesSeen ? this.#idleChecks + 1 : 0;
     this.#bytesSeen = bytesRead;
-    return this.#quietLooks > 0;
+    return this.#idleChecks > 0;
   }
 }

@@ -1,9 +1,11 @@
+/** The gRPC methods of the etcd API that the client calls, with their codecs. */
+
 import * as codec from "../../codec/index.ts";
 
 /** A unary method: its path and its codecs. */
 export interface UnaryMethod<Request, Response> {
   readonly path: string;
-  /** Whether it changes nothing, so that repeating it is safe. */
+  /** True if the method changes nothing, so that it is safe to retry. */
   readonly isRead: boolean;
   readonly encode: (request: Request) => Buffer;
   readonly decode: (bytes: Buffer) => Response;
@@ -19,10 +21,10 @@ function unary<Request, Response>(
 }
 
 const noBytes = Buffer.alloc(0);
-/** Requests without fields are no bytes at all. */
+/** Encodes a request without fields, which is an empty message. */
 const encodeEmpty = (_request: undefined): Buffer => noBytes;
 
-/** Answered by every member that runs, without a token. */
+/** The standard gRPC health check. Every running member responds to it without authentication. */
 export const healthPath = "/grpc.health.v1.Health/Check";
 export const watchPath = "/etcdserverpb.Watch/Watch";
 export const snapshotPath = "/etcdserverpb.Maintenance/Snapshot";

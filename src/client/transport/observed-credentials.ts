@@ -1,7 +1,11 @@
+/**
+ * Detects that a server's certificate is untrusted, so that a watch can fail instead of reconnecting forever.
+ */
+
 import { ChannelCredentials } from "@grpc/grpc-js";
 
-/** Node's codes for a certificate that it does not trust; other errors of TLS say nothing of it. */
-const objections = new Set([
+/** Node's error codes for an untrusted certificate. Other TLS errors say nothing about the certificate. */
+const untrustedCodes = new Set([
   "CERT_HAS_EXPIRED",
   "CERT_NOT_YET_VALID",
   "CERT_REJECTED",
@@ -22,11 +26,12 @@ const objections = new Set([
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 
 /**
- * Other credentials, which know whether the server's certificate was found good. The names with an underscore are what the
- * abstract class of grpc-js asks for; its version is fixed in package.json.
+ * Wraps channel credentials and records whether handshakes accepted the server's certificate. The methods
+ * with a leading underscore are required by the abstract class of grpc-js, whose version is pinned in
+ * package.json.
  */
 export class ObservedCredentials extends ChannelCredentials {
-  /** Whether the server's certificate was objected to last, and never found good. */
+  /** True if the last handshake rejected the server's certificate and no earlier handshake accepted one. */
   isServerUntrusted = false;
   #wasTrusted = false;
   readonly #credentials: ChannelCredentials;
@@ -57,7 +62,7 @@ export class ObservedCredentials extends ChannelCredentials {
             this.isServerUntrusted = false;
           },
           ({ code }: NodeJS.ErrnoException) => {
-            this.isServerUntrusted = !this.#wasTrusted && objections.has(code ?? "");
+            this.isServerUntrusted = !this.#wasTrusted && untrustedCodes.has(code ?? "");
           },
         );
         return connected;

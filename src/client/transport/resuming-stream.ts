@@ -1,3 +1,5 @@
+/** The reconnecting gRPC stream under watches and lease keep-alives. */
+
 import type { Metadata } from "@grpc/grpc-js";
 import { isLearnerRefusal, isRefusal, MetaStoreError, outcomeOfWrite } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
@@ -8,26 +10,31 @@ import type { Connection, DuplexCall } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 
 /**
- * How long a member may take to be reached and give a token, whatever the time-out of calls: one that is cut off from its
- * cluster gives none, and nobody hears of the stream meanwhile.
+ * Maximum time to connect to a member and obtain a token, regardless of the call timeout, in milliseconds. A
+ * partitioned member issues no token, and the stream reports nothing while it waits.
  */
-const tokenMsMax = 4_000;
-/** Calls that were given up and are still heard. */
-const lateCallsMax = 16;
+const tokenTimeoutMsMax = 4_000;
+/** Maximum number of abandoned calls whose late responses are still delivered. */
+const abandonedCallsMax = 16;
 
 export interface StreamHandlers {
-  /** Whether what is sent changes something: where a call breaks, nobody knows whether it did. */
+  /** True if the messages change state, so that their outcome is unknown when a call breaks. */
   readonly isWriting?: boolean;
-  /** A call is open: send what the server must know. */
+  /** Called when a new call is open. The server has no state from earlier calls, so send everything again. */
   onOpen(): void;
   onMessage(message: Buffer): void;
-  /** The call broke or could not be opened; another is on its way. */
+  /** Called when the call broke or could not be opened. The stream will try again. */
   onLost(error: MetaStoreError): void;
-  /** The server refused for good; the stream is closed. */
+  /**
+   * Called when the server has rejected the call permanently or the client is closed. The stream is closed.
+   */
   onHalt(error: MetaStoreError): void;
 }
 
-/** A bidi call that is opened again, on the next endpoint, each time it breaks, until close() or a refusal. */
+/**
+ * A bidirectional call that is reopened on the next endpoint whenever it breaks, until it is closed or
+ * permanently rejected.
+ */
 export class ResumingStream {
   readonly #path: string;
   readonly #pool: EndpointPool;
@@ -36,8 +43,11 @@ export class ResumingStream {
   readonly #handlers: StreamHandlers;
   #connection: Connection;
   #call: DuplexCall | undefined;
-  /** Given up by moveOn(), the oldest first, each with who still hears it: the members after theirs may be as slow. */
-  readonly #late = new Map<DuplexCall, (message: Buffer) => void>();
+  /**
+   * Calls abandoned by `failOver()`, oldest first, with the handlers for their late responses. They stay open
+   * because the next member may be just as slow.
+   */
+  readonly #abandoned = new Map<DuplexCall, (message: Buffer) => void>();
   #metadata: Metadata | undefined;
   #isClosed = false;
   #failures = 0;
@@ -67,37 +77,46 @@ export class ResumingStream {
     return this.#connection.endpoint.name;
   }
 
-  /** Whether no server has ever shown a certificate that the client trusts. */
+  /** True if every endpoint presents an untrusted certificate and none has ever presented a trusted one. */
   get isNoneTrusted(): boolean {
     return this.#pool.isNoneTrusted;
   }
 
-  /** Sends on the open call; without one the message is dropped, since onOpen starts over. */
+  /**
+   * Sends a message on the open call. If no call is open, the message is dropped, because `onOpen` sends
+   * everything again.
+   */
   send(message: Buffer): void {
     this.#call?.send(message);
   }
 
-  /** Whether a call is open and another endpoint could have it. */
+  /** True if a call is open and there is another endpoint to move it to. */
   get isMovable(): boolean {
     return this.#call !== undefined && this.#pool.size > 1;
   }
 
-  /** Gives up the open call for one at another endpoint. What it still answers goes to `onLate`, until leaveLate(). */
-  moveOn(failure: CallFailure, onLate: (message: Buffer) => void): void {
+  /**
+   * Abandons the open call and opens one on the next endpoint. Late responses go to `onLate` until
+   * `cancelAbandoned()` is called.
+   */
+  failOver(failure: CallFailure, onLate: (message: Buffer) => void): void {
     if (this.#call === undefined) return;
-    this.#late.set(this.#call, onLate);
-    this.leaveLate(lateCallsMax);
+    this.#abandoned.set(this.#call, onLate);
+    this.cancelAbandoned(abandonedCallsMax);
     this.#broken(failure);
   }
 
-  /** Gives up the open call, which does not serve as it should, for another one. */
+  /** Cancels the open call and opens a new one. */
   reopen(failure: CallFailure): void {
     if (this.#call === undefined) return;
     this.#call.cancel();
     this.#broken(failure);
   }
 
-  /** Opens the call anew with another token, if `failure` says that this is what it takes. */
+  /**
+   * Reopens the call with a new token if `failure` means that the token is no longer valid. Returns true in
+   * that case.
+   */
   reauthenticate(failure: CallFailure): boolean {
     if (this.#metadata === undefined || !this.#authenticator.forgetIfStale(this.#metadata, failure))
       return false;
@@ -110,14 +129,14 @@ export class ResumingStream {
     clearTimeout(this.#retryTimer);
     this.#call?.cancel();
     this.#call = undefined;
-    this.leaveLate();
+    this.cancelAbandoned();
   }
 
-  /** Ends the calls that were given up, but for so many of the newest. */
-  leaveLate(spared = 0): void {
-    for (const call of this.#late.keys()) {
-      if (this.#late.size <= spared) return;
-      this.#late.delete(call);
+  /** Cancels the abandoned calls, except for the newest `keepCount`. */
+  cancelAbandoned(keepCount = 0): void {
+    for (const call of this.#abandoned.keys()) {
+      if (this.#abandoned.size <= keepCount) return;
+      this.#abandoned.delete(call);
       call.cancel();
     }
   }
@@ -125,18 +144,19 @@ export class ResumingStream {
   async #open(): Promise<void> {
     const connection = this.#pool.current();
     this.#connection = connection;
-    const turnEndMs = performance.now() + Math.min(this.#options.timeoutMs / this.#pool.size, tokenMsMax);
+    const tokenDeadlineMs =
+      performance.now() + Math.min(this.#options.timeoutMs / this.#pool.size, tokenTimeoutMsMax);
     try {
-      await this.#pool.settle(connection, this.#options.connectTimeoutMs);
-      this.#metadata = await this.#authenticator.metadata(connection, turnEndMs);
+      await this.#pool.waitForConnect(connection, this.#options.connectTimeoutMs);
+      this.#metadata = await this.#authenticator.metadata(connection, tokenDeadlineMs);
       if (this.#isClosed) return;
       const metadata = this.#metadata.clone();
-      // A member cut off from its cluster ends the stream instead of staying silent.
+      // With this header, a member that has no leader ends the stream instead of leaving it idle.
       metadata.set("hasleader", "true");
       const call = connection.duplex(this.#path, metadata, {
         onMessage: (message) => this.#receive(call, message),
         onEnd: (failure) => {
-          if (!this.#late.delete(call)) this.#broken(failure);
+          if (!this.#abandoned.delete(call)) this.#broken(failure);
         },
       });
       this.#call = call;
@@ -149,7 +169,7 @@ export class ResumingStream {
   }
 
   #receive(call: DuplexCall, message: Buffer): void {
-    const onLate = this.#late.get(call);
+    const onLate = this.#abandoned.get(call);
     if (onLate !== undefined) {
       onLate(message);
       return;
@@ -161,11 +181,11 @@ export class ResumingStream {
   #broken(failure: CallFailure): void {
     if (this.#isClosed) return;
     this.#call = undefined;
-    this.#pool.leave(this.#connection);
+    this.#pool.failOver(this.#connection);
     this.#failures += 1;
     const isStale =
       this.#metadata !== undefined && this.#authenticator.forgetIfStale(this.#metadata, failure);
-    const isAnotherWilling = this.#pool.size > 1 && isLearnerRefusal(failure.message);
+    const canTryAnother = this.#pool.size > 1 && isLearnerRefusal(failure.message);
     const mayBeApplied = this.#handlers.isWriting === true && failure.isSent;
     const error = new MetaStoreError({
       grpc: failure.grpc,
@@ -173,15 +193,15 @@ export class ResumingStream {
       outcome: mayBeApplied ? outcomeOfWrite(failure.grpc, failure.message) : "not-applied",
       endpoint: this.endpoint,
     });
-    const isRefused = isRefusal(error) && !isStale && !isAnotherWilling;
-    if (this.#pool.isClosed || isRefused) {
+    const isRejected = isRefusal(error) && !isStale && !canTryAnother;
+    if (this.#pool.isClosed || isRejected) {
       this.close();
       this.#handlers.onHalt(error);
       return;
     }
     this.#handlers.onLost(error);
     if (this.#isClosed) return;
-    // The first loss goes to the next endpoint at once; a full round of losses waits.
+    // Try the next endpoint immediately, and back off once every endpoint has failed.
     const round = Math.floor((this.#failures - 1) / this.#pool.size);
     const delayMs = round === 0 && this.#failures < this.#pool.size ? 0 : backoffMs(Math.max(round, 1));
     this.#retryTimer = setTimeout(() => void this.#open(), delayMs);

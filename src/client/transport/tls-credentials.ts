@@ -1,17 +1,20 @@
+/** Builds the TLS credentials of the client's gRPC channels. */
+
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
 import type { TlsOptions } from "../options.ts";
 
-/** The part of grpc-js's own connector that we reach into. */
+/** The private field of the grpc-js connector that holds the TLS server name. */
 interface NamingConnector {
   readonly connectionOptions: { servername?: string };
 }
 
 /**
- * Credentials for TLS. grpc-js names the server in the handshake, be it by an address, which RFC 6066 forbids: Node would
- * print a warning in every process. An address is left out; the certificate is checked against it all the same.
+ * Returns channel credentials for TLS. grpc-js sends the host as the server name (SNI) even if it is an IP
+ * address, which RFC 6066 forbids and Node warns about. These credentials omit the server name in that case.
+ * The certificate is still verified against the address.
  */
 export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials {
   const made = createCredentials(tls ?? {});

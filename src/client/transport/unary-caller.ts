@@ -1,3 +1,5 @@
+/** Sends unary calls, with deadlines, failover and retries. */
+
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
 import { isLearnerRefusal, isMemberTrouble, MetaStoreError, outcomeOfWrite } from "../errors.ts";
@@ -10,30 +12,33 @@ import type { Connection } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { UnaryMethod } from "./methods.ts";
 
-/** The connection to use in place of the pool's choice, for calls about one member. */
+/** Internal call options. `connection` pins the call to one member instead of the pool's current endpoint. */
 export interface CallTarget {
   readonly connection?: Connection;
-  /** The first failure is the answer: for questions about how a member is. */
+  /** If true, the call is not retried. Used for status and health queries. */
   readonly isTriedOnce?: boolean;
   /** Called immediately before each attempt is sent, after connecting and authenticating. */
   readonly onSend?: () => void;
 }
 
-/** What is sent, to one member after the other. */
+/** The parameters of one attempt to send a call. */
 interface Attempt {
   readonly path: string;
   readonly bytes: Buffer;
-  /** By performance.now(), as all times here: the computer's clock may be set meanwhile. */
+  /**
+   * Deadline as a `performance.now()` value. All times here are monotonic, because the wall clock can be
+   * adjusted.
+   */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
-  /** Whether another member may have it. */
+  /** True if the call may move to another member. */
   readonly isMovable: boolean;
   readonly onSend: (() => void) | undefined;
 }
 
 /**
- * Makes unary calls: deadline, failover, retries. A read is tried again when a member fails or does not answer; a write
- * only when it was surely not applied (errors.md section 5), since trying again could apply it twice.
+ * Makes unary calls. A read is retried if a member fails or does not respond. A write is retried only if it
+ * was certainly not applied, because it could otherwise be applied twice.
  */
 export class UnaryCaller {
   readonly #pool: EndpointPool;
@@ -47,8 +52,10 @@ export class UnaryCaller {
   }
 
   /**
-   * @param isRead whether the request changes nothing; by default what its method says
-   * @throws MetaStoreError
+   * Sends a request and returns the decoded response.
+   *
+   * @param isRead - True if the request changes nothing. Defaults to the method's `isRead`.
+   * @throws {@link MetaStoreError} if the call fails.
    */
   async call<Request, Response>(
     method: UnaryMethod<Request, Response>,
@@ -59,16 +66,16 @@ export class UnaryCaller {
     const bytes = method.encode(request);
     const { signal, onSend } = options;
     const deadlineMs = performance.now() + timeoutMsOf(options, this.#options);
-    /** Of a read, from each member that was asked: the first one counts. */
-    const answers: Promise<Buffer>[] = [];
+    /** The attempts of a read that was sent to several members. The first response is used. */
+    const attempts: Promise<Buffer>[] = [];
     for (let attempt = 1; ; attempt++) {
       const connection = options.connection ?? this.#pool.current();
       const endpoints = options.connection ? 1 : this.#pool.size;
       let failure: CallFailure;
       try {
-        const turnsLeft = endpoints - ((attempt - 1) % endpoints);
-        const patienceMs = (deadlineMs - performance.now()) / turnsLeft;
-        const answer = this.#attempt(
+        const endpointsLeft = endpoints - ((attempt - 1) % endpoints);
+        const attemptTimeoutMs = (deadlineMs - performance.now()) / endpointsLeft;
+        const pending = this.#attempt(
           connection,
           {
             path: method.path,
@@ -78,45 +85,49 @@ export class UnaryCaller {
             isMovable: endpoints > 1 && options.isTriedOnce !== true,
             onSend,
           },
-          patienceMs,
+          attemptTimeoutMs,
         );
-        // Also when setEndpoints() has left a single one meanwhile: an answer that nobody awaits would end the process.
-        if (isRead && (endpoints > 1 || answers.length > 0)) answers.push(answer);
-        const response = await (answers.length > 0 ? firstOf(answers, patienceMs) : answer);
+        // Track the attempt even if `setEndpoints()` has left only one endpoint, because an unhandled
+        // rejection would crash the process.
+        if (isRead && (endpoints > 1 || attempts.length > 0)) attempts.push(pending);
+        const response = await (attempts.length > 0 ? firstResponse(attempts, attemptTimeoutMs) : pending);
         return decodeResponse(method, response, connection, isRead);
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
         failure = error;
       }
       const isSafe = options.isTriedOnce !== true && this.#isSafeToRepeat(failure, isRead, endpoints);
-      // Also when this call is not repeated: the calls after it must not wait for a member that is cut off.
-      if (!options.connection && (isSafe || isMemberTrouble(failure.grpc))) this.#pool.leave(connection);
+      // Fail over even if this call is not retried, so that later calls do not wait for a partitioned member.
+      if (!options.connection && (isSafe || isMemberTrouble(failure.grpc))) this.#pool.failOver(connection);
       const delayMs = attempt % endpoints === 0 ? backoffMs(attempt / endpoints) : 0;
       const isLast =
         attempt >= this.#options.retryRoundsMax * endpoints || performance.now() + delayMs >= deadlineMs;
-      const last = isSafe && isLast ? await lateAnswer(answers, failure) : failure;
+      const last = isSafe && isLast ? await lateResponse(attempts, failure) : failure;
       if (Buffer.isBuffer(last)) return decodeResponse(method, last, connection, isRead);
       if (!isSafe || isLast) throw toMetaStoreError(last, connection, isRead, signal);
       if (delayMs > 0) await this.#pool.pause(delayMs, signal);
     }
   }
 
-  /** @param patienceMs how long the member may take to give a token: one that is cut off from its cluster gives none */
+  /**
+   * @param attemptTimeoutMs - Maximum time to wait for a token. A member that is partitioned from its cluster
+   *   never issues one.
+   */
   async #attempt(
     connection: Connection,
     { path, bytes, deadlineMs, signal, isMovable, onSend }: Attempt,
-    patienceMs: number,
+    attemptTimeoutMs: number,
   ): Promise<Buffer> {
     if (signal?.aborted) throw abortedFailure(false);
-    const turnEndMs = performance.now() + patienceMs;
+    const tokenDeadlineMs = performance.now() + attemptTimeoutMs;
     const leftMs = Math.max(deadlineMs - performance.now(), 0);
     const connectMs = Math.min(leftMs, this.#options.connectTimeoutMs);
     await unlessAborted(
-      isMovable ? this.#pool.settle(connection, connectMs) : connection.settle(connectMs),
+      isMovable ? this.#pool.waitForConnect(connection, connectMs) : connection.waitForConnect(connectMs),
       signal,
     );
     for (let isRenewed = false; ; isRenewed = true) {
-      const metadata = await unlessAborted(this.#authenticator.metadata(connection, turnEndMs), signal);
+      const metadata = await unlessAborted(this.#authenticator.metadata(connection, tokenDeadlineMs), signal);
       onSend?.();
       try {
         return await connection.unary(path, bytes, metadata, deadlineMs, signal);
@@ -133,31 +144,40 @@ export class UnaryCaller {
   }
 }
 
-/** The first answer that comes; the failure of the last one, or of all when they take longer than `patienceMs`. */
-async function firstOf(answers: readonly Promise<Buffer>[], patienceMs: number): Promise<Buffer> {
+/**
+ * Returns the first response of any attempt. Rejects if the latest attempt fails, or if no response arrives
+ * within `attemptTimeoutMs`.
+ */
+async function firstResponse(
+  attempts: readonly Promise<Buffer>[],
+  attemptTimeoutMs: number,
+): Promise<Buffer> {
   let timer: NodeJS.Timeout | undefined;
   try {
     return await new Promise((resolve, reject) => {
-      answers.forEach((answer, index) => {
-        answer.then(resolve, index === answers.length - 1 ? reject : () => undefined);
+      attempts.forEach((pending, index) => {
+        pending.then(resolve, index === attempts.length - 1 ? reject : () => undefined);
       });
-      const failure = new CallFailure(grpcCode.deadlineExceeded, "the server does not answer", true);
-      timer = setTimeout(() => reject(failure), Math.min(patienceMs, TIMER_MS_MAX));
+      const failure = new CallFailure(grpcCode.deadlineExceeded, "the server is not responding", true);
+      timer = setTimeout(() => reject(failure), Math.min(attemptTimeoutMs, TIMER_MS_MAX));
     });
   } finally {
     clearTimeout(timer);
   }
 }
 
-/** What a member still answers that was asked before another one failed with `failure`; that failure, if none does. */
-async function lateAnswer(
-  answers: readonly Promise<Buffer>[],
+/**
+ * Waits for the earlier attempts after the last one has failed with `failure`. Returns the first late
+ * response, or `failure` if there is none.
+ */
+async function lateResponse(
+  attempts: readonly Promise<Buffer>[],
   failure: CallFailure,
 ): Promise<Buffer | CallFailure> {
   try {
-    return await Promise.any(answers);
+    return await Promise.any(attempts);
   } catch (error) {
-    // Who aborts the call, or closes the client, ends the wait.
+    // If the call was aborted or the client was closed during the wait, report that instead.
     const failures = (error as AggregateError).errors as CallFailure[];
     return failures.find(({ grpc }) => grpc === grpcCode.canceled) ?? failure;
   }
@@ -175,7 +195,7 @@ function decodeResponse<Request, Response>(
     if (!(error instanceof DecodeError)) throw error;
     throw new MetaStoreError({
       grpc: grpcCode.internal,
-      message: `the answer of ${method.path} does not decode: ${error.message}`,
+      message: `cannot decode the response to ${method.path}: ${error.message}`,
       endpoint: connection.endpoint.name,
       outcome: isRead ? "not-applied" : "unknown",
       cause: error,

@@ -1,52 +1,63 @@
+/**
+ * Matches the server's "created" responses to the watches that requested them, and detects a server that does
+ * not respond.
+ */
+
 import type { Subscription } from "./subscription.ts";
 
-/** How long a server may take to create a watch, or the next of several, before it counts as stuck. */
-const answerMsMax = 4_000;
-/** A timer that is later than this had the event loop blocked. */
+/**
+ * Maximum time to wait for the next "created" response before the server is considered stuck, in
+ * milliseconds.
+ */
+const responseTimeoutMs = 4_000;
+/** If the timer fires more than this many milliseconds late, the event loop was blocked. */
 const latenessMsMax = 500;
 
-/** Creations of watches that the server has yet to answer; it answers in order. */
+/** The watches whose creation the server has not confirmed yet. The server responds in request order. */
 export class CreationQueue {
   readonly #onStuck: () => void;
-  #asked: Subscription[] = [];
+  #pending: Subscription[] = [];
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param onStuck the server may be alive, but it creates no watch */
+  /**
+   * @param onStuck - Called if the server does not respond to a creation in time, even though its connection
+   *   may be alive.
+   */
   constructor(onStuck: () => void) {
     this.#onStuck = onStuck;
   }
 
   get isEmpty(): boolean {
-    return this.#asked.length === 0;
+    return this.#pending.length === 0;
   }
 
-  asked(subscription: Subscription): void {
-    this.#asked.push(subscription);
-    if (this.#asked.length === 1) this.#wait();
+  push(subscription: Subscription): void {
+    this.#pending.push(subscription);
+    if (this.#pending.length === 1) this.#restartTimer();
   }
 
-  /** Whose creation the server has answered. */
-  answered(): Subscription | undefined {
-    const subscription = this.#asked.shift();
-    this.#wait();
+  /** Removes and returns the oldest pending watch, to which the server has just responded. */
+  shift(): Subscription | undefined {
+    const subscription = this.#pending.shift();
+    this.#restartTimer();
     return subscription;
   }
 
-  /** The call is over. */
+  /** Discards all pending watches, because the call has ended. */
   clear(): void {
-    this.#asked = [];
-    this.#wait();
+    this.#pending = [];
+    this.#restartTimer();
   }
 
-  #wait(): void {
+  #restartTimer(): void {
     clearTimeout(this.#timer);
     if (this.isEmpty) return;
     const startedMs = performance.now();
     this.#timer = setTimeout(() => {
-      // The answer may have come, or the request not have gone.
-      const wasBlocked = performance.now() - startedMs > answerMsMax + latenessMsMax;
-      if (wasBlocked) this.#wait();
+      // If the event loop was blocked, the response may be unread or the request unsent, so wait again.
+      const wasBlocked = performance.now() - startedMs > responseTimeoutMs + latenessMsMax;
+      if (wasBlocked) this.#restartTimer();
       else this.#onStuck();
-    }, answerMsMax);
+    }, responseTimeoutMs);
   }
 }

@@ -1,20 +1,22 @@
+/** Buffers the events of one watcher until the application consumes them. */
+
 import type { KeyValue } from "../kv/key-value.ts";
 import type { WatchEvent } from "./watch-event.ts";
 
-/** A place in the queue up to which all is delivered. */
-interface ProgressMark {
+/** A queue entry stating that all events up to `revision` precede it. */
+interface ProgressEntry {
   readonly type: "progress";
   readonly revision: number;
 }
 
-/** What an event takes in memory beside its keys and values, about. */
+/** Approximate memory overhead of an event in addition to its keys and values, in bytes. */
 const eventBytes = 400;
 
-/** Events that nobody has taken yet, in order, with their size. */
+/** A FIFO queue of watch events and progress notifications that tracks its size. */
 export class EventQueue {
-  /** About what the events take in memory. */
+  /** Approximate memory used by the queued events, in bytes. */
   bytes = 0;
-  #entries: (WatchEvent | ProgressMark)[] = [];
+  #entries: (WatchEvent | ProgressEntry)[] = [];
   #start = 0;
 
   get isEmpty(): boolean {
@@ -26,19 +28,22 @@ export class EventQueue {
     this.bytes += bytesOf(event);
   }
 
-  /** Marks in a row are one mark: nobody may be reading. */
-  mark(revision: number): void {
-    const isAfterMark = !this.isEmpty && this.#entries.at(-1)!.type === "progress";
-    if (isAfterMark) this.#entries.pop();
+  /**
+   * Queues a progress notification. It replaces one at the end of the queue, so that the queue stays bounded
+   * if nothing reads it.
+   */
+  pushProgress(revision: number): void {
+    const isAfterProgress = !this.isEmpty && this.#entries.at(-1)!.type === "progress";
+    if (isAfterProgress) this.#entries.pop();
     this.#entries.push({ type: "progress", revision });
   }
 
-  shift(): WatchEvent | ProgressMark | undefined {
+  shift(): WatchEvent | ProgressEntry | undefined {
     if (this.isEmpty) return undefined;
     const entry = this.#entries[this.#start]!;
     this.#start += 1;
     if (entry.type !== "progress") this.bytes -= bytesOf(entry);
-    // What was taken is let go of once it is half of all.
+    // Release the consumed entries once they make up half of the array.
     if (this.#start * 2 >= this.#entries.length) {
       this.#entries = this.#entries.slice(this.#start);
       this.#start = 0;

@@ -1,19 +1,28 @@
 import type { Event, ResponseHeader, WatchCreateRequest, WatchId, WatchResponse } from "../../codec/index.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** What one watcher wants of the server, and how far it has come. */
+/**
+ * The protocol state of one watcher: its create request, and the revision from which it resumes after a
+ * reconnection.
+ */
 export class Subscription {
   readonly watcher: Watcher;
-  /** undefined while the server does not have the watch on the current call. */
+  /** The server's id for the watch, or undefined if the watch does not exist on the current call. */
   watchId: WatchId | undefined;
-  /** Whether the server refused the token and another was asked for; refused again, it is the answer. */
+  /** True if the token was already renewed after a rejection. A second rejection ends the watch. */
   isTokenRenewed = false;
   readonly #request: WatchCreateRequest;
-  /** First revision not delivered yet; 0 until the server has said where the watch begins. */
+  /**
+   * The first revision that has not been delivered. It is 0 until the server has reported where the watch
+   * starts.
+   */
   #nextRevision: number;
-  /** The beginning of a revision whose rest is still to come: resuming starts at whole revisions only. */
+  /**
+   * Events of a revision whose remaining fragments have not arrived. They are held back because a watch can
+   * resume only at a whole revision.
+   */
   #partial: Event[] = [];
-  /** The latest revision of the store that the watcher knows of, and whose it was. */
+  /** The latest revision that this watcher has seen, and the id of the cluster that it came from. */
   #seenRevision = 0;
   #clusterId: bigint | undefined;
 
@@ -23,7 +32,7 @@ export class Subscription {
     this.#nextRevision = request.startRevision;
   }
 
-  /** What creates the watch, or makes it again where it was. */
+  /** The request that creates the watch, or recreates it at its resume revision. */
   get request(): WatchCreateRequest {
     return { ...this.#request, startRevision: this.#nextRevision };
   }
@@ -32,13 +41,13 @@ export class Subscription {
     return this.#seenRevision;
   }
 
-  /** The call is over, or the watch on it. */
-  leaveCall(): void {
+  /** Resets the per-call state after the call has ended or the watch was cancelled on it. */
+  detach(): void {
     this.watchId = undefined;
     this.#partial = [];
   }
 
-  /** Whether `header`, of a server that has just taken the watch, is of another cluster than before. */
+  /** Returns true if the header of a "created" response comes from a different cluster than before. */
   isOfOtherCluster(header: ResponseHeader | undefined): boolean {
     return this.#clusterId !== undefined && header !== undefined && header.clusterId !== this.#clusterId;
   }

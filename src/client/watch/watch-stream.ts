@@ -1,3 +1,5 @@
+/** Multiplexes all watches of a client on one Watch stream, and recreates them after a reconnection. */
+
 import {
   decodeWatchResponse,
   encodeWatchRequest,
@@ -19,29 +21,35 @@ import { CreationQueue } from "./creation-queue.ts";
 import { Subscription } from "./subscription.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
 
-/** Watch id of answers that concern the stream and of creations that failed (semantics-watch-lease A9). */
+/** The watch id in responses that apply to the whole stream, and in responses to failed creations. */
 const streamWatchId = -1;
 
-/** Of the pause after a member could not say whether it takes a watch: up to half a second. */
-const refusalRound = 5;
+/**
+ * The backoff round used after a member was temporarily unable to create a watch. It gives a delay of up to
+ * 500 ms.
+ */
+const retryBackoffRound = 5;
 
-/** All watches of a client on one Watch call; it is opened with the first and closed after the last. */
+/** Manages the shared Watch call. It is opened for the first watch and closed after the last. */
 export class WatchStream {
   readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
   readonly #readRevision: (key: ByteString) => Promise<number>;
   readonly #subscriptions = new Set<Subscription>();
   readonly #byWatchId = new Map<WatchId, Subscription>();
   readonly #creating = new CreationQueue(() => {
-    const text = "the server does not answer the creation of a watch";
+    const text = "the server did not respond to a watch creation in time";
     this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
   });
-  /** Whether a watcher asked for progress that no server has answered yet. */
-  #isProgressOwed = false;
-  /** Opens another call for the watches that this one did not take. */
+  /** True if a watcher has requested progress and no server has responded yet. */
+  #isProgressPending = false;
+  /** Timer that reopens the call to retry the watches that could not be created on it. */
   #retryTimer: NodeJS.Timeout | undefined;
   #stream: ResumingStream | undefined;
 
-  /** @param readRevision the store's revision, as a majority knows it, by a read of `key`; throws MetaStoreError */
+  /**
+   * @param readRevision - Returns the store's current revision by a linearizable read of `key`. Rejects with
+   *   a MetaStoreError.
+   */
   constructor(
     openStream: (handlers: StreamHandlers) => ResumingStream,
     readRevision: (key: ByteString) => Promise<number>,
@@ -55,14 +63,14 @@ export class WatchStream {
     const watcher = new Watcher({
       cancel: () => this.#cancel(subscription),
       requestProgress: () => {
-        this.#isProgressOwed = true;
-        this.#askForProgress();
+        this.#isProgressPending = true;
+        this.#sendProgressRequest();
       },
-      pause: () => this.#park(subscription),
+      pause: () => this.#pause(subscription),
       resume: () => this.#create(subscription),
     });
     const subscription = new Subscription(watcher, request);
-    // Later, for who listens to its end.
+    // Cancel on the next tick, so that the caller can still attach an "end" listener.
     if (options.signal?.aborted) process.nextTick(() => watcher.cancel());
     else {
       const stopListening = onAbort(options.signal, () => watcher.cancel());
@@ -85,41 +93,47 @@ export class WatchStream {
       },
       onMessage: (message) => this.#receive(message),
       onLost: (error) => {
-        // Nobody would hear of the wrong authority, were the watch to wait until each server has another certificate.
+        // Fail instead of retrying forever, which would hide a wrong CA from the application.
         if (this.#stream?.isNoneTrusted) {
           this.#failAll(error);
           return;
         }
-        this.#leaveCall();
+        this.#detachAll();
         for (const { watcher } of [...this.#subscriptions]) watcher.interrupted(error);
       },
       onHalt: (error) => this.#failAll(error),
     });
   }
 
-  /** Without an open call nothing is done: the next one creates all watches as it opens. */
+  /**
+   * Requests the creation of a watch. Does nothing if no call is open, because the next call creates all
+   * watches when it opens.
+   */
   #create(subscription: Subscription): void {
     if (!this.#stream?.isOpen || subscription.watcher.isFull) return;
-    this.#creating.asked(subscription);
+    this.#creating.push(subscription);
     this.#stream.send(encodeWatchRequest({ case: "create", request: subscription.request }));
   }
 
-  /** The reader is slow: the server keeps the events, in its history, and the other watches go on. */
-  #park(subscription: Subscription): void {
+  /**
+   * Applies backpressure for a slow consumer by cancelling its watch on the server. The events stay in the
+   * server's history, and other watches continue.
+   */
+  #pause(subscription: Subscription): void {
     const { watchId } = subscription;
-    // A listener may have made the call end meanwhile.
+    // A listener may have ended the call in the meantime.
     if (watchId === undefined) return;
     this.#sendCancel(watchId);
     this.#byWatchId.delete(watchId);
-    subscription.leaveCall();
+    subscription.detach();
   }
 
-  #leaveCall(): void {
+  #detachAll(): void {
     clearTimeout(this.#retryTimer);
     this.#retryTimer = undefined;
     this.#creating.clear();
     this.#byWatchId.clear();
-    for (const subscription of this.#subscriptions) subscription.leaveCall();
+    for (const subscription of this.#subscriptions) subscription.detach();
   }
 
   #receive(message: Buffer): void {
@@ -128,7 +142,7 @@ export class WatchStream {
       response = decodeWatchResponse(message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.#failAll(this.#error(grpcCode.internal, `a watch answer does not decode: ${error.message}`));
+      this.#failAll(this.#error(grpcCode.internal, `cannot decode a watch response: ${error.message}`));
       return;
     }
     if (response.created) {
@@ -136,81 +150,91 @@ export class WatchStream {
       return;
     }
     if (response.watchId === streamWatchId) {
-      // It moves no resume point: old servers send it too early.
-      this.#isProgressOwed = false;
+      // This response does not advance any resume revision, because old etcd versions send it too early.
+      this.#isProgressPending = false;
       const revision = response.header?.revision ?? 0;
       for (const { watcher } of [...this.#byWatchId.values()]) watcher.progressed(revision);
       return;
     }
     const subscription = this.#byWatchId.get(response.watchId);
-    // Answers to a watch cancelled a moment ago are still on their way.
+    // Responses can still arrive for a watch that was just cancelled.
     if (subscription === undefined) return;
-    if (response.canceled) this.#refused(subscription, this.#cancellation(response));
+    if (response.canceled) this.#handleRejection(subscription, this.#cancellation(response));
     else subscription.receive(response);
   }
 
   #created(response: WatchResponse): void {
-    const subscription = this.#creating.answered();
+    const subscription = this.#creating.shift();
     if (subscription === undefined) return;
     if (!this.#subscriptions.has(subscription)) {
-      // Cancelled before the server answered.
+      // The watch was cancelled before the server responded.
       if (!response.canceled) this.#sendCancel(response.watchId);
       return;
     }
     if (response.canceled) {
-      this.#refused(subscription, this.#cancellation(response));
+      this.#handleRejection(subscription, this.#cancellation(response));
       return;
     }
     if (subscription.isOfOtherCluster(response.header)) {
-      this.#remove(subscription, this.#replaced("the endpoint belongs to another cluster than before"));
+      this.#remove(subscription, this.#replaced("the endpoint now belongs to a different cluster"));
       return;
     }
     this.#byWatchId.set(response.watchId, subscription);
     const isBehind = (response.header?.revision ?? 0) < subscription.seenRevision;
     subscription.created(response.watchId, response.header);
     if (isBehind) void this.#checkStore(subscription);
-    this.#askForProgress();
-  }
-
-  /** The answer goes to the watches that the server has: it waits for those that are being created. */
-  #askForProgress(): void {
-    if (this.#isProgressOwed && this.#creating.isEmpty)
-      this.#stream?.send(encodeWatchRequest({ case: "progress" }));
-  }
-
-  /** The token of a long call grows old; the server looks at it when a watch is created, and when users have changed. */
-  #refused(subscription: Subscription, error: MetaStoreError): void {
-    const failure = new CallFailure(grpcCode.unauthenticated, error.message, true);
-    if (!subscription.isTokenRenewed && this.#stream?.reauthenticate(failure))
-      subscription.isTokenRenewed = true;
-    else if (error.code === "UNAVAILABLE") this.#tryLater(subscription, error);
-    else this.#remove(subscription, error);
-  }
-
-  /** The member may be without a leader, and all others too: another call after a pause. */
-  #tryLater(subscription: Subscription, error: MetaStoreError): void {
-    if (subscription.watchId !== undefined) this.#byWatchId.delete(subscription.watchId);
-    subscription.leaveCall();
-    const failure = new CallFailure(grpcCode.unavailable, error.message, true);
-    this.#retryTimer ??= setTimeout(() => this.#stream?.reopen(failure), backoffMs(refusalRound));
+    this.#sendProgressRequest();
   }
 
   /**
-   * The server is at an earlier revision than the watch has seen. A member that lags behind will get there; a store that
-   * was replaced by an empty one, or by an old backup, would be silent until it gets there, and its changes be missed.
+   * Sends a pending progress request. It waits until all creations are confirmed, because the response
+   * applies only to existing watches.
+   */
+  #sendProgressRequest(): void {
+    if (this.#isProgressPending && this.#creating.isEmpty)
+      this.#stream?.send(encodeWatchRequest({ case: "progress" }));
+  }
+
+  /**
+   * Handles a watch that the server has rejected or cancelled. The token of a long-lived call can expire, and
+   * the server checks it when a watch is created and when users change, so a rejected token is renewed once.
+   */
+  #handleRejection(subscription: Subscription, error: MetaStoreError): void {
+    const failure = new CallFailure(grpcCode.unauthenticated, error.message, true);
+    if (!subscription.isTokenRenewed && this.#stream?.reauthenticate(failure))
+      subscription.isTokenRenewed = true;
+    else if (error.code === "UNAVAILABLE") this.#retryLater(subscription, error);
+    else this.#remove(subscription, error);
+  }
+
+  /**
+   * Retries a watch on a new call after a delay. The member may have no leader, and the same may be true of
+   * all others.
+   */
+  #retryLater(subscription: Subscription, error: MetaStoreError): void {
+    if (subscription.watchId !== undefined) this.#byWatchId.delete(subscription.watchId);
+    subscription.detach();
+    const failure = new CallFailure(grpcCode.unavailable, error.message, true);
+    this.#retryTimer ??= setTimeout(() => this.#stream?.reopen(failure), backoffMs(retryBackoffRound));
+  }
+
+  /**
+   * Handles a server whose revision is lower than one that the watch has seen. A lagging member will catch
+   * up. A store that was replaced by an empty one or an old backup would send nothing until it reached that
+   * revision, and its changes would be missed, so the watch fails.
    */
   async #checkStore(subscription: Subscription): Promise<void> {
     const { seenRevision, request } = subscription;
     try {
       const revision = await this.#readRevision(request.key);
       if (revision >= seenRevision || !this.#subscriptions.has(subscription)) return;
-      const text = `the store was replaced: it is at revision ${revision}, and this watch has seen ${seenRevision}`;
+      const text = `the store was replaced: its revision is ${revision}, but this watch has already seen revision ${seenRevision}`;
       this.#remove(subscription, this.#replaced(text));
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
       if (isRefusal(error)) this.#remove(subscription, error);
-      // Nobody knows yet: the next call asks again.
-      else if (this.#subscriptions.has(subscription)) this.#tryLater(subscription, error);
+      // The check was inconclusive, so it is repeated on the next call.
+      else if (this.#subscriptions.has(subscription)) this.#retryLater(subscription, error);
     }
   }
 
@@ -219,7 +243,7 @@ export class WatchStream {
     if (response.cancelReason === "") {
       return this.#error(errorTable.futureRevision.grpc, errorTable.futureRevision.text);
     }
-    // Servers write the reason of a refusal as Go prints a gRPC status.
+    // Servers format the reason for a rejection as Go prints a gRPC status.
     const status = /^rpc error: code = (\w+) desc = (.*)$/s.exec(response.cancelReason);
     const text = status?.[2] ?? response.cancelReason;
     const grpc = goStatusCodes.get(status?.[1] ?? "") ?? grpcCode.canceled;
@@ -251,7 +275,7 @@ export class WatchStream {
   }
 
   #closeStream(): void {
-    this.#leaveCall();
+    this.#detachAll();
     this.#stream?.close();
     this.#stream = undefined;
   }
@@ -287,12 +311,13 @@ function toCreateRequest(target: KeyTarget, options: WatchOptions): WatchCreateR
   return {
     ...toInterval(target),
     startRevision: options.startRevision ?? 0,
-    // A quiet watch resumes from the last notice: what is compacted before it is not missed.
+    // Progress notifications advance the resume revision of an idle watch, so that a compaction does not
+    // invalidate it.
     progressNotify: true,
     filters,
     prevKv: options.previous ?? false,
     watchId: 0,
-    // Else the server may send the history of a thousand revisions in one message.
+    // Without fragmentation, the server may send a thousand revisions of history in one message.
     fragment: true,
   };
 }

@@ -119,7 +119,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   /** @internal Called by the stream: nothing is missing up to `revision`. */
   progressed(revision: number): void {
     if (this.#isEnded) return;
-    this.#queue.mark(revision);
+    this.#queue.pushProgress(revision);
     this.#handOut();
   }
 

@@ -3,7 +3,7 @@ import { alarmAction, alarmType } from "../../codec/index.ts";
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { memberItself } from "../auth/index.ts";
 import type { ServerNode } from "../node/index.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
@@ -14,7 +14,7 @@ const noop = (): void => {};
 export interface GuardOptions {
   readonly electionTimeoutMs: number;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**
@@ -23,7 +23,7 @@ export interface GuardOptions {
  */
 export class RequestGuard {
   readonly #node: ServerNode;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #leaderMonitor: LeaderMonitor;
   #raisingAlarm: Promise<void> | undefined;
 

@@ -3,7 +3,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { IntMap } from "../../lib/collections/int-map.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 
 /** Heap that one open stream with ordinary headers uses, rounded up. */
 const STREAM_BYTES = 4_096;
@@ -59,7 +59,7 @@ interface Holder {
 export class StreamLimit {
   readonly #streamsMax: number;
   readonly #clock: Clock;
-  readonly #logger: Log;
+  readonly #logger: Logger;
   readonly #holders = new IntMap<Holder>();
   #lastId = 0;
   #count = 0;
@@ -67,7 +67,7 @@ export class StreamLimit {
   #heaviest: Holder | undefined;
   #warnedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(streamsMax: number, clock: Clock, logger: Log) {
+  constructor(streamsMax: number, clock: Clock, logger: Logger) {
     this.#streamsMax = streamsMax;
     this.#clock = clock;
     this.#logger = logger;

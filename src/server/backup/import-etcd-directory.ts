@@ -2,7 +2,7 @@ import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createDigest } from "../../lib/hash/sha256.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { RestoredLog } from "../backup-format/index.ts";
 import { dataFormatOf, newClusterOf } from "../bootstrap/index.ts";
 import { assertClusterVersionKnown, encodeStateChunk } from "../state/index.ts";
@@ -14,7 +14,7 @@ import { beginningOf, type NewMember, writeLog, writeSnapshot } from "./restore.
 
 export interface TakeOverOptions {
   readonly fs: Fs;
-  readonly log: Log;
+  readonly log: Logger;
   readonly path: string;
   readonly engine: EngineKind;
 }

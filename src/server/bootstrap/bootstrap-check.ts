@@ -5,7 +5,7 @@
 
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { defaultClusterToken, type InitialMembers } from "../config/index.ts";
 import type { MemberNode } from "../node/index.ts";
 import { hasStarted } from "../state/index.ts";
@@ -64,7 +64,7 @@ export class BootstrapCheck {
    * member, and before it can vote. Throws UsageError for a conflict, and RequestError `stopped` if `signal` fires.
    */
   async waitForOldClusterToEnd(
-    { clock, log }: { readonly clock: Clock; readonly log: Log },
+    { clock, log }: { readonly clock: Clock; readonly log: Logger },
     signal?: AbortSignal,
   ): Promise<void> {
     let loggedMs = Number.NEGATIVE_INFINITY;

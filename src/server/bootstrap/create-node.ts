@@ -1,7 +1,7 @@
 /** Constructs a member's peer network and node from its configuration and opened storage. */
 
 import type { Member } from "../../codec/index.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { ETCD_API_VERSION } from "../api/index.ts";
 import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
 import { createPeerNetwork, type SocketPeerNetwork } from "../peer/index.ts";
@@ -56,7 +56,7 @@ export function openNetwork(
  * Returns a logger that demotes info messages to debug. Console readers want to see leader changes, not every
  * vote.
  */
-function demoteInfoToDebug(log: Log): Log {
+function demoteInfoToDebug(log: Logger): Logger {
   return { ...log, info: log.debug };
 }
 

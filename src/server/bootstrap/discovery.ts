@@ -5,7 +5,7 @@
 
 import { resolveSrv } from "node:dns/promises";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { type Config, type Discovery, parseInitialCluster } from "../config/index.ts";
 import { DataDir } from "../storage/index.ts";
 import { memberIdOf } from "./ids.ts";
@@ -26,7 +26,7 @@ export interface DiscoveryRegistration {
 export type FindMembers = (
   discovery: Discovery,
   registration: DiscoveryRegistration,
-  log: Log,
+  log: Logger,
   signal: AbortSignal | undefined,
 ) => Promise<string>;
 
@@ -37,7 +37,7 @@ export type FindMembers = (
 export async function withDiscoveredMembers(
   config: Config,
   fs: Fs,
-  log: Log,
+  log: Logger,
   findMembers: FindMembers | undefined,
   signal: AbortSignal | undefined,
 ): Promise<Config> {

@@ -6,7 +6,7 @@
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { replayLog } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
 import { encodeProposedChange, type Membership, membershipInLog } from "../state/index.ts";
@@ -36,7 +36,7 @@ export async function forceNewCluster(options: {
   /** Resolves if the disk fails, in which case a pending write never completes. */
   readonly failure: Promise<Error>;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }): Promise<RecoveredLog> {
   const { isForced, storage, log, clock } = options;
   const { opened, state, durable } = storage;

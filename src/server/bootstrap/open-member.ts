@@ -1,7 +1,7 @@
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Config } from "../config/index.ts";
 import type { StoreObserver } from "../mvcc/index.ts";
 import { recoverMembership } from "../state/index.ts";
@@ -29,7 +29,7 @@ const TWIN_TIMEOUT_MS = 1_000;
  */
 export async function openMember(
   { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
-  takeOver: (options: { fs: Fs; log: Log; path: string; engine: Config["engine"] }) => Promise<unknown>,
+  takeOver: (options: { fs: Fs; log: Logger; path: string; engine: Config["engine"] }) => Promise<unknown>,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
   const { engine, dataDir, cacheSizeBytes, compactionThrottle } = config;

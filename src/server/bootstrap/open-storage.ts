@@ -1,7 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import {
   assertLoadable,
   type DurableState,
@@ -63,7 +63,7 @@ export interface MemberStorageOptions {
   /** Makes the state; `path`: where an engine on disk has its files. */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Size of a segment of the write-ahead log. */
   readonly segmentBytes: number;
   /** Limits the snapshot that is loaded into the memory engine. Unlimited if left out. */
@@ -130,7 +130,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
 async function removeOthers(
   snapshots: FileSnapshotStore,
   { snapshotRecord }: OpenedWal,
-  log: Log,
+  log: Logger,
 ): Promise<void> {
   try {
     await snapshots.removeOthers(snapshotRecord);
@@ -161,7 +161,7 @@ class OpenParts {
 }
 
 /** Why the directory is given up is to be told, not that something could not be removed. */
-async function empty(directory: DataDir, log: Log): Promise<void> {
+async function empty(directory: DataDir, log: Logger): Promise<void> {
   await directory.empty().catch((error: Error) => log.warn("the data directory was not emptied", { error }));
 }
 

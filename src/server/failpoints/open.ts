@@ -1,6 +1,6 @@
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { FailpointConfig } from "../config/index.ts";
 import { FailpointServer } from "./failpoint-server.ts";
@@ -12,7 +12,7 @@ export async function openFailpoints(
   { address, terms }: FailpointConfig,
   clock: Clock,
   prng: Prng,
-  log: Log,
+  log: Logger,
 ): Promise<FailingParts> {
   const crash = (): void => void process.kill(process.pid, "SIGKILL");
   const block = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);

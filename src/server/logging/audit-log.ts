@@ -1,7 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { LogFile } from "../../lib/log-file.ts";
-import type { Log, LogFields } from "../../lib/logger.ts";
+import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LogTime } from "./timestamp.ts";
 
 /** Minimum interval between two reports of the same problem in the server's log. */
@@ -14,11 +14,11 @@ export class AuditLog {
   readonly #files = new Map<string, LogFile>();
   readonly #time: LogTime;
   readonly #clock: Clock;
-  readonly #logger: Log;
+  readonly #logger: Logger;
   readonly #reportedAtMs = new Map<string, number>();
 
   /** @throws {@link UsageError} if an output cannot be opened. */
-  constructor(outputs: readonly string[], clock: Clock, logger: Log) {
+  constructor(outputs: readonly string[], clock: Clock, logger: Logger) {
     this.#time = new LogTime(clock);
     this.#clock = clock;
     this.#logger = logger;

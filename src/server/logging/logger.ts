@@ -1,6 +1,6 @@
 import pino from "pino";
 import type { Clock } from "../../lib/clock.ts";
-import type { Log, LogFields } from "../../lib/logger.ts";
+import type { LogFields, Logger } from "../../lib/logger.ts";
 import { consoleLine } from "./console-format.ts";
 import { loggable } from "./fields.ts";
 import { LogTime } from "./timestamp.ts";
@@ -24,9 +24,9 @@ export interface ServerLogOptions {
  * The log of a running member: one line per event with etcd's keys (level, ts, caller, msg; etcd flags.md section
  * 2.2), or tab-separated columns. Written synchronously, so that the last line before an exit is on its way.
  */
-export interface ServerLog extends Log {
+export interface ServerLog extends Logger {
   /** The same log with `name` as the caller of its lines. */
-  forModule(name: string): Log;
+  forModule(name: string): Logger;
   /** Lines that could not be written, a closed pipe for example. */
   readonly linesLost: number;
   close(): void;
@@ -77,7 +77,7 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
   };
 }
 
-function logOf(logger: pino.Logger, caller: string): Log {
+function logOf(logger: pino.XLoggerX, caller: string): Logger {
   const child = logger.child({ caller });
   return {
     isDebugEnabled: child.isLevelEnabled("debug"),

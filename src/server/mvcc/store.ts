@@ -502,7 +502,7 @@ export class Store implements KvReader, KvWriter {
     const response = yield* runTxn(chosen, writes, pace, isAwaited, loading);
     this.#operations.txn(chosen);
     this.#commit(writes);
-    if (isAwaited && loading?.isAnswerCut === true) throw new RequestError("answerLost");
+    if (isAwaited && loading?.isAnswerCut === true) throw new RequestError("responseLost");
     return response;
   }
 

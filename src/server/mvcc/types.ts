@@ -54,7 +54,7 @@ export interface KvReader {
   readonly isInMemory: boolean;
   /**
    * Validated shape assumed (services/validate); header holds the revision only. `isCounted` false: where there is more, nobody
-   * looks at the count, for which all keys of the past would be visited. `loadedBytesMax`: rejects with answerTooLarge where
+   * looks at the count, for which all keys of the past would be visited. `loadedBytesMax`: rejects with responseTooLarge where
    * more would have to be brought into memory.
    */
   range(request: RangeRequest, isCounted?: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse>;
@@ -78,11 +78,11 @@ export interface KvReader {
  */
 export interface KvWriter {
   put(request: PutRequest): PutResponse;
-  /** Throws answerTooLarge, and deletes nothing, where the request asks for more than `previousBytesMax` of what it deletes. */
+  /** Throws responseTooLarge, and deletes nothing, where the request asks for more than `previousBytesMax` of what it deletes. */
   deleteRange(request: DeleteRangeRequest, previousBytesMax?: number): MaybePromise<DeleteRangeResponse>;
   /**
    * `isAwaited` false: the answer tells what was written, not what ranges have read. `isLoaded` false: what it touches did not
-   * fit in memory, and is loaded as it goes on; of an answer that does not fit either, answerLost tells when all is done.
+   * fit in memory, and is loaded as it goes on; of an answer that does not fit either, responseLost tells when all is done.
    */
   txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): MaybePromise<TxnResponse>;
   /** Whether the transaction looks at no more keys than one may: the same on every member. */

@@ -7,7 +7,7 @@
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { hasOnlyCurrentKeys } from "../mvcc/index.ts";
 import { type ConfChange, type Entry, entryType } from "../raft/index.ts";
 import {
@@ -84,7 +84,7 @@ export interface ApplierSink {
 export class Applier {
   readonly #state: StateMachine;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   #incarnation: Omit<CommandId, "sequence">;
   /** Returns the sequence number of an entry that this incarnation has proposed, or 0 for any other entry. */
   #ownSequence: (entry: Uint8Array) => number;
@@ -98,7 +98,7 @@ export class Applier {
   constructor(options: {
     readonly state: StateMachine;
     readonly clock: Clock;
-    readonly log: Log;
+    readonly log: Logger;
     /** Identifies this process's commands. No caller in this process waits for any other command. */
     readonly incarnation: Omit<CommandId, "sequence">;
     readonly slowMs: number;

@@ -3,7 +3,7 @@
  */
 
 import type { Clock } from "../../lib/clock.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Entry } from "../raft/index.ts";
 import type { StateMachine } from "../state/index.ts";
 import { Applier, type ApplierSink } from "./applier.ts";
@@ -35,7 +35,7 @@ export async function replayLog(options: {
   readonly state: StateMachine;
   readonly entries: readonly Entry[];
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }): Promise<void> {
   const { state, clock, log } = options;
   const applier = new Applier({

@@ -4,7 +4,7 @@ import type { Pending } from "../../lib/async/pending.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import type { ContentHash, KvReader, WatchHubContract } from "../mvcc/index.ts";
@@ -66,9 +66,9 @@ export interface NodeOptions {
   /** Applied entries kept for members that are a little behind (flag --snapshot-catchup-entries). */
   readonly catchUpEntries: number;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Where raft tells each step of an election; `log` when left out. */
-  readonly raftLog?: Log;
+  readonly raftLog?: Logger;
   readonly prng: Prng;
   readonly state: StateMachine;
   /** Where the state's records are on disk: `state` is what was recovered from there. */
@@ -153,7 +153,7 @@ export class MemberNode implements ServerNode {
   readonly #isRestored: boolean;
   readonly #state: StateMachine;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #network: PeerNetwork;
   readonly #raw: RawNode;
   readonly #consensus: RaftLoop;

@@ -7,7 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import { encodeMembers } from "./admission/members-json.ts";
@@ -42,7 +42,7 @@ export interface PeerServerOptions {
   readonly status: () => PeerStatus;
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  readonly log: Log;
+  readonly log: Logger;
   readonly admit: (request: IncomingMessage) => AdmissionResult;
   readonly onStream: (from: bigint, upgraded: UpgradedSocket) => void;
   /** Answers by itself. Called before "100 Continue" was sent: the sender waits for it. */

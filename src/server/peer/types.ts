@@ -1,6 +1,6 @@
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { IdentityInfo } from "../node/index.ts";
@@ -56,7 +56,7 @@ export interface PeerNetworkOptions {
   readonly tls: TlsSource | undefined;
   readonly clock: Clock;
   readonly prng: Prng;
-  readonly log: Log;
+  readonly log: Logger;
   /** "X.Y.Z", as GET /version tells it. Members with another major version are refused. */
   readonly serverVersion: string;
   /** The newest cluster version that this member knows (clusterVersionKnown, but for tests). */

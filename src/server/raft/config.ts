@@ -1,5 +1,5 @@
 import { assert } from "../../lib/assert.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { StableLog } from "./log/memory-log.ts";
 import { createRaftLogger, type RaftLogger } from "./logger.ts";
@@ -25,7 +25,7 @@ export interface RaftConfig {
   /** Bytes proposed and not yet applied beyond which proposals are dropped. */
   readonly uncommittedBytesMax: number;
   readonly prng: Prng;
-  readonly log: Log;
+  readonly log: Logger;
 
   /** Ticks between heartbeats of a leader; 1 when absent. */
   readonly heartbeatTicks?: number;

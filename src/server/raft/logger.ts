@@ -1,4 +1,4 @@
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 
 /**
  * Where the core's lines go (datadriven-format section 6). Texts are functions: they are made only when somebody
@@ -14,7 +14,7 @@ export interface RaftLogger {
 }
 
 /** The lines as lines of the member's log. */
-export function createRaftLogger(log: Log): RaftLogger {
+export function createRaftLogger(log: Logger): RaftLogger {
   const debug = (text: () => string): void => {
     if (log.isDebugEnabled !== false) log.debug(text());
   };

@@ -1,5 +1,5 @@
 import { isDiskFull } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { MemberStorage, StartContext } from "../bootstrap/index.ts";
 import { AutoCompactor, CorruptionCheck, type MemberNode, QuotaMonitor } from "../node/index.ts";
 import { QuotaMark } from "./quota-marker.ts";
@@ -40,7 +40,7 @@ export async function startHousekeeping(
   };
 }
 
-async function defragmentAtStart(node: MemberNode, bytesMin: number, log: Log): Promise<void> {
+async function defragmentAtStart(node: MemberNode, bytesMin: number, log: Logger): Promise<void> {
   const reclaimableBytes = Math.max(0, node.kv.storedBytes() - node.kv.stats().sizeBytes);
   if (reclaimableBytes < bytesMin) {
     log.info("Skipping defragmentation", { reclaimableBytes, bytesMin });

@@ -2,7 +2,7 @@ import { hostname } from "node:os";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import { HttpServer, jsonBytesMax, keyOperationsOf, lazyListener, loadHttpApp } from "../api/http/index.ts";
 import {
@@ -34,7 +34,7 @@ export interface HttpDoorsOptions {
   readonly room: ConnectionLimiter;
   readonly streamLimit: StreamLimit;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 const LOAD_DELAY_MS = 500;

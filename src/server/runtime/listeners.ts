@@ -3,7 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { type Fs, freeBytesAt } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { HttpServer } from "../api/http/index.ts";
 import {
@@ -59,14 +59,14 @@ export interface ListenersOptions {
   readonly beforeClients?: () => Promise<void>;
   readonly fs: Fs;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /** In the order of Config.clientListeners; undefined where one is not open yet. */
 export type EarlyPorts = readonly (StartupListener | undefined)[];
 
 /** Opens the TCP ports of gRPC, at which clients wait for openListeners. */
-export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Log): Promise<EarlyPorts> {
+export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Logger): Promise<EarlyPorts> {
   const room = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   return Promise.all(
     clientListeners.map((at) => (at.path === undefined ? StartupListener.open(at, room, clock) : undefined)),

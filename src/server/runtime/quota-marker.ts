@@ -1,5 +1,5 @@
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 
 /**
  * A file that is there while the storage quota counts as full. The repair is a restart with a larger quota, after which
@@ -10,17 +10,17 @@ export class QuotaMark {
   readonly wasSet: boolean;
   readonly #fs: Fs;
   readonly #path: string;
-  readonly #log: Log;
+  readonly #log: Logger;
   #done: Promise<void> = Promise.resolve();
 
-  private constructor(fs: Fs, path: string, log: Log, wasSet: boolean) {
+  private constructor(fs: Fs, path: string, log: Logger, wasSet: boolean) {
     this.#fs = fs;
     this.#path = path;
     this.#log = log;
     this.wasSet = wasSet;
   }
 
-  static async open(fs: Fs, path: string, log: Log): Promise<QuotaMark> {
+  static async open(fs: Fs, path: string, log: Logger): Promise<QuotaMark> {
     return new QuotaMark(fs, path, log, (await fs.stat(path)) !== undefined);
   }
 

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress, TlsConfig } from "../config/index.ts";
 import { selfSignedPair } from "./self-signed.ts";
@@ -17,7 +17,7 @@ export interface MemberTls {
 }
 
 /** Throws UsageError, naming the flag, for files that cannot be used. */
-export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: Log): Promise<MemberTls> {
+export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: Logger): Promise<MemberTls> {
   const open = async (
     side: "client" | "peer",
     tls: TlsConfig | undefined,

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
 import { readWhole, writeFully } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { generateCertificate } from "../../tls/index.ts";
 import type { PairFiles } from "../config/index.ts";
 
@@ -21,7 +21,7 @@ export interface SelfSignedOptions {
   readonly years: number;
   readonly fs: Fs;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /** The self-signed certificate in `folder`; makes one where there is none, or little of its time is left. Rejects with the errors of Fs. */

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import {
   closeRejectedConnections,
   type TlsMaterial,
@@ -20,7 +20,7 @@ export interface WatchedTlsOptions {
   readonly rules: TlsRules;
   readonly fs: Fs;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**

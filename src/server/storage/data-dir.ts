@@ -4,7 +4,7 @@ import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
 import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
 import { recoveryHint } from "./recovery-hint.ts";
@@ -87,7 +87,7 @@ export class DataDir {
    *   interrupted.
    * @throws StorageFailure if the directory is corrupt or has an unsupported format.
    */
-  static async open(fs: Fs, path: string, log: Log, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
+  static async open(fs: Fs, path: string, log: Logger, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
     await guard(path, () => fs.createDirectory(path));
     await guard(path, () => assertReadableMetadata(fs, path));
     const lock = await takeLock(fs, path);
@@ -309,7 +309,7 @@ async function assertReadableMetadata(fs: Fs, directory: string): Promise<void> 
 async function inspect(
   fs: Fs,
   path: string,
-  log: Log,
+  log: Logger,
   purpose: DataDirPurpose,
 ): Promise<Metadata | undefined> {
   await finishTakeOver(fs, path);

@@ -114,7 +114,7 @@ export interface EngineLoader {
   readonly responseBytesMax: number;
   /**
    * The content as it is at this moment, for the wants and for no other reads. Ranges of more than `bytesMax`, which is
-   * responseBytesMax at most and when left out, are refused (answerTooLarge); for an answer keys that are named one by one too.
+   * responseBytesMax at most and when left out, are refused (responseTooLarge); for an answer keys that are named one by one too.
    */
   view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;
   /**
@@ -130,7 +130,7 @@ export interface EngineLoader {
 export interface IncrementalWrite {
   /**
    * EngineLoader.load, for what it goes on with: a page, no more than keysLoadedMin keys, or a range. To read one that is
-   * larger than an answer may be throws answerTooLarge.
+   * larger than an answer may be throws responseTooLarge.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<void>;
   /** To be called when it is whole and all who stand beside the engine know that it has been applied. */

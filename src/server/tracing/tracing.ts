@@ -2,7 +2,7 @@ import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode, UsageError } from "../../lib/errors.ts";
-import type { Log } from "../../lib/logger.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { CallObserver } from "../api/index.ts";
 import type { TracingConfig } from "../config/index.ts";
 
@@ -36,7 +36,7 @@ const faults: ReadonlySet<GrpcCode> = new Set([
 ]);
 
 /** Throws UsageError where the modules are not installed. */
-export async function openTracing(config: TracingConfig, clock: Clock, log: Log): Promise<Tracing> {
+export async function openTracing(config: TracingConfig, clock: Clock, log: Logger): Promise<Tracing> {
   const { address, serviceName, instanceId, samplesPerMillion } = config;
   const load = <T>(name: keyof typeof tracingPackages): Promise<T> => loadOrRefuse<T>(name);
   const api = await load<Api>("@opentelemetry/api");
@@ -72,7 +72,7 @@ export async function openTracing(config: TracingConfig, clock: Clock, log: Log)
   };
 }
 
-function troubleTeller(clock: Clock, log: Log): (reason: string) => void {
+function troubleTeller(clock: Clock, log: Logger): (reason: string) => void {
   let toldAtMs = Number.NEGATIVE_INFINITY;
   return (reason) => {
     if (clock.nowMs() - toldAtMs < TROUBLE_MS) return;

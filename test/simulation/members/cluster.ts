@@ -1,4 +1,4 @@
-import { type Log, silentLogger } from "../../../src/lib/logger.ts";
+import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../../src/server/state/index.ts";
 import type { MemberIdentity } from "../../../src/server/storage/index.ts";
@@ -419,7 +419,7 @@ function copyOf({ fs, database }: Disk, seed: number): Disk {
   return { fs: fs.copy({ seed }), database: database?.copy({ seed }) };
 }
 
-function traceLog(onTrace: (line: string) => void, where: () => string): Log {
+function traceLog(onTrace: (line: string) => void, where: () => string): Logger {
   const line =
     (level: string) =>
     (message: string, fields: unknown = {}): void => {

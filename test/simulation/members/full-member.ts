@@ -1,5 +1,5 @@
 import { RequestError, UsageError } from "../../../src/lib/errors.ts";
-import type { Log, LogFields } from "../../../src/lib/logger.ts";
+import type { LogFields, Logger } from "../../../src/lib/logger.ts";
 import type { ClusterStart } from "../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { assertOwnDataDir } from "../../../src/server/bootstrap/data-dir-checks.ts";
 import {
@@ -64,7 +64,7 @@ export interface WorldMemberOptions {
   /** Where the records are; undefined: in memory. */
   readonly database: SimDiskDatabase | undefined;
   readonly random: Random;
-  readonly log: Log;
+  readonly log: Logger;
   readonly network: SimNetwork;
   readonly settings: WorldSettings;
   readonly seams: Seams;

@@ -14,7 +14,7 @@ const STRETCHES = 4;
 const STRETCH_ENTRIES_MAX = 60;
 /** What a member on disk may say in the place of an answer that does not fit in its memory. */
 const cutAnswers = new Set(
-  (["answerLost", "answerTooLarge"] as const).map((code) => new RequestError(code).message),
+  (["responseLost", "responseTooLarge"] as const).map((code) => new RequestError(code).message),
 );
 
 function shapeOf(random: Random): LogShape {

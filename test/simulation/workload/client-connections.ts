@@ -2,7 +2,7 @@ import { EventEmitter } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import type { Clock } from "../../../src/lib/clock.ts";
-import type { Log } from "../../../src/lib/logger.ts";
+import type { Logger } from "../../../src/lib/logger.ts";
 import { lazyListener } from "../../../src/server/api/http/lazy-listener.ts";
 import {
   ConnectionLimiter,
@@ -32,7 +32,7 @@ export class ClientConnections {
   readonly #http: ReturnType<typeof lazyListener>;
   #open = 0;
 
-  constructor(fs: SimFs, clock: Clock, log: Log) {
+  constructor(fs: SimFs, clock: Clock, log: Logger) {
     this.#server.on("connection", () => {});
     const room = new ConnectionLimiter(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
     room.attach(this.#server as Server);

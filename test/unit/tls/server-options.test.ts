@@ -97,7 +97,7 @@ describe("A listener with TLS", () => {
     assert.equal(refusals.length, 2);
     for (const { "remote-addr": from } of refusals) assert.match(String(from), /^127\.0\.0\.1:\d+$/);
     assert.equal(refusals[0]?.["error"], "tls: first record does not look like a TLS handshake");
-    assert.match(String(refusals[1]?.["error"]), /left during the handshake/);
+    assert.match(String(refusals[1]?.["error"]), /disconnected during the handshake/);
   });
 
   it("takes only certificates with an allowed name, or made out to an allowed host", async () => {

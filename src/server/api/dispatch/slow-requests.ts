@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { TransportObserver } from "../transport/transport.ts";
 
 /**
@@ -16,7 +16,7 @@ export interface SlowRequestsOptions {
   /** Returns whether the method is unary. Streams are long-lived by design and never count as slow. */
   readonly isUnary: (path: string) => boolean;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /** Returns an observer that forwards to `observer` and also logs slow unary calls, at most ten per second. */

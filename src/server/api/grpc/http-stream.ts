@@ -2,7 +2,7 @@ import { type ClientRequest, request as httpRequest, type IncomingMessage } from
 import { type Duplex, duplexPair } from "node:stream";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { http2Error } from "./http2/frames.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import { Http2Stream, type StreamHost } from "./http2/stream.ts";
@@ -40,7 +40,7 @@ export class HttpStream extends Http2Stream {
   readonly #head: RequestHead;
   readonly #serve: (socket: Duplex) => void;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   /** Runs while the response is complete but its END_STREAM is delayed until the request ends. */
   #endTimer: Timer | undefined;
   #request: ClientRequest | undefined;
@@ -68,7 +68,7 @@ export class HttpStream extends Http2Stream {
     head: RequestHead,
     serve: (socket: Duplex) => void,
     clock: Clock,
-    log: Log,
+    log: Logger,
   ) {
     super(host, id, head.declaredBytes);
     this.#head = head;

@@ -8,7 +8,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import express, { type ErrorRequestHandler, type Request, type Response } from "express";
 import { AssertionError } from "../../../lib/assert.ts";
 import { grpcCode } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
@@ -50,7 +50,7 @@ export interface HttpAppOptions {
   readonly gateway?: GatewayOptions;
   /** Options of the HTTP key API. Required for the "keys" surface. */
   readonly keys?: PlainKeyOptions;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
@@ -165,7 +165,7 @@ function notFound(res: Response): void {
   sendPlainError(res, 404, "404 page not found");
 }
 
-function errorHandler(log: Log): ErrorRequestHandler {
+function errorHandler(log: Logger): ErrorRequestHandler {
   return (error: unknown, req, res, _next) => {
     if (error instanceof AssertionError) {
       // Express would turn a thrown error into a response, but a broken invariant must terminate the process.

@@ -5,7 +5,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 
 /** An error response of the HTTP key API. `message` says what failed, and `hint` says what to do about it. */
 export class HttpError extends Error {
@@ -106,7 +106,7 @@ const hints: Partial<Record<RequestError["code"], string>> = {
  * Converts any error to an {@link HttpError}. Unexpected errors are logged and become a 500 without details.
  * A storage failure becomes "server stopped", because the member is about to shut down.
  */
-export function toHttpError(error: unknown, log: Log): HttpError {
+export function toHttpError(error: unknown, log: Logger): HttpError {
   if (error instanceof HttpError) return error;
   if (error instanceof RequestError) {
     const hint = hints[error.code] ?? "check the state of this member with GET /readyz?verbose";

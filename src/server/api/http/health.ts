@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { alarmType, sortOrder, sortTarget } from "../../../codec/index.ts";
 import { AssertionError } from "../../../lib/assert.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
 
@@ -38,7 +38,7 @@ export interface HealthChecks {
   serveSingle(kind: CheckKind, name: string, query: URLSearchParams, res: ServerResponse): Promise<boolean>;
 }
 
-export function createHealthChecks(node: ServerNode, observer: HealthObserver, log: Log): HealthChecks {
+export function createHealthChecks(node: ServerNode, observer: HealthObserver, log: Logger): HealthChecks {
   const checks = checksOf(node);
 
   async function runChecks(

@@ -10,7 +10,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "../../../lib/clock.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import type { StreamLimit } from "../stream-limit.ts";
 import type { ConnectionLimiter } from "../transport/connection-limiter.ts";
@@ -39,7 +39,7 @@ export interface HttpServerOptions {
   /** If undefined, any number of requests may be open. */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Overrides the default timeouts in tests. Values are in milliseconds. */
   readonly timeouts?: {
     readonly headersMs: number;
@@ -64,7 +64,7 @@ export class HttpServer {
   readonly #server: Server;
   readonly #address: HttpAddress | undefined;
   readonly #responses: InFlightResponses;
-  readonly #log: Log;
+  readonly #log: Logger;
 
   constructor(serverOptions: HttpServerOptions) {
     const { listener, address, tls, bodyBytesMax, connectionLimiter, streamLimit, clock, log, timeouts } =
@@ -172,7 +172,7 @@ function createSecureServer(
   source: TlsSource,
   listener: RequestListener,
   clock: Clock,
-  log: Log,
+  log: Logger,
 ): Server {
   const handshakeMsMax = limits.httpHeadersTimeoutMs;
   const server = createTlsServer({ ...options, ...listeningOptions(source, handshakeMsMax) }, listener);

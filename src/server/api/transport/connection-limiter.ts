@@ -4,7 +4,7 @@ import type { Server, Socket } from "node:net";
 import type { Clock } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 
 /** Minimum interval between searches for idle connections. Each search visits all connections. */
 const RECLAIM_PERIOD_MS = 1_000;
@@ -34,7 +34,7 @@ export class ConnectionLimiter {
   readonly #countMax: number;
   readonly #evicts: "silent" | "any";
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #reclaimers: (() => void)[] = [];
   /** Candidates for eviction, by connection number. See IntMap for why this is not a Map. */
   readonly #silent = new IntMap<Socket>();
@@ -48,7 +48,7 @@ export class ConnectionLimiter {
    * @param evicts - Which connections a new one may replace. "any" suits health probes and scrapes: they finish within
    *   milliseconds, so the oldest connection is the least likely to be in use, and no connection is ever rejected.
    */
-  constructor(countMax: number, clock: Clock, log: Log, evicts: "silent" | "any" = "silent") {
+  constructor(countMax: number, clock: Clock, log: Logger, evicts: "silent" | "any" = "silent") {
     this.#evicts = evicts;
     this.#countMax = countMax;
     this.#clock = clock;

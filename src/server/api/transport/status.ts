@@ -11,7 +11,7 @@ import {
   StatusError,
   StorageFailure,
 } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 
 /** The outcome of a call: a gRPC status code and the text of `grpc-message`. */
 export interface CallStatus {
@@ -39,7 +39,7 @@ export const deadlineExceeded: CallStatus = {
  *
  * @throws AssertionError unchanged, because a broken invariant must crash the process.
  */
-export function toStatus(error: unknown, log: Log): CallStatus {
+export function toStatus(error: unknown, log: Logger): CallStatus {
   if (error instanceof RequestError) {
     const status = { code: error.grpc, text: error.message };
     return alarmErrors.has(error.code) ? { ...status, isUnapplied: true } : status;

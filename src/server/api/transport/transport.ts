@@ -11,7 +11,7 @@ import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { GrpcCode } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { TlsSource } from "../../../tls/index.ts";
 import type { AuditEntry } from "../dispatch/audit-entry.ts";
 import type { StreamLimit } from "../stream-limit.ts";
@@ -119,7 +119,7 @@ export interface TransportOptions extends ListenAddress {
   /** If undefined, only `concurrentStreamsMax` limits the streams. */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**

@@ -92,7 +92,7 @@ export class TxnPrefetcher {
       const response = yield* writes.range(request);
       return { ...response, kvs: response.kvs.filter((record) => this.#keeps(record)) };
     } catch (error) {
-      if (!(error instanceof RequestError) || error.code !== "answerTooLarge") throw error;
+      if (!(error instanceof RequestError) || error.code !== "responseTooLarge") throw error;
       this.#answerBytesLeft = -1;
       return { header: headerAt(writes.revision), kvs: [], more: false, count: 0 };
     }

@@ -132,13 +132,13 @@ export class WriteTransaction {
     return { header: headerAt(this.revision), deleted, prevKvs };
   }
 
-  /** Throws answerTooLarge when the keys and values that the request deletes have more bytes. Changes nothing. */
+  /** Throws responseTooLarge when the keys and values that the request deletes have more bytes. Changes nothing. */
   *assertPreviousWithin(request: DeleteRangeRequest, sizeBytesMax: number): WriteSteps<void> {
     const interval = { start: request.key, end: request.rangeEnd };
     let sizeBytes = 0;
     const pages = yield* this.#visit(interval, ({ key, value }) => {
       sizeBytes += key.length + value.length;
-      if (sizeBytes > sizeBytesMax) throw new RequestError("answerTooLarge");
+      if (sizeBytes > sizeBytesMax) throw new RequestError("responseTooLarge");
     });
     // What follows begins with the first page again.
     if (pages > 1) yield readSetOfPage(interval, this.#deletesPerSliceMax);

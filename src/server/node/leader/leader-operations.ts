@@ -1,7 +1,7 @@
 import type { LeaseTimeToLiveResponse, Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { minTtlSeconds } from "../../lease/index.ts";
 import type { ConfChangeType, RawNode } from "../../raft/index.ts";
 import {
@@ -29,7 +29,7 @@ export interface LeaderOperationsOptions {
   readonly reconfiguration: Pick<MemberChangesOptions, "isStrict" | "learnersMax">;
   readonly newMemberId: MemberChangesOptions["newMemberId"];
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly heartbeatMs: number;
   readonly electionTicks: number;
   /** Timeout for each operation that runs on the leader. */

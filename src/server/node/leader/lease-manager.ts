@@ -4,7 +4,7 @@ import { runSliced } from "../../../lib/async/time-slicing.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { type Caller, memberItself } from "../../auth/index.ts";
 import { LEASE_TIME_UNKNOWN, type Lessor, type RenewOutcome } from "../../lease/index.ts";
 import type { ClientCall, ServerNode } from "../types.ts";
@@ -64,7 +64,7 @@ const newEpoch = (): LeadershipEpoch => ({ revokesInFlight: 0, due: [], isTickin
 export class LeaseManager {
   readonly #lessor: Lessor;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #propose: ServerNode["propose"];
   readonly #proposeAsLeader: ServerNode["propose"];
   readonly #readBarrier: () => Promise<void>;
@@ -103,7 +103,7 @@ export class LeaseManager {
   constructor(options: {
     readonly lessor: Lessor;
     readonly clock: Clock;
-    readonly log: Log;
+    readonly log: Logger;
     readonly propose: ServerNode["propose"];
     /** As propose, but rejects with notLeader instead of sending the command to another member. */
     readonly proposeAsLeader: ServerNode["propose"];

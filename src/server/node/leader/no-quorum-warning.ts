@@ -1,6 +1,6 @@
 import type { Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 
 /**
  * Time without a leader before the first warning, and between warnings. Elections and restarts normally
@@ -11,7 +11,7 @@ const WARNING_INTERVAL_MS = 10_000;
 export interface NoQuorumWarningOptions {
   readonly memberId: bigint;
   readonly clock: Pick<Clock, "nowMs">;
-  readonly log: Log;
+  readonly log: Logger;
   readonly members: () => readonly Member[];
   readonly hasLeader: () => boolean;
   readonly isConnected: (member: bigint) => boolean;

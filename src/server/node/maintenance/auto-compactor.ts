@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ServerNode } from "../types.ts";
 
@@ -43,7 +43,7 @@ type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
 export class AutoCompactor {
   readonly #node: CompactedNode;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #policy: AutoCompactionPolicy;
   #timer: Timer | undefined;
   /** Sampled revisions, one per interval, oldest first. */
@@ -51,7 +51,7 @@ export class AutoCompactor {
   #lastCompactMs: number;
   #lastRevision = 0;
 
-  constructor(node: CompactedNode, policy: AutoCompactionPolicy, clock: Clock, log: Log) {
+  constructor(node: CompactedNode, policy: AutoCompactionPolicy, clock: Clock, log: Logger) {
     this.#node = node;
     this.#policy = policy;
     this.#clock = clock;

@@ -1,7 +1,7 @@
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import type { ServerNode } from "../types.ts";
@@ -39,13 +39,13 @@ interface Compared {
 export class CorruptionCheck {
   readonly #node: ComparedNode;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   #timers: Timer[] = [];
   #isComparing = false;
   /** The last compaction revision for which the comparison was conclusive. */
   #checkedCompaction = 0;
 
-  constructor(node: ComparedNode, clock: Clock, log: Log) {
+  constructor(node: ComparedNode, clock: Clock, log: Logger) {
     this.#node = node;
     this.#clock = clock;
     this.#log = log;

@@ -1,6 +1,6 @@
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
-import type { Log, LogFields } from "../../../lib/logger.ts";
+import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ServerNode } from "../types.ts";
 
@@ -48,7 +48,7 @@ export interface QuotaMemory {
 export class QuotaMonitor {
   readonly #node: MonitoredNode;
   readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #log: Logger;
   /** Whether alarms are cleared automatically (`--quota-auto-clear`). */
   readonly #isClearing: boolean;
   readonly #memory: QuotaMemory;
@@ -71,7 +71,7 @@ export class QuotaMonitor {
     node: MonitoredNode,
     options: {
       readonly clock: Clock;
-      readonly log: Log;
+      readonly log: Logger;
       readonly isClearing: boolean;
       readonly memory: QuotaMemory;
     },

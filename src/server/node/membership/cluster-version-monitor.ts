@@ -1,5 +1,5 @@
 import type { Clock, Timer } from "../../../lib/clock.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import type { ServerNode } from "../types.ts";
 
@@ -7,7 +7,7 @@ const POLL_INTERVAL_MS = 100;
 
 export interface ClusterVersionMonitorOptions {
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Records the cluster version in the data directory, so that an older build does not open it. */
   readonly recordVersion: (version: number) => Promise<void>;
 }

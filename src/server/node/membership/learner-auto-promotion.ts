@@ -1,4 +1,4 @@
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { RaftStatus, RawNode } from "../../raft/index.ts";
 import type { Membership } from "../../state/index.ts";
 
@@ -7,7 +7,7 @@ export interface LearnerAutoPromotionOptions {
   readonly membership: Membership;
   readonly isConnected: (member: bigint) => boolean;
   readonly promote: (member: bigint) => Promise<unknown>;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, RequestError } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { LEASE_TIME_UNKNOWN } from "../../lease/index.ts";
 import { assertValidDeleteRange, assertValidPut, assertValidTxn } from "../../mvcc/index.ts";
 import { type Entry, entryType, type Message, messageType } from "../../raft/index.ts";
@@ -34,7 +34,7 @@ export const INCARNATION_JUMP_MAX = 1_000_000;
 export interface ForwardedProposalsOptions {
   readonly memberId: bigint;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly isLeader: () => boolean;
   /** As the log says that is applied here: a leader speaks with no others. */
   readonly isMember: (id: bigint) => boolean;

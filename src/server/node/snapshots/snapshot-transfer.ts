@@ -1,6 +1,6 @@
 import { AssertionError } from "../../../lib/assert.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { Message, SnapshotMetadata } from "../../raft/index.ts";
 import type { StateMachine } from "../../state/index.ts";
 import type { PeerNetwork } from "../peer-network.ts";
@@ -14,7 +14,7 @@ import { validateChunks } from "./validate-chunks.ts";
  * before raft hears of it, and loads it when raft takes it. What raft does not take is removed with the next snapshot.
  */
 export class SnapshotTransfer {
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #network: PeerNetwork;
   readonly #state: StateMachine;
   readonly #store: SnapshotStore;
@@ -31,7 +31,7 @@ export class SnapshotTransfer {
   #incoming: IncomingSnapshot | undefined;
 
   constructor(options: {
-    readonly log: Log;
+    readonly log: Logger;
     readonly network: PeerNetwork;
     readonly state: StateMachine;
     readonly store: SnapshotStore;

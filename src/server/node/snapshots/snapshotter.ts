@@ -2,7 +2,7 @@ import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
 import { type Clock, yieldToEventLoop } from "../../../lib/clock.ts";
 import { isResourceShortage } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../state/index.ts";
 import { ReusableChunks } from "./reusable-chunks.ts";
@@ -72,7 +72,7 @@ const RETRY_DELAY_FACTOR = 20;
 export class Snapshotter {
   readonly #clock: Clock;
   readonly #throttle: Throttle;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #store: SnapshotStore;
   readonly #wal: SnapshotLog;
   readonly #entriesMin: number;
@@ -97,7 +97,7 @@ export class Snapshotter {
 
   constructor(options: {
     readonly clock: Clock;
-    readonly log: Log;
+    readonly log: Logger;
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     /**

@@ -1,6 +1,6 @@
 import type { OutgoingHttpHeaders } from "node:http";
 import type { Clock } from "../../../lib/clock.ts";
-import type { Log, LogFields } from "../../../lib/logger.ts";
+import type { LogFields, Logger } from "../../../lib/logger.ts";
 import type { Message } from "../../raft/index.ts";
 import type { StateSnapshot } from "../../state/index.ts";
 import type { Dialer } from "../http/dialer.ts";
@@ -15,7 +15,7 @@ export interface SnapshotSendsOptions {
   readonly headersFor: (peer: bigint) => OutgoingHttpHeaders;
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  readonly log: Log;
+  readonly log: Logger;
   readonly observer: PeerObserver;
   /** Once for each snapshot, never from within send(). */
   readonly onEnd: (peer: bigint, succeeded: boolean) => void;

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { AssertionError } from "../../../lib/assert.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, isDiskFull } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { PeerHandler } from "../../node/index.ts";
 import { hexId, readCount, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
 import { send, textAnswer } from "../http/responses.ts";
@@ -14,7 +14,7 @@ export interface SnapshotDoorOptions {
   readonly self: bigint;
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  readonly log: Log;
+  readonly log: Logger;
   readonly observer: PeerObserver;
 }
 

@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { PeerHandler } from "../../node/index.ts";
 import { type Message, messageType } from "../../raft/index.ts";
 import { hexId } from "../http/headers.ts";
@@ -29,7 +29,7 @@ export interface ConnectionOptions extends UpgradedSocket {
   readonly self: bigint;
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  readonly log: Log;
+  readonly log: Logger;
   readonly observer: PeerObserver;
   readonly handler: Pick<PeerHandler, "receive" | "handleCall">;
   readonly onOversized: (message: Message) => void;

@@ -1,6 +1,6 @@
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import type { Log, LogFields } from "../../../lib/logger.ts";
+import type { LogFields, Logger } from "../../../lib/logger.ts";
 import type { Prng } from "../../../lib/prng.ts";
 import type { PeerHandler } from "../../node/index.ts";
 import { type Message, messageType } from "../../raft/index.ts";
@@ -26,7 +26,7 @@ export interface PeerLinkOptions {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly limits: PeerLimits;
-  readonly log: Log;
+  readonly log: Logger;
   readonly observer: PeerObserver;
   /** Returns the member's handler. It is undefined until the network has started, and no connection exists before that. */
   readonly handler: () => PeerHandler | undefined;

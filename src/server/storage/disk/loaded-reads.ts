@@ -131,7 +131,7 @@ export class LoadedReads implements EngineView {
     const name = rangeName(interval, this.#isCurrent(revision) ? undefined : revision);
     const withValues = this.#ranges.get(name);
     const read = hasUpTo(withValues, limit) ? withValues : (this.#keyRanges.get(name) ?? withValues);
-    if (read === tooLarge) throw new RequestError("answerTooLarge");
+    if (read === tooLarge) throw new RequestError("responseTooLarge");
     assert(hasUpTo(read, limit), "E5: the range was not loaded, or was loaded with a lower limit");
     const isComplete = read.records.length === read.count;
     if (revision <= this.revision || this.#changes === undefined || this.#changes.size === 0) {

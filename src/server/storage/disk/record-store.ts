@@ -79,7 +79,7 @@ export interface RecordStoreOptions {
   readonly layout: DiskLayout;
   readonly totals: StoreTotals;
   readonly cacheSizeBytes: number;
-  /** What one answer may bring into memory, keys and values: a read of more is refused (answerTooLarge). */
+  /** What one answer may bring into memory, keys and values: a read of more is refused (responseTooLarge). */
   readonly readBytesMax: number;
   /** A change that goes on over many loads is written in parts of about this size. */
   readonly partBytesMax: number;
@@ -312,7 +312,7 @@ export class RecordStore {
   ): Promise<EngineView> {
     const budget = new ReadBudget(Math.min(bytesMax, this.#options.readBytesMax));
     const { loaded } = await this.#read(wants, budget, false, isForAnswer);
-    if (budget.isSpent) throw new RequestError("answerTooLarge");
+    if (budget.isSpent) throw new RequestError("responseTooLarge");
     return loaded;
   }
 

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
 import { lastNonZero, readWhole, writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { recoveryHint } from "../recovery-hint.ts";
 import { slotBytes } from "./format/frame.ts";
 import {
@@ -46,7 +46,7 @@ export interface UnendedSegment {
 
 export interface RecoveryOptions {
   readonly fs: Fs;
-  readonly log: Log;
+  readonly log: Logger;
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;

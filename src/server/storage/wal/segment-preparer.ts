@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 
 /** A file of zeros under a temporary name, open for durable writes. */
 export interface PreparedFile {
@@ -16,13 +16,13 @@ export interface PreparedFile {
  */
 export class SegmentPreparer {
   readonly #fs: Fs;
-  readonly #log: Log;
+  readonly #log: Logger;
   readonly #directory: string;
   readonly #sizeBytes: number;
   #next: Promise<PreparedFile | undefined> | undefined;
   #counter = 0;
 
-  constructor(fs: Fs, log: Log, directory: string, sizeBytes: number) {
+  constructor(fs: Fs, log: Logger, directory: string, sizeBytes: number) {
     this.#fs = fs;
     this.#log = log;
     this.#directory = directory;

@@ -1,14 +1,14 @@
 import type { Clock } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
 import type { Fs } from "../../../lib/fs/fs.ts";
-import type { Log } from "../../../lib/logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { Entry, HardState } from "../../raft/index.ts";
 import type { LiveSegment } from "./recovery.ts";
 
 export interface WalOptions {
   readonly fs: Fs;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Must exist. */
   readonly directory: string;
   readonly clusterId: bigint;

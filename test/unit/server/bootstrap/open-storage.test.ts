@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
-import { type Log, silentLogger } from "../../../../src/lib/logger.ts";
+import { type Logger, silentLogger } from "../../../../src/lib/logger.ts";
 import {
   type MemberState,
   type MemberStorage,
@@ -24,7 +24,7 @@ function open(
     readonly identity?: typeof fresh;
     readonly identify?: () => Promise<typeof fresh>;
     readonly clock?: SimClock;
-    readonly log?: Log;
+    readonly log?: Logger;
     readonly openState?: () => Promise<MemberState>;
     readonly onFailure?: (failure: StorageFailure) => void;
   } = {},

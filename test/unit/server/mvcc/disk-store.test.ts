@@ -200,10 +200,10 @@ describe("A store whose records are on disk", () => {
     const keysOnly = { ...all, keysOnly: true };
     const keys = await store.range(keysOnly);
     assert.deepEqual([keys.kvs.length, keys.kvs[0]?.value, keys.kvs[0]?.version], [50, "", 1]);
-    await assert.rejects(async () => await store.range(all), { code: "answerTooLarge" });
+    await assert.rejects(async () => await store.range(all), { code: "responseTooLarge" });
     // Values are asked for by the sort alone.
     const byValue = { ...keysOnly, sortTarget: 4 };
-    await assert.rejects(async () => await store.range(byValue), { code: "answerTooLarge" });
+    await assert.rejects(async () => await store.range(byValue), { code: "responseTooLarge" });
     const one = compareOf("\0", { rangeEnd: bytes("\0"), union: { case: "version", value: 1 } });
     const page = op.range("k", { rangeEnd: "l", limit: 3 });
     const success = [page, op.range("k", { rangeEnd: "l", keysOnly: true })];
@@ -212,11 +212,11 @@ describe("A store whose records are on disk", () => {
     assert.deepEqual([succeeded, ...lengths], [true, 1_000, 0]);
     const value = { ...one, target: 3, union: { case: "value", value: bytes("x") } } as const;
     await assert.rejects(async () => await store.readTxn(txnOf({ compare: [value], success })), {
-      code: "answerTooLarge",
+      code: "responseTooLarge",
     });
     const gets = Array.from({ length: 50 }, (_, i) => op.range(`k${i + 10}`));
     await assert.rejects(async () => await store.readTxn(txnOf({ success: gets })), {
-      code: "answerTooLarge",
+      code: "responseTooLarge",
     });
     assert.equal((await store.readTxn(txnOf({ success: gets.slice(0, 20) }))).responses.length, 20);
     await engine.isConsistent();

@@ -109,7 +109,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     assert.equal(first.responses.length, 100);
     const giveBack = keys.slice(0, 100).map((key) => op.put(key, "small", { prevKv: true }));
     const [second] = await apply([txn({ success: giveBack })]);
-    assert.match(String(second), /was applied, but its answer is too large/);
+    assert.match(String(second), /was applied, but its response is too large/);
     await engine.isConsistent();
   });
 
@@ -129,7 +129,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
 
   it("are done, though their answer is not given, where ranges or what is deleted would not fit", async () => {
     const { state, engine, apply } = await setUp();
-    const lost = /was applied, but its answer is too large/;
+    const lost = /was applied, but its response is too large/;
     const { currentRevision } = state.store;
     assert.match(
       String(await apply([txn({ success: [op.put("a"), op.range("k", { rangeEnd: "l" })] })])),

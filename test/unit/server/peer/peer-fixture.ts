@@ -3,7 +3,7 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Member } from "../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
-import type { Log, LogFields } from "../../../../src/lib/logger.ts";
+import type { LogFields, Logger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
   type IdentityInfo,
@@ -125,7 +125,7 @@ export class RecordingHandler implements PeerHandler {
   }
 }
 
-export class RecordingLog implements Log {
+export class RecordingLog implements Logger {
   readonly lines: { level: string; message: string; fields: LogFields }[] = [];
   debug(): void {}
   info(text: string, fields: LogFields = {}): void {

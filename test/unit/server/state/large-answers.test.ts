@@ -28,7 +28,7 @@ describe("A delete that gives back what it deletes", () => {
   it("is refused beyond limits.previousBytesMax, and deletes nothing; without that it is done", async () => {
     const state = createFilled(KEYS + 1);
     const before = await digestOf(state);
-    assert.throws(() => state.apply(deleteAll(true)), { code: "answerTooLarge" });
+    assert.throws(() => state.apply(deleteAll(true)), { code: "responseTooLarge" });
     assert.equal(await digestOf(state), before);
     assert.equal((state.apply(deleteAll(false)) as DeleteRangeResponse).deleted, KEYS + 1);
   });

@@ -4,7 +4,7 @@ import { AssertionError } from "../../../../lib/assert.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { IntMap } from "../../../../lib/collections/int-map.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { Log } from "../../../../lib/logger.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 import { secretUint32 } from "../../../../lib/secure-random.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { type StreamAccount, type StreamLimit, streamWeightOf } from "../../stream-limit.ts";
@@ -70,7 +70,7 @@ export interface ConnectionOptions {
   readonly streamLimit?: StreamLimit | undefined;
   readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**

@@ -9,7 +9,7 @@ import { toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { DecodeError, grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { Log } from "../../../../lib/logger.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 import { type CallStatus, toStatus } from "../../transport/status.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { HttpError, sendBody, statusByCode } from "../errors.ts";
@@ -131,7 +131,7 @@ export function jsonText(type: string, message: Buffer): string {
 }
 
 /** Maps an error to the status that etcd's gateway would report. Rethrows AssertionError. */
-export function statusOf(error: unknown, log: Log): CallStatus {
+export function statusOf(error: unknown, log: Logger): CallStatus {
   // Here a decoding error means that the client sent invalid JSON, so it is reported as an invalid argument.
   if (error instanceof DecodeError) return { code: grpcCode.invalidArgument, text: error.message };
   if (error instanceof HttpError) {

@@ -5,7 +5,7 @@ import { Socket } from "node:net";
 import { fromJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { Log } from "../../../../lib/logger.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 import type { CallContext, DuplexStream } from "../../transport/transport.ts";
 import { statusByCode } from "../errors.ts";
 import { tooSlow } from "../io/body.ts";
@@ -26,7 +26,7 @@ export interface GatewayStreamOptions {
   readonly responseType: string;
   readonly messageBytesMax: number;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /**

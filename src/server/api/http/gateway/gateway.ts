@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { fromJson, hasWritten, httpRoutes } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
-import type { Log } from "../../../../lib/logger.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
@@ -31,7 +31,7 @@ export interface GatewayOptions {
    */
   isCertificateUser(): boolean;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /** etcd's error text for a gateway request whose client certificate has a common name. */

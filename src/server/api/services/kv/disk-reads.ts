@@ -67,7 +67,7 @@ export async function readFromDisk<T>({
     const bytesMax = responseBudget.isFull ? LARGE_BYTES : isOneKey ? Number.POSITIVE_INFINITY : BITE_BYTES;
     return await read(bytesMax);
   } catch (error) {
-    if (error instanceof RequestError && error.code === "answerTooLarge") return undefined;
+    if (error instanceof RequestError && error.code === "responseTooLarge") return undefined;
     throw error;
   } finally {
     budget.release(reservedBytes);

@@ -1,5 +1,5 @@
 import type { Clock } from "../../../../lib/clock.ts";
-import type { Log } from "../../../../lib/logger.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
 import type { Operations } from "../../operations.ts";
@@ -13,7 +13,7 @@ export interface ServiceContext {
   readonly operations: Operations;
   readonly credentials: Credentials;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Largest command (--max-request-bytes). */
   readonly requestBytesMax: number;
   /** Operations per list of a transaction (--max-txn-ops). */

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Fs, FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { Log } from "../../../../lib/logger.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 
 /**
  * Where the rest of a backup waits for a client that is slower than our disk. A file has no name once it is open: it is gone
@@ -11,13 +11,13 @@ export class BackupSpace {
   readonly #fs: Fs;
   readonly #directory: string;
   readonly #freeBytes: (path: string) => Promise<number>;
-  readonly #log: Log;
+  readonly #log: Logger;
   /** What those that are open may come to take. */
   #promisedBytes = 0;
   #lastNumber = 0;
 
   /** `directory`: its own; what an earlier run has left there is removed with the first file. */
-  constructor(fs: Fs, directory: string, freeBytes: (path: string) => Promise<number>, log: Log) {
+  constructor(fs: Fs, directory: string, freeBytes: (path: string) => Promise<number>, log: Logger) {
     this.#fs = fs;
     this.#directory = directory;
     this.#freeBytes = freeBytes;

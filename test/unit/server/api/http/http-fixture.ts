@@ -1,7 +1,7 @@
 import { type IncomingHttpHeaders, type RequestOptions, request } from "node:http";
 import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
-import type { Log, LogFields } from "../../../../../src/lib/logger.ts";
+import type { LogFields, Logger } from "../../../../../src/lib/logger.ts";
 import { createHttpApp } from "../../../../../src/server/api/http/app.ts";
 import {
   type CheckKind,
@@ -67,7 +67,7 @@ export class HttpWorld {
       (message: string, fields: LogFields = {}): void => {
         this.lines.push({ level, message, fields });
       };
-    const log: Log = {
+    const log: Logger = {
       debug: record("debug"),
       info: record("info"),
       warn: record("warn"),

@@ -9,7 +9,7 @@ import {
   StatusError,
   StorageFailure,
 } from "../../../../../src/lib/errors.ts";
-import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
+import { type Logger, silentLogger } from "../../../../../src/lib/logger.ts";
 import { toStatus } from "../../../../../src/server/api/transport/status.ts";
 
 describe("toStatus", () => {
@@ -49,7 +49,7 @@ describe("toStatus", () => {
 
   it("gives the first line of anything else, well-formed, and the whole to the log", () => {
     const logged: unknown[] = [];
-    const log: Log = { ...silentLogger, error: (_message, fields) => logged.push(fields?.["error"]) };
+    const log: Logger = { ...silentLogger, error: (_message, fields) => logged.push(fields?.["error"]) };
     const error = new TypeError("odd \ud800 thing\n    at secret.ts:1");
     const status = toStatus(error, log);
     assert.deepEqual(status, { code: grpcCode.unknown, text: "odd \ufffd thing" });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { alarmAction, alarmType } from "../../../../../src/codec/index.ts";
-import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
+import { type Logger, silentLogger } from "../../../../../src/lib/logger.ts";
 import { QuotaMonitor } from "../../../../../src/server/node/maintenance/quota-monitor.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
@@ -13,7 +13,7 @@ function setUp(isClearing = true, wasSet = false) {
     ...silentLogger,
     warn: (message: string) => warnings.push(message),
     info: () => {},
-  } as unknown as Log;
+  } as unknown as Logger;
   const world = {
     memberId: 1n,
     leaderId: 2n,

@@ -484,7 +484,7 @@ describe("DiskEngine", () => {
       interval: { start: OPEN_END, end: OPEN_END },
       revision: undefined,
     } as const;
-    await assert.rejects(engine.loader.view([{ ...want, limit: 0 }]), { code: "answerTooLarge" });
+    await assert.rejects(engine.loader.view([{ ...want, limit: 0 }]), { code: "responseTooLarge" });
     const view = await engine.loader.view([{ ...want, limit: 5 }]);
     assert.equal(view.range(want.interval, 21, 5).count, 20);
     await engine.isConsistent();

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { type Log, silentLogger } from "../../../../../src/lib/logger.ts";
+import { type Logger, silentLogger } from "../../../../../src/lib/logger.ts";
 import { SegmentPreparer } from "../../../../../src/server/storage/wal/segment-preparer.ts";
 import { SimFs } from "../../../../simulation/environment/disk.ts";
 
 const SIZE_BYTES = 600_000;
 
-async function setUp(options: { failAtOperation?: number; log?: Log } = {}) {
+async function setUp(options: { failAtOperation?: number; log?: Logger } = {}) {
   const at = options.failAtOperation;
   const fs = new SimFs(
     at === undefined ? { seed: 1 } : { seed: 1, failAt: { operation: at + 1, code: "ENOSPC" } },
