@@ -77,7 +77,7 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
   };
 }
 
-function logOf(logger: pino.XLoggerX, caller: string): Logger {
+function logOf(logger: pino.Logger, caller: string): Logger {
   const child = logger.child({ caller });
   return {
     isDebugEnabled: child.isLevelEnabled("debug"),
