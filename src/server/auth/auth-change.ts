@@ -1,3 +1,5 @@
+/** The command that changes users, roles or permissions, and its protobuf encoding in the Raft log. */
+
 import {
   type Permission,
   type Reader,
@@ -7,7 +9,10 @@ import {
 } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 
-/** In the order of their numbers in the log: new ones go to the end. */
+/**
+ * The kinds of change. A kind is stored in the log by its position in this list, so new kinds must be
+ * appended.
+ */
 export const authChangeKinds = [
   "enable",
   "disable",
@@ -24,20 +29,23 @@ export const authChangeKinds = [
 
 export type AuthChangeKind = (typeof authChangeKinds)[number];
 
-/** A change of users, roles and permissions, as the log has it: with what its kind needs, and never with a password. */
+/**
+ * A change to users, roles or permissions as stored in the log. Each kind uses only some of the fields. It
+ * never contains a plain-text password.
+ */
 export interface AuthChange {
   readonly kind: AuthChangeKind;
-  /** Of the user. */
+  /** The user name. */
   readonly name: string;
   readonly role: string;
   readonly passwordHash: string;
   readonly hasNoPassword: boolean;
   readonly permission: Permission | undefined;
-  /** What tokens are signed with from now on, where there is no key yet. */
+  /** For "enable": the key for signing tokens, which is used if the store has none yet. */
   readonly tokenKey: ByteString;
 }
 
-const nothing: Omit<AuthChange, "kind"> = {
+const emptyFields: Omit<AuthChange, "kind"> = {
   name: "",
   role: "",
   passwordHash: "",
@@ -47,7 +55,7 @@ const nothing: Omit<AuthChange, "kind"> = {
 };
 
 export function authChange(kind: AuthChangeKind, fields: Partial<Omit<AuthChange, "kind">> = {}): AuthChange {
-  return { kind, ...nothing, ...fields };
+  return { kind, ...emptyFields, ...fields };
 }
 
 export function writeAuthChange(writer: Writer, change: AuthChange): void {
@@ -60,19 +68,21 @@ export function writeAuthChange(writer: Writer, change: AuthChange): void {
   writer.int64(0x08, authChangeKinds.indexOf(change.kind) + 1);
 }
 
-/** `refuse` throws for a field, or a kind of change, that this version does not know. */
-export function readAuthChange(reader: Reader, refuse: (tag: number) => never): AuthChange {
-  const fields = { ...nothing, kind: undefined as AuthChangeKind | undefined };
+/**
+ * Decodes a change. Calls `onUnknown`, which must throw, for a field or kind that this version does not know.
+ */
+export function readAuthChange(reader: Reader, onUnknown: (tag: number) => never): AuthChange {
+  const fields = { ...emptyFields, kind: undefined as AuthChangeKind | undefined };
   while (reader.hasMore) {
     const tag = reader.tag();
-    if (tag === 0x08) fields.kind = authChangeKinds[reader.uint64() - 1] ?? refuse(tag);
+    if (tag === 0x08) fields.kind = authChangeKinds[reader.uint64() - 1] ?? onUnknown(tag);
     else if (tag === 0x12) fields.name = reader.text();
     else if (tag === 0x1a) fields.role = reader.text();
     else if (tag === 0x22) fields.passwordHash = reader.text();
     else if (tag === 0x28) fields.hasNoPassword = reader.bool();
     else if (tag === 0x32) fields.permission = reader.message(readPermission);
     else if (tag === 0x3a) fields.tokenKey = reader.bytes();
-    else refuse(tag);
+    else onUnknown(tag);
   }
-  return { ...fields, kind: fields.kind ?? refuse(0x08) };
+  return { ...fields, kind: fields.kind ?? onUnknown(0x08) };
 }

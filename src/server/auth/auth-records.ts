@@ -1,3 +1,5 @@
+/** The protobuf encoding of the complete auth state, as stored in snapshots and by the disk engine. */
+
 import {
   decoder,
   encoder,
@@ -10,7 +12,7 @@ import {
 import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import type { Role, User } from "./types.ts";
 
-/** All that the log has made of users and roles (proto/metastore.proto, AuthRecords). */
+/** All users, roles and permissions (message AuthRecords in proto/metastore.proto). */
 export interface AuthRecords {
   readonly isEnabled: boolean;
   readonly revision: number;
@@ -47,7 +49,7 @@ export function encodeAuthRecords(records: AuthRecords): ByteString {
   return fromBytes(encode(records));
 }
 
-/** Throws DecodeError. */
+/** Decodes the auth state. Throws DecodeError if it is malformed. */
 export function decodeAuthRecords(encoded: ByteString): AuthRecords {
   return decode(toBytes(encoded));
 }

@@ -1,3 +1,8 @@
+/**
+ * The replicated state of etcd's role-based access control: users, roles and key-range permissions (compare
+ * etcd's server/auth/store.go).
+ */
+
 import { type Permission, permissionType } from "../../codec/index.ts";
 import { type ByteString, compare, EMPTY, OPEN_END } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -7,12 +12,12 @@ import { type AuthRecords, decodeAuthRecords, encodeAuthRecords } from "./auth-r
 import { type KeyRange, KeyRanges } from "./key-ranges.ts";
 import { type Caller, ROOT, type Role, type User } from "./types.ts";
 
-/** As of a new store: the first change makes it 2. */
+/** The auth revision of a new store. The first change makes it 2. */
 const FIRST_REVISION = 1;
-/** Permissions in all grants that are kept: some 100 MB. */
+/** Maximum total number of permissions in the cache of grants, which then takes about 100 MB. */
 const GRANTED_MAX = 1_000_000;
 
-/** What a user may do, by all roles together. */
+/** The combined permissions of all roles of a user. */
 interface Grants {
   readonly isRoot: boolean;
   readonly read: KeyRanges;
@@ -20,8 +25,9 @@ interface Grants {
 }
 
 /**
- * Users, roles and permissions as the log has made them (semantics-cluster-maintenance-auth, part C). While `isEnabled` is false
- * they say nothing of who may do what. Pure: same changes, same state, same refusals.
+ * Holds users, roles and permissions, applies changes from the Raft log, and checks access. Permissions have
+ * no effect while `isEnabled` is false. The class is deterministic, so the same changes produce the same
+ * state and errors on every member.
  */
 export class AuthStore {
   readonly #users = new Map<string, User>();
@@ -29,11 +35,11 @@ export class AuthStore {
   #isEnabled = false;
   #revision = FIRST_REVISION;
   #tokenKey = EMPTY;
-  /** Of users that have asked since the last change; those with the same roles share them. */
+  /** Grants cached by user name since the last change. Users with the same roles share one object. */
   readonly #grants = new Map<string, Grants>();
   readonly #grantsByRoles = new Map<string, Grants>();
   #grantedCount = 0;
-  /** The records, until something changes. */
+  /** Cached result of `encoded`, cleared by every change. */
   #encoded: ByteString | undefined;
   #hasChanged = false;
   /** Called after each change. */
@@ -43,12 +49,12 @@ export class AuthStore {
     return this.#isEnabled;
   }
 
-  /** Goes up with each change but that which enables it. */
+  /** The auth revision. Every change increments it, except for enabling authentication. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** What tokens are signed with; empty: there is none yet. */
+  /** The key for signing tokens, or empty if there is none. */
   get tokenKey(): ByteString {
     return this.#tokenKey;
   }
@@ -61,7 +67,7 @@ export class AuthStore {
     return this.#roles.get(name);
   }
 
-  /** Ascending. */
+  /** Returns the user names in ascending order. */
   userNames(): string[] {
     return [...this.#users.keys()].sort();
   }
@@ -70,42 +76,54 @@ export class AuthStore {
     return [...this.#roles.keys()].sort();
   }
 
-  // ---- Who may do what. To be asked while it is enabled.
+  // ---- Access checks. Call these only while authentication is enabled.
 
-  /** Throws userEmpty, authRevisionOld or permissionDenied. */
+  /**
+   * Checks that the caller is an existing user with current credentials. Throws RequestError "userEmpty",
+   * "authRevisionOld" or "permissionDenied".
+   */
   assertKnown(caller: Caller | undefined): void {
-    this.#known(caller);
+    this.#authenticatedUser(caller);
   }
 
-  /** Throws userEmpty, userNotFound, authRevisionOld or permissionDenied. */
+  /**
+   * Checks that the caller has the root role. Throws RequestError "userEmpty", "userNotFound",
+   * "authRevisionOld" or "permissionDenied".
+   */
   assertRoot(caller: Caller | undefined): void {
-    if (!this.#grantsOf(this.#known(caller, "userNotFound")).isRoot)
+    if (!this.#grantsOf(this.#authenticatedUser(caller, "userNotFound")).isRoot)
       throw new RequestError("permissionDenied");
   }
 
   isRoot(caller: Caller | undefined): boolean {
-    return this.#grantsOf(this.#known(caller)).isRoot;
+    return this.#grantsOf(this.#authenticatedUser(caller)).isRoot;
   }
 
-  /** Throws userEmpty, authRevisionOld or permissionDenied. */
+  /**
+   * Checks that the caller may read the whole range. Throws RequestError "userEmpty", "authRevisionOld" or
+   * "permissionDenied".
+   */
   assertReads(caller: Caller | undefined, range: KeyRange): void {
-    const { isRoot, read } = this.#grantsOf(this.#known(caller));
+    const { isRoot, read } = this.#grantsOf(this.#authenticatedUser(caller));
     if (!isRoot && !read.covers(range)) throw new RequestError("permissionDenied");
   }
 
-  /** As assertReads. */
+  /** Checks that the caller may write the whole range. Throws the same errors as `assertReads`. */
   assertWrites(caller: Caller | undefined, range: KeyRange): void {
-    const { isRoot, write } = this.#grantsOf(this.#known(caller));
+    const { isRoot, write } = this.#grantsOf(this.#authenticatedUser(caller));
     if (!isRoot && !write.covers(range)) throw new RequestError("permissionDenied");
   }
 
-  /** All that the caller may write; undefined: whatever there is. Throws as assertKnown. */
+  /**
+   * Returns the keys that the caller may write, or undefined if it may write all keys. Throws the same errors
+   * as `assertKnown`.
+   */
   writable(caller: Caller | undefined): KeyRanges | undefined {
-    const { isRoot, write } = this.#grantsOf(this.#known(caller));
+    const { isRoot, write } = this.#grantsOf(this.#authenticatedUser(caller));
     return isRoot ? undefined : write;
   }
 
-  #known(
+  #authenticatedUser(
     caller: Caller | undefined,
     unknown: "userNotFound" | "permissionDenied" = "permissionDenied",
   ): User {
@@ -119,7 +137,7 @@ export class AuthStore {
   #grantsOf({ name, roles }: User): Grants {
     const known = this.#grants.get(name);
     if (known !== undefined) return known;
-    // No other list of names has the same JSON.
+    // JSON makes an unambiguous cache key, whatever characters the role names contain.
     const id = JSON.stringify(roles);
     const grants = this.#grantsByRoles.get(id) ?? this.#grantsOfRoles(roles);
     this.#grantsByRoles.set(id, grants);
@@ -129,7 +147,7 @@ export class AuthStore {
 
   #grantsOfRoles(roles: readonly string[]): Grants {
     const permissions = roles.flatMap((role) => this.#roles.get(role)?.permissions ?? []);
-    if (this.#grantedCount + permissions.length > GRANTED_MAX) this.#forgetGrants();
+    if (this.#grantedCount + permissions.length > GRANTED_MAX) this.#clearGrants();
     this.#grantedCount += permissions.length;
     const of = (type: number): KeyRanges =>
       new KeyRanges(
@@ -142,15 +160,15 @@ export class AuthStore {
     };
   }
 
-  #forgetGrants(): void {
+  #clearGrants(): void {
     this.#grants.clear();
     this.#grantsByRoles.clear();
     this.#grantedCount = 0;
   }
 
-  // ---- Changes, as they come out of the log.
+  // ---- Changes applied from the Raft log.
 
-  /** Throws RequestError, and has changed nothing then. */
+  /** Applies a change. If the change is invalid, throws RequestError and leaves the store unchanged. */
   apply(change: AuthChange): void {
     const { kind, name, role } = change;
     switch (kind) {
@@ -160,7 +178,8 @@ export class AuthStore {
       case "disable":
         if (!this.#isEnabled) return;
         this.#isEnabled = false;
-        // No token outlives it: neither one that is signed with that key, nor one that is signed with a file's.
+        // Invalidate all tokens: simple tokens by dropping their signing key, and JWTs by advancing each
+        // user's `since`.
         this.#tokenKey = EMPTY;
         for (const user of this.#users.values())
           this.#users.set(user.name, { ...user, since: this.#revision + 1 });
@@ -187,7 +206,7 @@ export class AuthStore {
       case "roleAdd":
         if (role === "") throw new RequestError("roleEmpty");
         if (this.#roles.has(role)) throw new RequestError("roleExists");
-        this.#assertRoom();
+        this.#assertBelowRecordLimit();
         this.#roles.set(role, { name: role, permissions: [] });
         break;
       case "roleDelete":
@@ -205,7 +224,7 @@ export class AuthStore {
   }
 
   #changed(): void {
-    this.#forgetGrants();
+    this.#clearGrants();
     this.#encoded = undefined;
     this.#hasChanged = true;
     this.onChange();
@@ -238,16 +257,16 @@ export class AuthStore {
   #addUser({ name, passwordHash, hasNoPassword }: AuthChange): void {
     if (name === "") throw new RequestError("userEmpty");
     if (this.#users.has(name)) throw new RequestError("userExists");
-    this.#assertRoom();
+    this.#assertBelowRecordLimit();
     this.#users.set(name, { name, passwordHash, hasNoPassword, roles: [], since: this.#revision + 1 });
   }
 
-  /** False: the user has the role. */
+  /** Grants a role to a user. Returns false if the user already has it. */
   #grantRole(name: string, role: string): boolean {
     const user = this.#userNamed(name);
     if (role !== ROOT) this.#roleNamed(role);
     if (user.roles.includes(role)) return false;
-    this.#assertRoom();
+    this.#assertBelowRecordLimit();
     this.#users.set(name, { ...user, roles: [...user.roles, role].sort() });
     return true;
   }
@@ -268,7 +287,10 @@ export class AuthStore {
     }
   }
 
-  /** As etcd: only the first permission from that key on is looked at for one of the same range. */
+  /**
+   * Grants a permission to a role. As in etcd, it replaces an existing permission only if the first one at or
+   * after its key has the same range.
+   */
   #grantPermission(name: string, permission: Permission | undefined): void {
     if (permission === undefined) throw new RequestError("permissionNotGiven");
     if (!isGrantable(permission)) throw new RequestError("authManagementInvalid");
@@ -279,7 +301,7 @@ export class AuthStore {
     if (found !== undefined && isSameRange(found, permission)) {
       permissions[at] = permission;
     } else {
-      this.#assertRoom();
+      this.#assertBelowRecordLimit();
       permissions.push(permission);
       permissions.sort((left, right) => compare(left.key, right.key));
     }
@@ -295,22 +317,25 @@ export class AuthStore {
     this.#roles.set(name, { name, permissions });
   }
 
-  #assertRoom(): void {
+  #assertBelowRecordLimit(): void {
     let count = this.#users.size + this.#roles.size;
     for (const { roles } of this.#users.values()) count += roles.length;
     for (const { permissions } of this.#roles.values()) count += permissions.length;
     if (count >= limits.authRecordsMax) throw new RequestError("authRecordsTooMany");
   }
 
-  // ---- As part of the state.
+  // ---- Snapshots and persistence.
 
-  /** Empty while nothing has been changed. */
+  /** Returns the encoded state, which is empty if the store has never been changed. */
   encoded(): ByteString {
     this.#encoded ??= this.#revision === FIRST_REVISION ? EMPTY : encodeAuthRecords(this.#records());
     return this.#encoded;
   }
 
-  /** `encoded`, for who keeps it elsewhere; undefined: it is the same as at the last call. A restore counts as a change. */
+  /**
+   * Returns the encoded state if it has changed since the last call, or else undefined. An engine uses this
+   * to persist the state. A restore counts as a change.
+   */
   takeChange(): ByteString | undefined {
     if (!this.#hasChanged) return undefined;
     this.#hasChanged = false;
@@ -327,7 +352,7 @@ export class AuthStore {
     };
   }
 
-  /** Becomes what `encoded` was. Throws DecodeError. */
+  /** Replaces the state with a result of `encoded`. Throws DecodeError if it is malformed. */
   restore(encoded: ByteString): void {
     const records = encoded === EMPTY ? undefined : decodeAuthRecords(encoded);
     this.#users.clear();
@@ -341,7 +366,7 @@ export class AuthStore {
   }
 }
 
-/** Whether it names keys at all. */
+/** Returns whether the permission covers at least one key. */
 function isGrantable({ key, rangeEnd }: Permission): boolean {
   return key !== EMPTY && (rangeEnd === EMPTY || rangeEnd === OPEN_END || key < rangeEnd);
 }

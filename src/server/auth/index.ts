@@ -1,4 +1,4 @@
-/** Users, roles and permissions, as the log makes them. */
+/** Public entry point of the replicated auth state: users, roles and permissions. */
 export {
   type AuthChange,
   type AuthChangeKind,

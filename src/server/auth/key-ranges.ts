@@ -1,16 +1,24 @@
+/** Merges the key ranges of a user's permissions, so that an access check is one binary search. */
+
 import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 
-/** The keys from `key` to `rangeEnd`, or `key` alone where that is empty, in etcd's notation. */
+/**
+ * A key range in etcd's notation: from `key` up to but excluding `rangeEnd`, or only `key` if `rangeEnd` is
+ * empty.
+ */
 export interface KeyRange {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
 }
 
-/** A set of keys, made of ranges that may touch and overlap. */
+/** A set of keys, built from ranges that may be adjacent or overlap. */
 export class KeyRanges {
-  /** Of stretches that neither touch nor overlap, ascending. */
+  /**
+   * Start keys of the merged intervals in ascending order. The intervals are neither adjacent nor
+   * overlapping.
+   */
   readonly #starts: ByteString[] = [];
-  /** The key after the last one of each; undefined: it has no end. */
+  /** Exclusive end of each interval, or undefined if it is unbounded. */
   readonly #ends: (ByteString | undefined)[] = [];
 
   constructor(ranges: readonly KeyRange[]) {
@@ -27,7 +35,10 @@ export class KeyRanges {
     }
   }
 
-  /** Whether every key of the range is in the set: one that ends before it begins has none, and counts by its first. */
+  /**
+   * Returns whether the set contains every key of the range. A range that ends before it starts is covered if
+   * its start key is.
+   */
   covers(range: KeyRange): boolean {
     let low = 0;
     let high = this.#starts.length;
@@ -47,7 +58,7 @@ function endOf({ key, rangeEnd }: KeyRange): ByteString | undefined {
   return rangeEnd === OPEN_END ? undefined : rangeEnd;
 }
 
-/** Whether a stretch that ends at `end` goes as far as `other`. */
+/** Returns whether `end` is at or beyond `other`, where undefined means unbounded. */
 function reaches(end: ByteString | undefined, other: ByteString | undefined): boolean {
   return end === undefined || (other !== undefined && other <= end);
 }

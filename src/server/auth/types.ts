@@ -1,33 +1,40 @@
+/** The types of users, roles and authenticated callers. */
+
 import type { Permission } from "../../codec/index.ts";
 
-/** Whoever has it may do everything. It needs no permissions, and its user of the same name cannot be removed. */
+/**
+ * Name of the role that may do everything without explicit permissions, and of the user that cannot be
+ * deleted while authentication is enabled.
+ */
 export const ROOT = "root";
 
 export interface User {
   readonly name: string;
-  /** A bcrypt hash; empty for a user who signs in by a certificate alone. */
+  /** The bcrypt hash of the password. Empty for a user that authenticates only with a client certificate. */
   readonly passwordHash: string;
-  /** Ascending. */
+  /** The user's role names, in ascending order. */
   readonly roles: readonly string[];
   readonly hasNoPassword: boolean;
   /**
-   * The auth revision that made the user or its password, or switched authentication off: credentials from before that are worth
-   * nothing.
+   * The auth revision at which the user was created, its password last changed, or authentication was last
+   * disabled. Credentials verified before this revision are invalid.
    */
   readonly since: number;
 }
 
 export interface Role {
   readonly name: string;
-  /** Ascending by key. */
+  /** The role's permissions, sorted by key. */
   readonly permissions: readonly Permission[];
 }
 
-/** Who asks for something: a user whose credentials were good at the auth revision `checkedAt`. */
+/**
+ * The user that makes a request, and the auth revision (`checkedAt`) at which its credentials were verified.
+ */
 export interface Caller {
   readonly user: string;
   readonly checkedAt: number;
 }
 
-/** What a member asks for by itself: nobody else has an empty name. */
+/** The caller of commands that a member issues on its own behalf. No user can have an empty name. */
 export const memberItself: Caller = { user: "", checkedAt: 0 };

@@ -1,21 +1,24 @@
+/** The priority queue in which the leader orders leases by expiry time. */
+
 import { assert } from "../../lib/assert.ts";
 
-/** A member of an ExpiryHeap. The heap writes `heapIndex`; `dueMs` changes only through the heap. */
+/** An element of an {@link ExpiryHeap}. Only the heap may change `dueMs` and `heapIndex`. */
 export interface HeapNode {
   readonly id: bigint;
-  /** Monotonic milliseconds. */
+  /** Time at which the node is due, in milliseconds on the monotonic clock. */
   dueMs: number;
-  /** Place in the heap; NOT_IN_HEAP when it is in none. */
+  /** Position in the heap's array, or NOT_IN_HEAP. */
   heapIndex: number;
 }
 
 export const NOT_IN_HEAP = -1;
 
 /**
- * A binary heap by `dueMs` whose nodes know their place, so that one of them moves or leaves in O(log n). A node is
- * in at most one heap.
+ * A binary min-heap ordered by `dueMs`. Each node stores its own index, so that it can be rescheduled or
+ * removed in O(log n). A node can be in at most one heap.
  *
- * H1: no node is due before its parent. H2: nodes[n.heapIndex] === n for each node n inside.
+ * - H1: No node is due before its parent.
+ * - H2: `nodes[n.heapIndex] === n` for every node `n` in the heap.
  */
 export class ExpiryHeap<N extends HeapNode> {
   readonly #nodes: N[] = [];
@@ -24,12 +27,12 @@ export class ExpiryHeap<N extends HeapNode> {
     return this.#nodes.length;
   }
 
-  /** The node due first. */
+  /** Returns the node that is due first, without removing it. */
   peek(): N | undefined {
     return this.#nodes[0];
   }
 
-  /** Inserts `node`, due at `dueMs`, or moves it when it is inside already. */
+  /** Inserts `node` with the due time `dueMs`, or reschedules it if it is already in the heap. */
   set(node: N, dueMs: number): void {
     const previousMs = node.dueMs;
     node.dueMs = dueMs;
@@ -43,7 +46,7 @@ export class ExpiryHeap<N extends HeapNode> {
     else this.#siftDown(node, node.heapIndex);
   }
 
-  /** Takes `node` out; nothing happens when it is in no heap. */
+  /** Removes `node`. Does nothing if it is not in a heap. */
   remove(node: N): void {
     const index = node.heapIndex;
     if (index === NOT_IN_HEAP) return;
@@ -55,7 +58,7 @@ export class ExpiryHeap<N extends HeapNode> {
     else this.#siftDown(last, index);
   }
 
-  /** Takes out the first node when it is due at `nowMs`. */
+  /** Removes and returns the first node if it is due at `nowMs`. */
   popDue(nowMs: number): N | undefined {
     const first = this.#nodes[0];
     if (first === undefined || first.dueMs > nowMs) return undefined;

@@ -1,4 +1,7 @@
-/** Leases: grant, renewal, expiry and the keys attached, on a replicated lease clock. */
+/**
+ * Public entry point of the lessor, which tracks leases, their attached keys and their expiry on a replicated
+ * lease clock.
+ */
 export { ExpiryHeap, type HeapNode, NOT_IN_HEAP } from "./expiry-heap.ts";
 export type { LeaseRecord, LeaseSnapshot } from "./lease-record.ts";
 export type { LeaseView } from "./lease-view.ts";

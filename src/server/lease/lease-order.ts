@@ -1,14 +1,19 @@
+/**
+ * Sorts leases by remaining time for LeaseLeases. It is an incremental merge sort, because there may be a
+ * million leases.
+ */
+
 import type { Steps } from "../../lib/async/time-slicing.ts";
 
-/** Leases sorted, merged or copied at once: a millisecond or two. */
-const LEASES_PER_BITE = 2_000;
+/** Number of leases sorted, merged or copied between two yields, which takes a millisecond or two. */
+const LEASES_PER_BATCH = 2_000;
 
 interface Listed {
   readonly id: bigint;
   readonly remainingMs: number;
 }
 
-/** The ids of the leases, the one with the least time left first. */
+/** Returns the ids of the leases in ascending order of remaining time. */
 export function* idsInOrder<L extends { readonly id: bigint }>(
   leases: Iterable<L>,
   remainingMs: (lease: L) => number,
@@ -17,7 +22,7 @@ export function* idsInOrder<L extends { readonly id: bigint }>(
   let run: Listed[] = [];
   for (const lease of leases) {
     run.push({ id: lease.id, remainingMs: remainingMs(lease) });
-    if (run.length < LEASES_PER_BITE) continue;
+    if (run.length < LEASES_PER_BATCH) continue;
     runs.push(run.sort(byRemainingTime));
     run = [];
     yield;
@@ -31,12 +36,12 @@ export function* idsInOrder<L extends { readonly id: bigint }>(
   const ids: bigint[] = [];
   for (const { id } of runs[0]!) {
     ids.push(id);
-    if (ids.length % LEASES_PER_BITE === 0) yield;
+    if (ids.length % LEASES_PER_BATCH === 0) yield;
   }
   return ids;
 }
 
-/** Of equal ones, those on the left come first. */
+/** Merges two sorted runs. On a tie, the element from `left` comes first. */
 function* merge(left: readonly Listed[], right: readonly Listed[]): Steps<Listed[]> {
   if (right.length === 0) return [...left];
   const merged: Listed[] = [];
@@ -44,14 +49,14 @@ function* merge(left: readonly Listed[], right: readonly Listed[]): Steps<Listed
   for (const next of right) {
     for (; taken < left.length && left[taken]!.remainingMs <= next.remainingMs; taken++) {
       merged.push(left[taken]!);
-      if (merged.length % LEASES_PER_BITE === 0) yield;
+      if (merged.length % LEASES_PER_BATCH === 0) yield;
     }
     merged.push(next);
-    if (merged.length % LEASES_PER_BITE === 0) yield;
+    if (merged.length % LEASES_PER_BATCH === 0) yield;
   }
   for (; taken < left.length; taken++) {
     merged.push(left[taken]!);
-    if (merged.length % LEASES_PER_BITE === 0) yield;
+    if (merged.length % LEASES_PER_BATCH === 0) yield;
   }
   return merged;
 }

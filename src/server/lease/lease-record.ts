@@ -1,50 +1,66 @@
+/** The data types of a lease: the replicated record, and the lessor's in-memory state around it. */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import type { HeapNode } from "./expiry-heap.ts";
 import { NOT_IN_HEAP } from "./expiry-heap.ts";
 
 /**
- * The replicated part of one lease, as a snapshot holds it. `deadlineMs` is on the lease clock; undefined means
- * that the lease floats: its renewals live in the leader's memory and a new leader gives it its full TTL.
+ * The replicated state of one lease, as stored in a snapshot.
+ *
+ * `deadlineMs` is a time on the lease clock. If it is undefined the lease is floating: only the leader's
+ * memory records its renewals, and a new leader gives it the full TTL.
  */
 export interface LeaseRecord {
   readonly id: bigint;
-  /** Granted time to live. */
+  /** The granted time to live. */
   readonly ttlSeconds: number;
   readonly deadlineMs: number | undefined;
 }
 
-/** All replicated lease state, attachments left out: those are rebuilt from the keys (Lessor.attach). */
+/**
+ * All replicated lease state. Attached keys are not included, because they are rebuilt from the store with
+ * `Lessor.attach`.
+ */
 export interface LeaseSnapshot {
   readonly leaseTimeMs: number;
   readonly leases: Iterable<LeaseRecord>;
 }
 
-/** A lease as the lessor holds it. What comes after `serial` belongs to the leader, and means nothing in another reign. */
+/**
+ * A lease in the lessor's memory. The fields after `serial` are used only by the leader and are valid for one
+ * leadership epoch.
+ */
 export interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   deadlineMs: number | undefined;
-  /** The keys attached to it; made with the first. */
+  /** The attached keys. The set is created when the first key is attached. */
   keys: Set<ByteString> | undefined;
   /** Estimated memory that `keys` takes. */
   keysBytes: number;
-  /** Which of all attachments to leases of this member was the last to this one. */
+  /** Sequence number of the latest attachment to this lease, counted over all leases on this member. */
   lastAttachment: number;
-  /** Goes up from lease to lease in the order in which this member got them. */
+  /** Increases with each lease, in the order in which this member learned of the leases. */
   readonly serial: number;
-  /** The reign in which it was taken over or granted (Lessor.promote); 0: in none yet. */
-  reign: number;
-  /** Due when the lease expires. */
+  /**
+   * The leadership epoch in which the lease was granted or taken over (see `Lessor.promote`), or 0 if there
+   * has been none.
+   */
+  epoch: number;
+  /** Heap node that is due when the lease expires. */
   readonly expiry: HeapNode;
-  /** The same as far as it may be told: without renewals that no quorum has confirmed the leader after. */
+  /**
+   * The expiry time that may be reported to clients. It excludes renewals after which no quorum has confirmed
+   * this leader yet.
+   */
   confirmedDueMs: number;
-  /** Due when a floating lease may have been idle long enough to be fixed; looked at again then. */
+  /** Heap node that is due when a floating lease may have been idle long enough to be fixed. */
   readonly idle: HeapNode;
   /** Monotonic time of the last renewal. */
   renewedAtMs: number;
-  /** A tick that fixes this lease is in the log and not applied here yet. */
+  /** True while a tick that fixes this lease has been proposed but not yet applied here. */
   isFixing: boolean;
-  /** Handed out for revoke. */
+  /** True once `dueForRevoke` has returned the lease. */
   isExpiring: boolean;
 }
 
@@ -57,7 +73,7 @@ export function createLease(record: LeaseRecord, serial: number): Lease {
     keysBytes: 0,
     lastAttachment: 0,
     serial,
-    reign: 0,
+    epoch: 0,
     confirmedDueMs: 0,
     expiry: { id: record.id, dueMs: 0, heapIndex: NOT_IN_HEAP },
     idle: { id: record.id, dueMs: 0, heapIndex: NOT_IN_HEAP },

@@ -3,25 +3,34 @@ import type { Lease, LeaseRecord, LeaseSnapshot } from "./lease-record.ts";
 import { recordOf } from "./lease-record.ts";
 
 /**
- * The leases of one moment, to be read over many turns while they change: there may be a million. What is about to
- * change before it was read is kept as it was. To be closed, or it goes on keeping.
+ * A point-in-time view of all leases that can be read incrementally while they change. There may be a million
+ * leases, so they are copied on write: a lease is saved just before it changes, unless it has already been
+ * read.
+ *
+ * The view must be closed, or it keeps saving leases.
  */
 export class LeaseView implements LeaseSnapshot {
   readonly leaseTimeMs: number;
-  /** How many there are to be read. */
+  /** Number of leases in the view. */
   readonly count: number;
-  /** Throws leaderChanged when a snapshot has taken the place of the leases meanwhile. To be read once. */
+  /**
+   * The leases, which can be iterated once. Iteration throws "leaderChanged" if a snapshot has replaced the
+   * leases meanwhile.
+   */
   readonly leases: Iterable<LeaseRecord>;
   readonly #leases: ReadonlyMap<bigint, Lease>;
   readonly #lastSerial: number;
   readonly #onClose: (view: LeaseView) => void;
-  /** All up to this one have been read, or are kept. */
+  /** Every lease up to this serial has been read or is saved in `#saved`. */
   #readSerial = 0;
-  /** By serial: leases that have changed, or are gone, as they were. */
-  readonly #kept = new Map<number, LeaseRecord>();
+  /** The original records of leases that have changed or been revoked, by serial. */
+  readonly #saved = new Map<number, LeaseRecord>();
   #isReplaced = false;
 
-  /** `leases`: in the order of their serials, the newest of which is `lastSerial`. */
+  /**
+   * @param leases - The live leases, in serial order.
+   * @param moment - The lease clock and the newest serial when the view is opened.
+   */
   constructor(
     leases: ReadonlyMap<bigint, Lease>,
     moment: { readonly leaseTimeMs: number; readonly lastSerial: number },
@@ -35,15 +44,18 @@ export class LeaseView implements LeaseSnapshot {
     this.leases = this.#read();
   }
 
-  /** Before the lease changes or goes. */
-  keep(lease: Lease): void {
+  /**
+   * Saves the current record of a lease if the view still needs it. Call this before the lease is changed or
+   * revoked.
+   */
+  save(lease: Lease): void {
     const { serial } = lease;
-    if (serial <= this.#readSerial || serial > this.#lastSerial || this.#kept.has(serial)) return;
-    this.#kept.set(serial, recordOf(lease));
+    if (serial <= this.#readSerial || serial > this.#lastSerial || this.#saved.has(serial)) return;
+    this.#saved.set(serial, recordOf(lease));
   }
 
-  /** Other leases take the place of all. */
-  replaced(): void {
+  /** Invalidates the view because a snapshot has replaced all leases. */
+  invalidate(): void {
     this.#isReplaced = true;
   }
 
@@ -53,19 +65,19 @@ export class LeaseView implements LeaseSnapshot {
 
   *#read(): Generator<LeaseRecord> {
     this.#check();
-    // A Map goes on in its order with what is added, and passes over what is deleted, while it is gone through.
+    // A Map iterator keeps insertion order, visits entries added later and skips deleted entries.
     for (const lease of this.#leases.values()) {
       const { serial } = lease;
       if (serial > this.#lastSerial) break;
       this.#readSerial = serial;
-      const kept = this.#kept.get(serial);
-      this.#kept.delete(serial);
-      yield kept ?? recordOf(lease);
+      const saved = this.#saved.get(serial);
+      this.#saved.delete(serial);
+      yield saved ?? recordOf(lease);
       this.#check();
     }
     this.#readSerial = this.#lastSerial;
-    for (const gone of this.#kept.values()) {
-      yield gone;
+    for (const revoked of this.#saved.values()) {
+      yield revoked;
       this.#check();
     }
   }

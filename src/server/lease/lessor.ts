@@ -1,3 +1,11 @@
+/**
+ * The lessor holds all leases of a member, like etcd's server/lease package. Unlike etcd, it keeps deadlines
+ * on a replicated lease clock, so that a leader change does not reset every TTL.
+ *
+ * A lease is *fixed* if its deadline is in the Raft log, and *floating* if its renewals are only in the
+ * leader's memory. DESIGN.md explains both and lists the invariants I1 to I6.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import type { Steps } from "../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../lib/bytes.ts";
@@ -14,11 +22,11 @@ import { createLease, recordOf } from "./lease-record.ts";
 import { LeaseView } from "./lease-view.ts";
 
 /**
- * What a renewal came to.
- * - renewed: done in memory; answer `ttlSeconds`.
- * - needsFloat: propose leaseFloat for the id and call renew again once it is applied.
- * - expiring: the lease is over; answer TTL 0 when its revoke is applied.
- * - unknown: no such lease; answer TTL 0.
+ * The result of a renewal, which determines what the caller does next.
+ * - renewed: The lease was renewed in memory. Respond with `ttlSeconds`.
+ * - needsFloat: Propose a leaseFloat command for the id, and call `renew` again once it is applied.
+ * - expiring: The lease has expired. Respond with TTL 0 once its revocation is applied.
+ * - unknown: The lease does not exist. Respond with TTL 0.
  */
 export type RenewOutcome =
   | { readonly kind: "renewed"; readonly ttlSeconds: number }
@@ -26,52 +34,63 @@ export type RenewOutcome =
   | { readonly kind: "expiring" }
   | { readonly kind: "unknown" };
 
-/** The body of a leaseTick command (state/command.ts). */
+/** The body of a leaseTick command, which advances the lease clock and fixes the deadlines of idle leases. */
 export interface LeaseTick {
   readonly leaseTimeMs: number;
   readonly fixed: readonly { readonly id: bigint; readonly deadlineMs: number }[];
 }
 
 export interface TimeToLive {
-  /** Whole seconds left, truncated toward zero; may be negative before the revoke is applied. */
+  /**
+   * Remaining seconds, truncated toward zero. Can be negative if the lease has expired but is not revoked
+   * yet.
+   */
   readonly ttlSeconds: number;
   readonly grantedTtlSeconds: number;
-  /** In order of attachment; empty unless asked for. */
+  /** The attached keys in order of attachment. Empty unless they were requested. */
   readonly keys: ByteString[];
 }
 
-/** The lease time of a grant that was proposed by a member that does not lead. */
+/** The lease time in a grant that a follower proposed. Only the leader knows the current lease time. */
 export const LEASE_TIME_UNKNOWN = -1;
 /** Memory that an attached key takes in addition to its bytes. */
 const ATTACHMENT_OVERHEAD_BYTES = 96;
 const NO_KEYS: ReadonlySet<ByteString> = new Set();
-/** The part of its TTL a floating lease stays without renewal before its deadline goes back to the log. */
+/**
+ * Fraction of its TTL for which a floating lease can go without renewal before its deadline is written to the
+ * log.
+ */
 const IDLE_SHARE_OF_TTL = 0.4;
 
 /**
- * The leases of this member. Applied commands change the replicated part (grant, tick, float, revoke, attach); the
- * leader adds deadlines in memory between promote and demote. Pure: time comes in as monotonic milliseconds.
- * DESIGN.md has the lease clock and the invariants I1..I6.
+ * The leases of this member.
+ *
+ * Applied commands change the replicated state (grant, tick, float, revoke, attach). Between `promote` and
+ * `demote` the leader also tracks expiry times in memory. The class reads no clock; callers pass in the
+ * monotonic time in milliseconds.
  */
 export class Lessor implements LeaseDirectory {
-  /** In the order of their serials. */
+  /** All leases, in serial order. */
   readonly #leases = new Map<bigint, Lease>();
   #lastSerial = 0;
   #attachments = 0;
   #attachedBytes = 0;
-  /** Open snapshots. */
+  /** Open point-in-time views of the leases. */
   readonly #views = new Set<LeaseView>();
   #expiries = new ExpiryHeap<HeapNode>();
   #idles = new ExpiryHeap<HeapNode>();
   #leaseTimeMs = 0;
   #fixedCount = 0;
   #leader: LeaderClock | undefined;
-  /** Promotions so far. */
-  #reign = 0;
-  /** The leases that this reign has not taken over yet. */
+  /** The leadership epoch, which counts the calls to `promote`. */
+  #epoch = 0;
+  /** Iterates over the leases that have not been taken over in this epoch yet. */
   #untaken: Iterator<Lease> | undefined;
   #nowMs = 0;
-  /** Leases granted, changed and revoked since takeChanges(); undefined while nobody asks. */
+  /**
+   * Ids of the leases granted, changed or revoked since the last `takeChanges`. Undefined until
+   * `trackChanges` is called.
+   */
   #changed: Set<bigint> | undefined;
 
   get leaseTimeMs(): number {
@@ -86,16 +105,18 @@ export class Lessor implements LeaseDirectory {
     return this.#leader !== undefined;
   }
 
-  // ---- Applied commands: the same on every member.
+  // ---- Applied commands, which have the same effect on every member.
 
   /**
-   * Applies leaseGrant: the deadline is `ttlSeconds` after the lease time it was proposed at, or floats when the
-   * proposer did not know the time (LEASE_TIME_UNKNOWN). `id` is chosen and the TTL raised to the minimum by the
-   * proposer. Throws leaseExists, leaseTtlTooLarge.
+   * Applies a leaseGrant command. The deadline is `ttlSeconds` after the current lease time. If `leaseTimeMs`
+   * is LEASE_TIME_UNKNOWN, the lease is floating instead. The proposer must have chosen `id` and raised the
+   * TTL to the minimum.
+   *
+   * @throws RequestError "leaseExists" or "leaseTtlTooLarge".
    */
   grant(id: bigint, ttlSeconds: number, leaseTimeMs: number): void {
-    assert(id !== 0n, "the proposer chooses a lease id");
-    assert(ttlSeconds > 0, "the proposer raises the TTL to the minimum");
+    assert(id !== 0n, "the proposer must choose a lease id");
+    assert(ttlSeconds > 0, "the proposer must raise the TTL to the minimum");
     this.#advance(leaseTimeMs);
     if (ttlSeconds > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
     if (this.#leases.has(id)) throw new RequestError("leaseExists");
@@ -106,20 +127,20 @@ export class Lessor implements LeaseDirectory {
     this.#changed?.add(id);
     if (!isFloating) this.#fixedCount++;
     if (this.#leader === undefined) return;
-    // The client counts from the answer, which is later than the proposal.
+    // The client counts the TTL from the response, which is later than the proposal.
     const startMs = Math.max(this.#nowMs, toMonotonicMs(this.#leader, this.#leaseTimeMs));
-    lease.reign = this.#reign;
+    lease.epoch = this.#epoch;
     this.#extend(lease, startMs);
     lease.confirmedDueMs = lease.expiry.dueMs;
   }
 
-  /** Applies leaseTick. Leases that are gone are passed over: their revoke was ahead in the log. */
+  /** Applies a leaseTick command. Skips leases that an earlier log entry has revoked. */
   tick(tick: LeaseTick): void {
     this.#advance(tick.leaseTimeMs);
     for (const { id, deadlineMs } of tick.fixed) {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
-      this.#keep(lease);
+      this.#saveInViews(lease);
       if (lease.deadlineMs === undefined) this.#fixedCount++;
       lease.deadlineMs = deadlineMs;
       lease.isFixing = false;
@@ -127,24 +148,30 @@ export class Lessor implements LeaseDirectory {
     }
   }
 
-  /** Applies leaseFloat. Renewals that waited for it call renew again. */
+  /**
+   * Applies a leaseFloat command, which removes the replicated deadlines. Renewals that were waiting for it
+   * then call `renew` again.
+   */
   float(ids: readonly bigint[]): void {
     for (const id of ids) {
       const lease = this.#leases.get(id);
       if (lease === undefined || lease.deadlineMs === undefined) continue;
-      this.#keep(lease);
+      this.#saveInViews(lease);
       lease.deadlineMs = undefined;
       this.#changed?.add(id);
       this.#fixedCount--;
-      if (this.#isTaken(lease) && !lease.isExpiring) this.#watchIdle(lease);
+      if (this.#isTaken(lease) && !lease.isExpiring) this.#scheduleIdleCheck(lease);
     }
   }
 
-  /** Applies leaseRevoke: the lease is gone. Its keys are the caller's to delete. Throws leaseNotFound. */
+  /**
+   * Applies a leaseRevoke command. The caller must delete the attached keys. Throws RequestError
+   * "leaseNotFound".
+   */
   revoke(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw new RequestError("leaseNotFound");
-    this.#keep(lease);
+    this.#saveInViews(lease);
     this.#leases.delete(id);
     this.#attachedBytes -= lease.keysBytes;
     this.#changed?.add(id);
@@ -159,10 +186,10 @@ export class Lessor implements LeaseDirectory {
     return this.#leases.has(id);
   }
 
-  /** `id` must exist; the store has checked it in the same command. */
+  /** Attaches a key to a lease. The lease must exist, which the store has checked in the same command. */
   attach(id: bigint, key: ByteString): void {
     const lease = this.#leases.get(id);
-    assert(lease !== undefined, "I6: a key is attached to a lease that exists");
+    assert(lease !== undefined, "I6: a key can only be attached to an existing lease");
     lease.keys ??= new Set();
     const { size } = lease.keys;
     lease.keys.add(key);
@@ -181,24 +208,29 @@ export class Lessor implements LeaseDirectory {
     this.#attachedBytes += bytes;
   }
 
-  /** As long as it is the same, no key has been attached to the lease that was not there before. */
+  /** Returns a number that changes whenever a new key is attached to the lease. */
   lastAttachmentTo(id: bigint): number {
     return this.#leases.get(id)?.lastAttachment ?? 0;
   }
 
-  /** Nothing happens for a lease that is gone: its revoke deletes the keys after it. */
+  /**
+   * Detaches a key from a lease. Does nothing if the lease does not exist, because a revocation removes the
+   * lease before its keys.
+   */
   detach(id: bigint, key: ByteString): void {
     const lease = this.#leases.get(id);
     if (lease?.keys?.delete(key)) this.#addKeysBytes(lease, -(key.length + ATTACHMENT_OVERHEAD_BYTES));
   }
 
-  /** The keys attached to `id` in order of attachment; undefined when there is no such lease. */
+  /**
+   * Returns the keys attached to a lease in order of attachment, or undefined if the lease does not exist.
+   */
   keysOf(id: bigint): ReadonlySet<ByteString> | undefined {
     const lease = this.#leases.get(id);
     return lease === undefined ? undefined : (lease.keys ?? NO_KEYS);
   }
 
-  /** The leases as they are now, whatever is applied while they are read. To be closed. */
+  /** Opens a point-in-time view of the leases that later commands do not affect. The caller must close it. */
   openSnapshot(): LeaseView {
     const moment = { leaseTimeMs: this.#leaseTimeMs, lastSerial: this.#lastSerial };
     const view = new LeaseView(this.#leases, moment, (closed) => this.#views.delete(closed));
@@ -206,14 +238,17 @@ export class Lessor implements LeaseDirectory {
     return view;
   }
 
-  #keep(lease: Lease): void {
-    for (const view of this.#views) view.keep(lease);
+  #saveInViews(lease: Lease): void {
+    for (const view of this.#views) view.save(lease);
   }
 
-  /** Replaces everything; the caller attaches the keys afterwards. Not while this member leads. */
+  /**
+   * Replaces all leases with those of a snapshot. The caller attaches the keys afterwards. Must not be called
+   * on the leader.
+   */
   restore(snapshot: LeaseSnapshot): void {
-    assert(this.#leader === undefined, "a leader does not load snapshots");
-    for (const view of this.#views) view.replaced();
+    assert(this.#leader === undefined, "a leader must not restore a snapshot");
+    for (const view of this.#views) view.invalidate();
     this.#leases.clear();
     this.#attachedBytes = 0;
     this.#fixedCount = 0;
@@ -226,14 +261,17 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * What takeChanges() is to tell from now on. For who keeps the leases elsewhere and writes down what changes; a
-   * restore counts as a grant of all that it brings.
+   * Starts recording changes for `takeChanges`, for an engine that persists leases incrementally. A restore
+   * counts as a change to every lease in the snapshot.
    */
   trackChanges(): void {
     this.#changed ??= new Set();
   }
 
-  /** The leases that have changed since the last call, as they are now; `record` undefined: revoked. */
+  /**
+   * Returns the current records of the leases that have changed since the last call. `record` is undefined
+   * for a revoked lease.
+   */
   takeChanges(): { readonly id: bigint; readonly record: LeaseRecord | undefined }[] {
     const changed = [...(this.#changed ?? [])];
     this.#changed?.clear();
@@ -243,21 +281,27 @@ export class Lessor implements LeaseDirectory {
     });
   }
 
-  // ---- The leader's part: deadlines in memory.
+  // ---- Leader only: expiry times in memory.
 
   /**
-   * This member leads and has applied everything of earlier terms. Each lease gets what the log left it, and a few seconds at
-   * least: the rest of its TTL when fixed, the whole TTL when floating. Expires none before takeOver has come to it.
+   * Starts a leadership epoch. Call this once the member is leader and has applied all entries of earlier
+   * terms.
+   *
+   * A fixed lease gets the time left until its deadline, but at least a few seconds. A floating lease gets
+   * its full TTL. A lease cannot expire until it has been taken over.
    */
   promote(nowMs: number): void {
     this.demote();
     this.#nowMs = nowMs;
     this.#leader = { promotedAtMs: nowMs, leaseTimeAtPromoteMs: this.#leaseTimeMs };
-    this.#reign++;
+    this.#epoch++;
     this.#untaken = this.#leases.values();
   }
 
-  /** Begins to watch over so many more of the leases that there were at the promotion. False when there are no more. */
+  /**
+   * Starts tracking the expiry of up to `countMax` more leases that existed at the promotion. Returns false
+   * once none is left.
+   */
   takeOver(countMax: number): boolean {
     const leader = this.#primary();
     for (let count = 0; count < countMax && this.#untaken !== undefined; count++) {
@@ -268,7 +312,9 @@ export class Lessor implements LeaseDirectory {
     return this.#untaken !== undefined;
   }
 
-  /** This member leads no more: nothing expires here, and whatever was handed out is forgotten. */
+  /**
+   * Ends the leadership epoch. No more leases expire on this member, and pending expirations are forgotten.
+   */
   demote(): void {
     if (this.#leader === undefined) return;
     this.#leader = undefined;
@@ -277,18 +323,26 @@ export class Lessor implements LeaseDirectory {
     this.#idles = new ExpiryHeap<HeapNode>();
   }
 
-  /** The leader's monotonic time, told before it applies commands: a grant counts from it. */
+  /**
+   * Records the leader's monotonic time. Call this before applying commands, because a granted TTL counts
+   * from it.
+   */
   observe(nowMs: number): void {
     if (nowMs > this.#nowMs) this.#nowMs = nowMs;
   }
 
-  /** What to stamp on a leaseGrant proposed at `nowMs`; LEASE_TIME_UNKNOWN where this member does not lead. */
+  /**
+   * Returns the lease time for a leaseGrant proposed at `nowMs`, or LEASE_TIME_UNKNOWN if this member is not
+   * the leader.
+   */
   proposalLeaseTimeMs(nowMs: number): number {
-    // Down: a lease must not look older than it is.
+    // Round down, so that no lease appears older than it is.
     return this.#leader === undefined ? LEASE_TIME_UNKNOWN : Math.floor(toLeaseTimeMs(this.#leader, nowMs));
   }
 
-  /** Renews `id` (LeaseKeepAlive). Leader only: throws notPrimaryLessor. */
+  /**
+   * Renews a lease (LeaseKeepAlive). Throws RequestError "notPrimaryLessor" if this member is not the leader.
+   */
   renew(id: bigint, nowMs: number): RenewOutcome {
     const leader = this.#primary();
     this.observe(nowMs);
@@ -296,13 +350,17 @@ export class Lessor implements LeaseDirectory {
     if (lease === undefined) return { kind: "unknown" };
     this.#take(lease, leader);
     if (lease.isExpiring || lease.expiry.dueMs <= this.#nowMs) return { kind: "expiring" };
-    // Also when the log has to float it first: the lease must not expire while its renewal is on the way.
+    // Extend the lease even if it must be floated first, so that it cannot expire while the renewal is in
+    // flight.
     this.#extend(lease, this.#nowMs);
     if (lease.deadlineMs !== undefined || lease.isFixing) return { kind: "needsFloat" };
     return { kind: "renewed", ttlSeconds: lease.ttlSeconds };
   }
 
-  /** A quorum has confirmed this leader after it renewed the lease at `renewedAtMs`: any later one gives it as much. */
+  /**
+   * Records that a quorum confirmed this leader after the renewal at `renewedAtMs`. Any later leader will
+   * give the lease at least as much time.
+   */
   confirmed(id: bigint, renewedAtMs: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined || !this.#isTaken(lease)) return;
@@ -310,9 +368,11 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * The leaseTick to propose at `nowMs`, about once a second; undefined when no lease needs one. Marks the leases it
-   * fixes, `fixedMax` at most, the rest with the next ticks: give the result to tickFailed when it certainly did not get
-   * into the log. Leader only.
+   * Returns the leaseTick to propose at `nowMs`, or undefined if no lease needs one. The leader calls this
+   * about once per second.
+   *
+   * The tick fixes at most `fixedMax` idle leases and leaves the rest to later ticks. Pass the result to
+   * `tickFailed` if it certainly did not enter the log.
    */
   nextTick(nowMs: number, fixedMax: number = limits.leasesPerCommandMax): LeaseTick | undefined {
     const leader = this.#primary();
@@ -337,8 +397,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * The tick certainly is not in the log (refused before raft took it). Not for a time-out: such a tick may still be
-   * applied, and until then its leases renew through the log.
+   * Reverts `nextTick` for a tick that was rejected before it reached Raft. Do not call this after a timeout.
+   * Such a tick may still be applied, and until then its leases must be renewed through the log.
    */
   tickFailed(tick: LeaseTick): void {
     if (this.#leader === undefined) return;
@@ -346,11 +406,14 @@ export class Lessor implements LeaseDirectory {
       const lease = this.#leases.get(id);
       if (lease === undefined || !this.#isTaken(lease)) continue;
       lease.isFixing = false;
-      if (lease.deadlineMs === undefined && !lease.isExpiring) this.#watchIdle(lease);
+      if (lease.deadlineMs === undefined && !lease.isExpiring) this.#scheduleIdleCheck(lease);
     }
   }
 
-  /** Expired leases to revoke through the log, the oldest first; each once, until revokeFailed. Leader only. */
+  /**
+   * Returns up to `max` expired leases for the leader to revoke through the log, oldest first. Each lease is
+   * returned only once, unless `revokeFailed` is called for it.
+   */
   dueForRevoke(nowMs: number, max: number): bigint[] {
     this.#primary();
     this.observe(nowMs);
@@ -366,13 +429,13 @@ export class Lessor implements LeaseDirectory {
     return due;
   }
 
-  /** Whether the lease was handed out to be revoked: one that was granted since under the same id was not. */
+  /** Returns whether `dueForRevoke` has returned this lease. False for a new lease that reuses the id. */
   isExpiring(id: bigint): boolean {
     const lease = this.#leases.get(id);
     return lease !== undefined && this.#isTaken(lease) && lease.isExpiring;
   }
 
-  /** The revoke of an expired lease did not work out: the next dueForRevoke hands it out again. */
+  /** Reports that revoking an expired lease failed, so that the next `dueForRevoke` returns it again. */
   revokeFailed(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined || !this.isExpiring(id)) return;
@@ -380,12 +443,17 @@ export class Lessor implements LeaseDirectory {
     this.#expiries.set(lease.expiry, lease.expiry.dueMs);
   }
 
-  /** When the next lease expires, in monotonic milliseconds; undefined when none will. */
+  /**
+   * Returns the monotonic time at which the next lease expires, or undefined if no expiry is being tracked.
+   */
   nextWakeMs(): number | undefined {
     return this.#expiries.peek()?.dueMs;
   }
 
-  /** Undefined when there is no such lease. On a member that does not lead: what the log knows. */
+  /**
+   * Returns the remaining time of a lease, or undefined if it does not exist. A follower reports only what
+   * the log implies.
+   */
   timeToLive(id: bigint, nowMs: number, withKeys: boolean): TimeToLive | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
@@ -396,7 +464,10 @@ export class Lessor implements LeaseDirectory {
     };
   }
 
-  /** All ids as they are when it begins, by remaining time, the shortest first. Throws leaderChanged as LeaseView does. */
+  /**
+   * Returns the ids of the leases that exist when iteration starts, in ascending order of remaining time.
+   * Throws RequestError "leaderChanged" if a snapshot replaces the leases meanwhile.
+   */
   *leases(nowMs: number): Steps<bigint[]> {
     const view = this.openSnapshot();
     try {
@@ -418,14 +489,14 @@ export class Lessor implements LeaseDirectory {
     if (leaseTimeMs > this.#leaseTimeMs) this.#leaseTimeMs = leaseTimeMs;
   }
 
-  /** Whether the leader's part of the lease is that of this reign. */
+  /** Returns whether the leader-only fields of the lease belong to the current leadership epoch. */
   #isTaken(lease: Lease): boolean {
-    return this.#leader !== undefined && lease.reign === this.#reign;
+    return this.#leader !== undefined && lease.epoch === this.#epoch;
   }
 
   #take(lease: Lease, leader: LeaderClock): void {
-    if (lease.reign === this.#reign) return;
-    lease.reign = this.#reign;
+    if (lease.epoch === this.#epoch) return;
+    lease.epoch = this.#epoch;
     lease.expiry.heapIndex = NOT_IN_HEAP;
     lease.idle.heapIndex = NOT_IN_HEAP;
     lease.isFixing = false;
@@ -433,25 +504,28 @@ export class Lessor implements LeaseDirectory {
     lease.renewedAtMs = leader.promotedAtMs;
     lease.confirmedDueMs = this.#firstDueMs(lease, leader);
     this.#expiries.set(lease.expiry, lease.confirmedDueMs);
-    if (lease.deadlineMs === undefined) this.#watchIdle(lease);
+    if (lease.deadlineMs === undefined) this.#scheduleIdleCheck(lease);
   }
 
-  /** When a lease ends that nobody has renewed since the promotion. */
+  /** Returns the expiry time of a lease that has not been renewed since the promotion. */
   #firstDueMs({ ttlSeconds, deadlineMs }: Lease, leader: LeaderClock): number {
     if (deadlineMs === undefined) return leader.promotedAtMs + ttlSeconds * 1000;
     const leastMs = Math.min(ttlSeconds, limits.leaseRemainingSecondsMin) * 1000;
     return Math.max(toMonotonicMs(leader, deadlineMs), leader.promotedAtMs + leastMs);
   }
 
-  /** The whole TTL from `startMs` on. */
+  /** Sets the lease to expire one full TTL after `startMs`. */
   #extend(lease: Lease, startMs: number): void {
     lease.renewedAtMs = startMs;
     this.#expiries.set(lease.expiry, startMs + lease.ttlSeconds * 1000);
-    if (lease.deadlineMs === undefined && !lease.isFixing) this.#watchIdle(lease);
+    if (lease.deadlineMs === undefined && !lease.isFixing) this.#scheduleIdleCheck(lease);
   }
 
-  /** The node stays where it is when it is waiting already: nextTick looks again when it comes up. */
-  #watchIdle(lease: Lease): void {
+  /**
+   * Schedules the idle check of a lease. An existing check is not moved, because `nextTick` re-evaluates it
+   * when it is due.
+   */
+  #scheduleIdleCheck(lease: Lease): void {
     if (lease.idle.heapIndex < 0) this.#idles.set(lease.idle, this.#idleAtMs(lease));
   }
 

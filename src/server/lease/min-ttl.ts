@@ -1,6 +1,6 @@
 /**
- * The shortest TTL a lease may have, in seconds; a shorter one is raised to it by the proposer, silently. 1.5
- * election timeouts, so that a lease outlives a leader change (semantics-watch-lease B1). 2 s by default.
+ * Returns the minimum TTL of a lease, in seconds. As in etcd it is 1.5 election timeouts (2 s by default), so
+ * that a lease survives a leader change. The proposer silently raises a shorter TTL to this value.
  */
 export function minTtlSeconds(timing: {
   readonly electionTicks: number;

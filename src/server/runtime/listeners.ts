@@ -7,13 +7,13 @@ import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { HttpServer } from "../api/http/index.ts";
 import {
-  BackupSpace,
   ConnectionLimiter,
   clientConnectionsMax,
   createGrpcServer,
   createMethodTable,
   headerDebugText,
   Operations,
+  SpillFiles,
   StartupListener,
   StreamLimit,
   streamsMaxOf,
@@ -85,7 +85,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const methods = createMethodTable(operations, {
     ...{ txnOpsMax, auditLog, tracer, clock, log },
     requestBytesMax: config.requestSizeBytesMax,
-    backupSpace: new BackupSpace(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
+    spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
   const shared = { operations, methods, config, metrics, auditLog, tls, room, streamLimit, clock, log };
   const doors = new HttpDoors(shared);

@@ -1,3 +1,8 @@
+/**
+ * One pass over the store's history on behalf of a set of unsynced watchers. catch-up.ts schedules the
+ * passes; DESIGN.md has the overview.
+ */
+
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Prng } from "../../lib/prng.ts";
 import {
@@ -15,88 +20,99 @@ import type { EngineView, VersionedRecord } from "../storage/index.ts";
 import { PreviousValues } from "./previous-values.ts";
 import { WatchBatch } from "./watch-batch.ts";
 import type { Watcher } from "./watcher.ts";
-import { deliverEvents, isDropped, isPastGone, viewEvent } from "./watcher.ts";
+import { deliverEvents, isDropped, isHistoryCompacted, viewEvent } from "./watcher.ts";
 import type { WatchGroup } from "./watcher-index.ts";
-import { WatchIndex } from "./watcher-index.ts";
+import { WatcherIndex } from "./watcher-index.ts";
 
-/** Where watchers go when a pass is done with them. */
+/** Callbacks that receive each watcher as it leaves a pass. */
 export interface PassOutcome {
-  /** It has everything up to the current revision. */
+  /** The watcher has received every event up to the current revision. */
   synced(watcher: Watcher): void;
-  /** There is more to read for it. */
+  /** The watcher needs another pass. */
   unsynced(watcher: Watcher): void;
-  /** Its stream is full. */
+  /** The watcher's stream is full. */
   behind(watcher: Watcher): void;
-  /** Revisions it has not been given are compacted away. */
+  /** Revisions that the watcher has not received have been compacted. */
   compacted(watcher: Watcher): void;
-  /** `revision` has more events for it than may be gathered; it has been given all before. */
-  overwhelmed(watcher: Watcher, revision: number): void;
+  /** The watcher's events in `revision` exceed the memory limit. It has received all earlier events. */
+  tooLarge(watcher: Watcher, revision: number): void;
 }
 
 export interface PassLimits {
-  /** Distinct revisions in one response. */
+  /** Maximum number of distinct revisions in one response. */
   readonly batchRevisionsMax: number;
-  /** Bytes of keys and values after which a response goes out, at the end of its revision. */
+  /** A response is sent at the end of the revision in which its keys and values reach this many bytes. */
   readonly batchBytesMax: number;
-  /** What one response may take in memory where a single revision is larger than batchBytesMax. */
+  /**
+   * Hard limit on the memory of one response, in bytes. It applies if a single revision is larger than
+   * `batchBytesMax`.
+   */
   readonly revisionBytesMax: number;
-  /** Keys and values of what was there before (prev_kv), for the events of one revision. */
+  /** Maximum total size of the previous key-value pairs (`prev_kv`) of one revision, in bytes. */
   readonly previousBytesMax: number;
-  /** Records read in one pass, up to the end of a revision. */
+  /** A pass ends after reading this many records, once the current revision is complete. */
   readonly scanRecordsMax: number;
-  /** Records asked for at once. */
+  /** Number of records requested from the store per page. */
   readonly pageRecordsMax: number;
-  /** Records read and events gathered between two looks at the clock. */
+  /** Number of records read plus events collected between two checks of the clock. */
   readonly stepsPerTimeCheck: number;
 }
 
 /**
- * One read of history shared by some unsynced watchers: records are read once, matched as commits are, and gathered
- * into one batch for all that see the same. Works in bites; commits and compactions may happen between them, and while it waits
- * for a page.
+ * Reads a stretch of history once for several unsynced watchers. Each record is matched like a live commit,
+ * and watchers that see the same events share one batch.
  *
- * P1: every revision below #revision has been matched completely; what matched is sent or in a batch.
- * P2: a watcher's nextRevision moves only past what was sent to it or did not match.
+ * The pass runs in time slices. Commits and compactions can happen between slices and while a page is
+ * loading.
+ *
+ * - P1: Every revision below `#revision` is completely matched, and its events are sent or in a batch.
+ * - P2: A watcher's `nextRevision` only advances past events that were sent to it or did not match.
  */
-export class WatchPass {
+export class CatchUpPass {
   readonly #source: WatchSource;
   readonly #outcome: PassOutcome;
   readonly #limits: PassLimits;
   readonly #watchers: Set<Watcher>;
-  readonly #index: WatchIndex;
-  /** Watchers whose batch has reached its size, or was sent to another; sent when its last revision is complete. */
+  readonly #index: WatcherIndex;
+  /**
+   * Watchers whose batch is full or has been sent to another watcher. They receive it once its last revision
+   * is complete.
+   */
   readonly #overdue: Watcher[] = [];
   readonly #found: WatchGroup[] = [];
-  /** Batches that begin with the record being matched, by variant, for the watchers of one range. */
-  readonly #begun: (WatchBatch<Watcher> | undefined)[] = [];
+  /** For the group being matched, the batches that start with the current record, indexed by variant. */
+  readonly #newBatches: (WatchBatch<Watcher> | undefined)[] = [];
   #reader: PageReader;
-  /** The reader has come to its end, which is #revisionMax. */
-  #isReadOut = false;
-  /** What is being matched, and how much of it has been. */
+  /** True once the reader has reached its end, which is `#revisionMax`. */
+  #isReaderDone = false;
+  /** The page being matched. `#matched` is the number of its records that are done. */
   #page: RecordPage = [];
   #matched = 0;
-  /** Behind #page: read, and without a view of what was before. */
+  /** Records that were read after `#page` but whose previous values are not loaded yet. */
   #rest: RecordPage = [];
-  /** The page's records as events, where they are made already. */
+  /** The events for the records of `#page`, if they were built in advance. */
   #events: readonly RecordEvents[] | undefined = undefined;
-  /** Where prev_kv of the page's records is. */
+  /** The view from which the previous values (`prev_kv`) of the records in `#page` are read. */
   #view: EngineView | undefined = undefined;
   readonly #previous: PreviousValues;
   readonly #isPreviousWanted: boolean;
   #arrival: Promise<void> | undefined = undefined;
   #isOver = false;
-  /** What was committed after #revisionMax for watchers inside; undefined when not kept, or too much. */
+  /**
+   * Matching records committed after `#revisionMax`. Undefined if they are not being buffered or the buffer
+   * overflowed.
+   */
   #tail: RecordEvents[] | undefined = undefined;
   #tailBytes = 0;
   #revision: number;
   #revisionMax: number;
   #scanned = 0;
-  /** Since the last look at the clock. */
+  /** Steps since the last check of the clock. */
   #steps = 0;
   #isScanFinished = false;
   #compactRevision: number;
 
-  /** `watchers`: at least one, none of them compacted. */
+  /** @param watchers - At least one watcher. None may need compacted revisions. */
   constructor(
     source: WatchSource,
     watchers: readonly Watcher[],
@@ -108,14 +124,15 @@ export class WatchPass {
     this.#outcome = outcome;
     this.#limits = limits;
     this.#watchers = new Set(watchers);
-    this.#index = new WatchIndex(prng);
+    this.#index = new WatcherIndex(prng);
     for (const watcher of watchers) this.#index.add(watcher);
     this.#revision = watchers.reduce((least, { nextRevision }) => Math.min(least, nextRevision), Infinity);
     this.#revisionMax = source.currentRevision;
     this.#reader = this.#openReader();
     this.#compactRevision = source.compactRevision;
     this.#isPreviousWanted = source.loader !== undefined && watchers.some(({ options }) => options.prevKv);
-    // Who has pinned it may leave: then previous values are asked for, and seen by nobody, that are being removed.
+    // The watcher that holds the pin may leave. The pass may then look up previous values that are being
+    // removed, but no watcher receives them.
     const pinned = watchers.map(({ pin }) => pin?.compactRevision ?? Number.POSITIVE_INFINITY);
     const pinnedRevision = pinned.reduce((least, revision) => Math.min(least, revision));
     const previous: PreviousSource = {
@@ -133,19 +150,19 @@ export class WatchPass {
     return count;
   }
 
-  /** All watchers have left. */
+  /** True if all watchers have left the pass. */
   get isEmpty(): boolean {
     return this.#watchers.size === 0;
   }
 
-  /** Settles when the page has come that is on its way; undefined when none is. */
+  /** Settles when the page that is being loaded has arrived. Undefined if no page is loading. */
   get arrival(): Promise<void> | undefined {
     return this.#arrival;
   }
 
   /**
-   * Goes on until it is finished (true), `isTimeUp` says so or it has to wait for `arrival`. Each call gets something
-   * done.
+   * Runs the pass until it is finished, `isTimeUp` returns true, or it must wait for `arrival`. Returns true
+   * if it is finished. Every call makes progress.
    */
   run(isTimeUp: () => boolean): boolean {
     this.#dropCompacted();
@@ -154,7 +171,7 @@ export class WatchPass {
     return true;
   }
 
-  /** Takes a watcher out: it was cancelled. Nothing happens when it is not inside. */
+  /** Removes a watcher from the pass. Does nothing if the watcher is not in it. */
   remove(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher)) return;
     this.#index.remove(watcher);
@@ -162,8 +179,8 @@ export class WatchPass {
   }
 
   /**
-   * Takes a commit. Where reading takes time, commits come as fast as they are read: without what was told of them
-   * the pass would never be at the end.
+   * Buffers the matching records of a new commit. With a disk engine, commits can arrive as fast as pages are
+   * read, and without this buffer the pass would never reach the current revision.
    */
   committed(records: readonly VersionedRecord[] | undefined): void {
     if (records === undefined || records.length > this.#limits.scanRecordsMax) {
@@ -176,7 +193,7 @@ export class WatchPass {
       this.#index.collect(record.key, this.#found);
       if (this.#found.length === 0) continue;
       const events = new RecordEvents(record);
-      // Its key is loaded now, and later not.
+      // Read the previous value now, while the key is still loaded.
       const previous = this.#isPreviousWanted ? events.withPrevious(this.#source).event.prevKv : undefined;
       this.#tail.push(events);
       this.#tailBytes += record.key.length + record.value.length + (previous?.value.length ?? 0);
@@ -185,7 +202,10 @@ export class WatchPass {
     }
   }
 
-  /** Gives up: the watchers still inside, as they were before what is gathered and not sent. */
+  /**
+   * Aborts the pass and returns its remaining watchers. Unsent batches are discarded, so these events will be
+   * read again.
+   */
   abort(): Watcher[] {
     const watchers = [...this.#watchers];
     for (const watcher of watchers) this.remove(watcher);
@@ -198,19 +218,22 @@ export class WatchPass {
     this.#reader.close();
   }
 
-  /** Compaction may have gone past the revision being read since the last bite. */
+  /** Removes the watchers whose history was compacted since the last time slice. */
   #dropCompacted(): void {
     const { compactRevision } = this.#source;
     if (compactRevision === this.#compactRevision) return;
     this.#compactRevision = compactRevision;
     for (const watcher of this.#watchers) {
-      if (this.#revision >= compactRevision || !isPastGone(watcher, this.#source)) continue;
+      if (this.#revision >= compactRevision || !isHistoryCompacted(watcher, this.#source)) continue;
       this.remove(watcher);
       this.#outcome.compacted(watcher);
     }
   }
 
-  /** Reads up to the current revision, or the share of one pass. True when there. */
+  /**
+   * Reads history until the current revision or the record limit of a pass is reached. Returns false if it
+   * was interrupted.
+   */
   #scan(isTimeUp: () => boolean): boolean {
     while (!this.#isScanFinished && this.#watchers.size > 0) {
       if (!this.#fill()) return false;
@@ -234,20 +257,23 @@ export class WatchPass {
   }
 
   #openReader(): PageReader {
-    this.#isReadOut = false;
+    this.#isReaderDone = false;
     this.#tail = this.#source.loader === undefined ? undefined : [];
     this.#tailBytes = 0;
     return new PageReader(this.#source.records(this.#revision, this.#revisionMax));
   }
 
-  /** Has the next record in #page, or none at the end. False: it is on its way. */
+  /**
+   * Ensures that `#page` contains the next record, unless the reader has ended. Returns false if a page is
+   * still loading.
+   */
   #fill(): boolean {
     if (this.#arrival !== undefined) return false;
-    if (this.#matched < this.#page.length || this.#isReadOut) return true;
+    if (this.#matched < this.#page.length || this.#isReaderDone) return true;
     const page = this.#rest.length > 0 ? this.#rest : this.#reader.next(this.#limits.pageRecordsMax);
     const view = page instanceof Promise ? undefined : this.#viewFor(page);
     if (!(page instanceof Promise || view instanceof Promise)) {
-      this.#turnTo(page, view);
+      this.#setPage(page, view);
       return true;
     }
     this.#arrival = this.#arrive(page, view);
@@ -256,33 +282,38 @@ export class WatchPass {
 
   async #arrive(page: MaybePromise<RecordPage>, view: MaybePromise<PageView | undefined>): Promise<void> {
     const records = await page;
-    // The content may be another one by now.
+    // The store may have been replaced by a snapshot meanwhile.
     if (this.#isOver) return;
-    this.#turnTo(records, await (view ?? this.#viewFor(records)));
+    this.#setPage(records, await (view ?? this.#viewFor(records)));
     this.#arrival = undefined;
   }
 
-  #turnTo(page: RecordPage, viewed: PageView | undefined): void {
+  #setPage(page: RecordPage, viewed: PageView | undefined): void {
     const count = viewed?.count ?? page.length;
     this.#page = count === page.length ? page : page.slice(0, count);
     this.#rest = page.slice(count);
     this.#matched = 0;
     this.#events = undefined;
     this.#view = viewed?.view;
-    this.#isReadOut = page.length === 0;
+    this.#isReaderDone = page.length === 0;
   }
 
-  /** Where to read the prev_kv of these records; undefined when nobody wants one, or the source has them at hand. */
+  /**
+   * Loads a view with the previous values of these records. Returns undefined if no watcher wants them or the
+   * engine has them in memory.
+   */
   #viewFor(page: RecordPage): MaybePromise<PageView | undefined> {
     const { loader } = this.#source;
     if (loader === undefined || !this.#isPreviousWanted) return undefined;
     return viewOf(loader, page, (record) => {
       const revision = record.modRevision - 1;
-      return hasPrevious(record, this.#previous) && !this.#previous.isSpent(revision) ? revision : undefined;
+      return hasPrevious(record, this.#previous) && !this.#previous.isOverLimit(revision)
+        ? revision
+        : undefined;
     });
   }
 
-  /** Goes on with what was committed since the pass began; false when there is nothing. */
+  /** Extends the pass to the revisions committed since it began. Returns false if there are none. */
   #extend(): boolean {
     const { currentRevision } = this.#source;
     if (currentRevision <= this.#revisionMax) return false;
@@ -307,32 +338,32 @@ export class WatchPass {
     if (this.#found.length === 0) return;
     const events = this.#events?.[this.#matched] ?? new RecordEvents(record);
     for (const group of this.#found) {
-      this.#begun.length = 0;
+      this.#newBatches.length = 0;
       for (const watcher of group.watchers) {
         if (record.modRevision < watcher.nextRevision || isDropped(record, watcher.options)) continue;
         if (watcher.stream.isFull) {
           this.#leaveBehind(watcher, record.modRevision);
           continue;
         }
-        this.#gather(watcher, viewEvent(events, watcher.options, this.#previous));
+        this.#addEvent(watcher, viewEvent(events, watcher.options, this.#previous));
       }
     }
   }
 
-  #gather(watcher: Watcher, event: WatchEvent): void {
+  #addEvent(watcher: Watcher, event: WatchEvent): void {
     const { modRevision } = event.event.kv;
     const batch = watcher.batch ?? this.#begin(watcher, modRevision);
     this.#steps++;
     batch.add(event);
     const { batchRevisionsMax, batchBytesMax, revisionBytesMax } = this.#limits;
     if (batch.memoryBytes > revisionBytesMax) {
-      this.#giveUp(watcher, batch, modRevision);
+      this.#cancelTooLarge(watcher, batch, modRevision);
       return;
     }
     if (batch.revisionCount >= batchRevisionsMax || batch.sizeBytes >= batchBytesMax) this.#finish(batch);
   }
 
-  /** All its watchers are sent it before the next revision is matched. */
+  /** Marks a batch as complete, so that all its watchers receive it before the next revision is matched. */
   #finish(batch: WatchBatch<Watcher>): void {
     if (batch.isOverdue) return;
     batch.isOverdue = true;
@@ -341,23 +372,26 @@ export class WatchPass {
 
   #begin(watcher: Watcher, revision: number): WatchBatch<Watcher> {
     const { variant } = watcher.options;
-    const batch = this.#begun[variant] ?? new WatchBatch<Watcher>(revision);
-    this.#begun[variant] = batch;
+    const batch = this.#newBatches[variant] ?? new WatchBatch<Watcher>(revision);
+    this.#newBatches[variant] = batch;
     watcher.batch = batch;
     batch.watchers.push(watcher);
     if (batch.isOverdue) this.#overdue.push(watcher);
     return batch;
   }
 
-  /** The member would run out of memory, and again whenever the client comes back: it is told instead. */
-  #giveUp(watcher: Watcher, batch: WatchBatch<Watcher>, revision: number): void {
+  /**
+   * Cancels a watcher whose events in one revision exceed the memory limit. Otherwise the member would run
+   * out of memory, and would do so again whenever the client reconnected.
+   */
+  #cancelTooLarge(watcher: Watcher, batch: WatchBatch<Watcher>, revision: number): void {
     this.remove(watcher);
     const before = batch.eventsBeforeLastRevision();
     if (before.length > 0) deliverEvents(watcher, this.#source.currentRevision, before);
-    this.#outcome.overwhelmed(watcher, revision);
+    this.#outcome.tooLarge(watcher, revision);
   }
 
-  /** Called between revisions. True when all are sent. */
+  /** Sends the overdue batches; called between revisions. Returns true once all are sent. */
   #sendOverdue(isTimeUp: () => boolean): boolean {
     for (;;) {
       const watcher = this.#overdue.pop();
@@ -367,7 +401,7 @@ export class WatchPass {
     }
   }
 
-  /** Sends the batch. False when the watcher left the pass because its stream is full. */
+  /** Sends the watcher's batch. Returns false if the watcher left the pass because its stream is full. */
   #send(watcher: Watcher): boolean {
     const { batch } = watcher;
     if (batch === undefined) return true;
@@ -375,7 +409,7 @@ export class WatchPass {
       this.#leaveBehind(watcher, batch.firstRevision);
       return false;
     }
-    // Sinks may encode the list much later, and once for all that are handed it: nothing may be added any more.
+    // Sinks may encode the events later and share the encoding, so the batch must not change after this.
     this.#finish(batch);
     watcher.batch = undefined;
     watcher.nextRevision = batch.lastRevision + 1;
@@ -389,10 +423,10 @@ export class WatchPass {
     this.#outcome.behind(watcher);
   }
 
-  /** Sends what is gathered and lets the watchers go, one by one. True when none is left. */
+  /** Sends the remaining batches and releases the watchers one by one. Returns true once none is left. */
   #settle(isTimeUp: () => boolean): boolean {
     for (const watcher of this.#watchers) {
-      // A sink may close its stream when it is handed a response.
+      // A sink may close its stream when it receives a response.
       if (this.#send(watcher) && this.#watchers.has(watcher)) {
         watcher.nextRevision = Math.max(watcher.nextRevision, this.#revision);
         this.remove(watcher);

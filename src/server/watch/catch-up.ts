@@ -1,3 +1,8 @@
+/**
+ * Schedules the passes over history that bring unsynced watchers up to the current revision. The work is
+ * time-sliced and uses about half of the event loop at most.
+ */
+
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -5,30 +10,42 @@ import type { Prng } from "../../lib/prng.ts";
 import type { WatchSource } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 import type { PassLimits, PassOutcome } from "./catch-up-pass.ts";
-import { WatchPass } from "./catch-up-pass.ts";
-import { isPastGone, type Watcher } from "./watcher.ts";
+import { CatchUpPass } from "./catch-up-pass.ts";
+import { isHistoryCompacted, type Watcher } from "./watcher.ts";
 
 export interface CatchUpLimits extends PassLimits {
-  /** A pass begins at the earliest this long after the one before, so that watchers that come together share it. */
+  /**
+   * Minimum delay after the start of a pass before an idle scheduler starts the next, so that watchers
+   * created together share a pass.
+   */
   readonly intervalMs: number;
-  /** Longest uninterrupted work; about as much rest follows each bite. */
-  readonly biteMs: number;
-  /** Watchers in one pass. */
+  /** Maximum length of a time slice. Each slice is followed by a pause of about the same length. */
+  readonly timeSliceMs: number;
+  /** Maximum number of watchers in one pass. */
   readonly watchersMax: number;
-  /** Of a commit with more records, whom it concerns is found a bite at a time, and reads it in history. */
-  readonly handedOutRecordsMax: number;
-  /** The same where so many events were found for all ranges together, and there are more records. */
-  readonly handedOutMatchesMax: number;
-  /** A watcher missing at most this many revisions does not wait for those that read long histories. */
+  /**
+   * A commit with more records than this is matched incrementally, and the affected watchers read it from
+   * history.
+   */
+  readonly dispatchRecordsMax: number;
+  /**
+   * A commit is also matched incrementally if it has produced more matches than this, over all ranges, and
+   * has further records.
+   */
+  readonly dispatchMatchesMax: number;
+  /**
+   * Watchers that lag by fewer revisions than this get separate passes, so that they do not wait for watchers
+   * that read long histories.
+   */
   readonly nearRevisions: number;
 }
 
 export const watchCatchUpLimits: CatchUpLimits = {
   intervalMs: 100,
-  biteMs: 5,
+  timeSliceMs: 5,
   watchersMax: 512,
-  handedOutRecordsMax: 10_000,
-  handedOutMatchesMax: 100_000,
+  dispatchRecordsMax: 10_000,
+  dispatchMatchesMax: 100_000,
   nearRevisions: 1_000,
   batchRevisionsMax: limits.watchBatchRevisionsMax,
   batchBytesMax: 1_048_576,
@@ -42,25 +59,25 @@ export const watchCatchUpLimits: CatchUpLimits = {
 export interface CatchUpTargets {
   synced(watcher: Watcher): void;
   compacted(watcher: Watcher): void;
-  overwhelmed(watcher: Watcher, revision: number): void;
+  tooLarge(watcher: Watcher, revision: number): void;
 }
 
-/** The unsynced watchers, and the passes over history that bring them up to the current revision. */
-export class WatchCatchUp {
+/** Holds the unsynced watchers and runs passes over history for them. */
+export class CatchUp {
   readonly #source: WatchSource;
   readonly #clock: Clock;
   readonly #prng: Prng;
   readonly #limits: CatchUpLimits;
   readonly #targets: CatchUpTargets;
   readonly #outcome: PassOutcome;
-  /** Unsynced and in no pass, the longest waiting first. */
+  /** Unsynced watchers that are not in a pass, in order of arrival. */
   readonly #waiting = new Set<Watcher>();
-  #pass: WatchPass | undefined;
+  #pass: CatchUpPass | undefined;
   #wasNear = false;
   #isScheduled = false;
   #isStopped = false;
   #timer: Timer | undefined;
-  /** The page that the pass waits for: nothing is scheduled until it has come. */
+  /** The page that the pass is waiting for. Nothing is scheduled until it arrives. */
   #awaited: Promise<void> | undefined;
   #passAtMs: number;
 
@@ -74,13 +91,13 @@ export class WatchCatchUp {
     this.#outcome = {
       synced: (watcher) => targets.synced(watcher),
       compacted: (watcher) => targets.compacted(watcher),
-      overwhelmed: (watcher, revision) => targets.overwhelmed(watcher, revision),
+      tooLarge: (watcher, revision) => targets.tooLarge(watcher, revision),
       unsynced: (watcher) => this.#waiting.add(watcher),
       behind: (watcher) => watcher.stream.park(watcher),
     };
   }
 
-  /** Events read from history and not sent yet. */
+  /** Number of events read from history but not yet sent. */
   get pendingEvents(): number {
     return this.#pass?.pendingEvents ?? 0;
   }
@@ -95,16 +112,19 @@ export class WatchCatchUp {
   remove(watcher: Watcher): void {
     if (this.#waiting.delete(watcher)) return;
     this.#pass?.remove(watcher);
-    // Nobody wants the page that is on its way, nor to hear of its failure.
+    // The page that is loading is no longer needed, and a failure to load it must be ignored.
     if (this.#awaited !== undefined && this.#pass?.isEmpty === true) this.restart();
   }
 
-  /** Takes a commit, once its records are visible in the source. */
+  /** Passes a commit to the running pass. Call this once the records are visible in the source. */
   committed(records: readonly VersionedRecord[] | undefined): void {
     this.#pass?.committed(records);
   }
 
-  /** The history was replaced: what is being read of the old one counts for nothing. */
+  /**
+   * Aborts the running pass and requeues its watchers, for example because a snapshot has replaced the
+   * history.
+   */
   restart(): void {
     for (const watcher of this.#pass?.abort() ?? []) this.#waiting.add(watcher);
     this.#pass = undefined;
@@ -124,15 +144,15 @@ export class WatchCatchUp {
   #schedule(delayMs: number): void {
     this.#isScheduled = true;
     const run = () => {
-      if (!this.#isStopped) this.#bite();
+      if (!this.#isStopped) this.#runSlice();
     };
     if (delayMs < 1) this.#clock.defer(run);
     else this.#timer = this.#clock.after(Math.ceil(delayMs), run);
   }
 
-  #bite(): void {
+  #runSlice(): void {
     const startMs = this.#clock.nowMs();
-    const isTimeUp = () => this.#clock.nowMs() - startMs >= this.#limits.biteMs;
+    const isTimeUp = () => this.#clock.nowMs() - startMs >= this.#limits.timeSliceMs;
     do {
       this.#pass ??= this.#begin();
       if (this.#pass?.run(isTimeUp)) this.#pass = undefined;
@@ -146,16 +166,18 @@ export class WatchCatchUp {
   }
 
   /**
-   * Waiting is rest too. A failure to read is the end: it is left unhandled, which ends the process, unless the engine
-   * has been closed or has told of its failure: then the member ends by that.
+   * Resumes the pass when the page arrives. The wait counts toward the pause between time slices.
+   *
+   * A read failure is fatal and is left as an unhandled rejection. The exceptions are a closed engine and a
+   * storage failure that the engine has reported, because the member is then shutting down anyway.
    */
-  #await(arrival: Promise<void>, restEndMs: number): void {
+  #await(arrival: Promise<void>, pauseEndMs: number): void {
     this.#awaited = arrival;
     arrival.then(
       () => {
         if (this.#awaited !== arrival) return;
         this.#awaited = undefined;
-        this.#schedule(restEndMs - this.#clock.nowMs());
+        this.#schedule(pauseEndMs - this.#clock.nowMs());
       },
       (error: unknown) => {
         if (error instanceof StorageFailure) return;
@@ -165,8 +187,11 @@ export class WatchCatchUp {
     );
   }
 
-  /** Chooses the watchers of the next pass; near and far ones take turns. Undefined when none can go on. */
-  #begin(): WatchPass | undefined {
+  /**
+   * Chooses the watchers for the next pass, alternating between those that lag a little and those that lag a
+   * lot. Returns undefined if none of them can proceed.
+   */
+  #begin(): CatchUpPass | undefined {
     this.#passAtMs = this.#clock.nowMs();
     const { watchersMax, nearRevisions } = this.#limits;
     const near: Watcher[] = [];
@@ -183,12 +208,12 @@ export class WatchCatchUp {
     this.#wasNear = far.length === 0 || (near.length > 0 && !this.#wasNear);
     const candidates = this.#wasNear ? near : far;
     for (const watcher of candidates) {
-      if (!isPastGone(watcher, this.#source) || !this.#waiting.delete(watcher)) continue;
+      if (!isHistoryCompacted(watcher, this.#source) || !this.#waiting.delete(watcher)) continue;
       this.#targets.compacted(watcher);
     }
-    // Those cancelled are gone, and so are those whose stream was closed by its sink on the way.
+    // Skip watchers that were just cancelled, or whose sink closed the stream in response.
     const chosen = candidates.filter((watcher) => this.#waiting.delete(watcher));
     if (chosen.length === 0) return undefined;
-    return new WatchPass(this.#source, chosen, this.#outcome, this.#limits, this.#prng);
+    return new CatchUpPass(this.#source, chosen, this.#outcome, this.#limits, this.#prng);
   }
 }

@@ -1,18 +1,21 @@
-/** A watcher, as far as it matters here. */
+/** The part of a watcher that holds a pin. */
 interface PinUser {
   pin: HistoryPin | undefined;
 }
 
 /**
- * Keeps history from being removed for watchers that were up to date and have been sent there by the hub: a compaction is
- * no reason to cancel them. It ends when all have left, synced or because their clients are slow.
+ * A reference-counted pin that keeps compaction from removing history.
+ *
+ * The hub sometimes makes up-to-date watchers read a commit from history. They are not at fault, so a
+ * compaction must not cancel them. The pin is released once each of them is synced again or has been parked
+ * because its client is slow.
  */
 export class HistoryPin {
-  /** What was compacted when it began: everything above is there. */
+  /** The compact revision when the pin was taken. All later history is retained. */
   readonly compactRevision: number;
   readonly #unpin: () => void;
-  /** The watchers, and who has made it. */
-  #users = 1;
+  /** Reference count: the watchers plus the creator of the pin. */
+  #referenceCount = 1;
 
   constructor(compactRevision: number, unpin: () => void) {
     this.compactRevision = compactRevision;
@@ -22,16 +25,16 @@ export class HistoryPin {
   take(watcher: PinUser): void {
     leaveHistoryPin(watcher);
     watcher.pin = this;
-    this.#users++;
+    this.#referenceCount++;
   }
 
   release(): void {
-    this.#users--;
-    if (this.#users === 0) this.#unpin();
+    this.#referenceCount--;
+    if (this.#referenceCount === 0) this.#unpin();
   }
 }
 
-/** Nothing happens when the watcher has none. */
+/** Releases the watcher's pin, if it has one. */
 export function leaveHistoryPin(watcher: PinUser): void {
   watcher.pin?.release();
   watcher.pin = undefined;

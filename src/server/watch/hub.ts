@@ -1,3 +1,8 @@
+/**
+ * The entry point of the watch subsystem. The store reports every commit here, and the Watch service opens
+ * its streams here. DESIGN.md describes the flow and the invariants W1 to W8.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Prng } from "../../lib/prng.ts";
@@ -13,7 +18,7 @@ import {
 } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 import type { CatchUpLimits } from "./catch-up.ts";
-import { WatchCatchUp } from "./catch-up.ts";
+import { CatchUp } from "./catch-up.ts";
 import { HistoryPin, leaveHistoryPin } from "./history-pin.ts";
 import { LargeCommits } from "./large-commits.ts";
 import { PreviousValues } from "./previous-values.ts";
@@ -22,41 +27,44 @@ import { HubStream } from "./stream.ts";
 import type { Watcher } from "./watcher.ts";
 import { deliverEvents, isDropped, viewEvent, watchVariantCount } from "./watcher.ts";
 import type { WatchGroup } from "./watcher-index.ts";
-import { WatchIndex } from "./watcher-index.ts";
+import { WatcherIndex } from "./watcher-index.ts";
 
 export interface WatchHubOptions {
   readonly source: WatchSource;
   readonly clock: Clock;
   readonly prng: Prng;
-  /** Period of progress_notify answers, up to 10 % of jitter on top (flag --watch-progress-notify-interval). */
+  /**
+   * Interval between progress notifications (`--watch-progress-notify-interval`). Up to 10 % of jitter is
+   * added.
+   */
   readonly progressIntervalMs: number;
   readonly catchUp: CatchUpLimits;
   /** Memory that the watchers of all streams may use together, in bytes. Default: unlimited. */
   readonly watcherBytesMax?: number;
 }
 
-/** Names as in etcd_debugging_mvcc_*. */
+/** Values for the `etcd_debugging_mvcc_*` metrics about watches. */
 export interface WatchMetrics {
   readonly watchers: number;
   readonly streams: number;
-  /** Watchers that wait for their stream to resume. */
+  /** Number of watchers that are waiting for their stream to resume. */
   readonly slow: number;
-  /** Events read from history and not handed to a sink yet. */
+  /** Number of events read from history but not yet passed to a sink. */
   readonly pendingEvents: number;
-  /** Events handed to sinks since the start. */
+  /** Number of events passed to sinks since the hub was created. */
   readonly eventsTotal: number;
 }
 
 /**
- * Hands each commit to the watchers it concerns, and history to those that start or stay behind
- * (semantics-watch-lease A; watch/DESIGN.md has the flow and the invariants W1..W7).
+ * Dispatches each commit to the matching watchers, and replays history to watchers that start in the past or
+ * fall behind.
  */
 export class WatchHub implements WatchHubContract {
   readonly #source: WatchSource;
   readonly #previous: PreviousValues;
   readonly #host: StreamHost;
-  readonly #synced: WatchIndex;
-  readonly #catchUp: WatchCatchUp;
+  readonly #synced: WatcherIndex;
+  readonly #catchUp: CatchUp;
   readonly #large: LargeCommits;
   readonly #limits: CatchUpLimits;
   readonly #streams = new Set<HubStream>();
@@ -69,11 +77,11 @@ export class WatchHub implements WatchHubContract {
     this.#source = source;
     this.#previous = new PreviousValues(source, options.catchUp.previousBytesMax);
     this.#notifiedRevision = source.currentRevision;
-    this.#synced = new WatchIndex(prng);
-    this.#catchUp = new WatchCatchUp(source, clock, prng, options.catchUp, {
+    this.#synced = new WatcherIndex(prng);
+    this.#catchUp = new CatchUp(source, clock, prng, options.catchUp, {
       synced: (watcher) => this.#enterSynced(watcher),
       compacted: (watcher) => this.#cancelCompacted(watcher),
-      overwhelmed: (watcher, revision) => this.#cancelOverwhelmed(watcher, revision),
+      tooLarge: (watcher, revision) => this.#cancelTooLarge(watcher, revision),
     });
     this.#limits = options.catchUp;
     this.#large = new LargeCommits({
@@ -98,8 +106,8 @@ export class WatchHub implements WatchHubContract {
       get notifiedRevision() {
         return hub.#notifiedRevision;
       },
-      get isUnsure() {
-        return hub.#large.isUnderWay;
+      get hasPendingLargeCommit() {
+        return hub.#large.isInProgress;
       },
       enter: (watcher) => this.#enter(watcher),
       leave: (watcher) => this.#leave(watcher),
@@ -116,9 +124,12 @@ export class WatchHub implements WatchHubContract {
     return stream;
   }
 
-  /** Takes one write transaction, in order of revision, once its records are visible in the source. */
+  /**
+   * Dispatches one write transaction. Call this in revision order, once the records are visible in the
+   * source.
+   */
   readonly notify: CommitListener = (revision, records) => {
-    assert(revision > this.#notifiedRevision, "W2: commits come in ascending revision");
+    assert(revision > this.#notifiedRevision, "W2: commits must arrive in ascending revision order");
     this.#notifiedRevision = revision;
     this.#catchUp.committed(records);
     if (this.#synced.size === 0) return;
@@ -126,14 +137,14 @@ export class WatchHub implements WatchHubContract {
       this.#readHistoryFrom(revision);
       return;
     }
-    const touched = this.#match(records);
-    if (touched === undefined) this.#large.add(revision, records);
-    else for (const group of touched) this.#handOut(group, revision);
+    const matchedGroups = this.#match(records);
+    if (matchedGroups === undefined) this.#large.add(revision, records);
+    else for (const group of matchedGroups) this.#dispatch(group, revision);
   };
 
   /**
-   * The store was replaced by a snapshot: every watcher reads on from the new history at its next revision (A8).
-   * Those whose next revision the snapshot does not reach yet wait for it.
+   * Handles the replacement of the store by a snapshot. Every watcher continues from its next revision in the
+   * new history, or waits for that revision if the snapshot does not reach it.
    */
   storeReplaced(): void {
     this.#catchUp.restart();
@@ -141,7 +152,7 @@ export class WatchHub implements WatchHubContract {
     this.#notifiedRevision = this.#source.currentRevision;
     for (const stream of this.#streams) {
       for (const watcher of stream.watchers()) {
-        // What was kept for it was of the history before.
+        // The pin refers to the replaced history.
         leaveHistoryPin(watcher);
         if (watcher.state === "synced")
           this.#readHistory(watcher, this.#large.firstMissed(watcher) ?? nextRevision);
@@ -150,7 +161,7 @@ export class WatchHub implements WatchHubContract {
     this.#large.clear();
   }
 
-  /** Closes all streams and ends all timers. */
+  /** Closes all streams and cancels all timers. */
   close(): void {
     this.#catchUp.stop();
     this.#large.clear();
@@ -173,14 +184,17 @@ export class WatchHub implements WatchHubContract {
     };
   }
 
-  /** The groups that the records concern, each with its events. Undefined: that is more than one turn's work. */
+  /**
+   * Returns the groups that match the records, each with its events in `matched`. Returns undefined if
+   * matching would take too long for one event-loop iteration.
+   */
   #match(records: readonly VersionedRecord[]): WatchGroup[] | undefined {
-    if (records.length > this.#limits.handedOutRecordsMax) return undefined;
-    const touched: WatchGroup[] = [];
+    if (records.length > this.#limits.dispatchRecordsMax) return undefined;
+    const matchedGroups: WatchGroup[] = [];
     let matches = 0;
     for (const record of records) {
-      if (matches > this.#limits.handedOutMatchesMax) {
-        for (const group of touched) group.matched.length = 0;
+      if (matches > this.#limits.dispatchMatchesMax) {
+        for (const group of matchedGroups) group.matched.length = 0;
         return undefined;
       }
       this.#found.length = 0;
@@ -189,15 +203,18 @@ export class WatchHub implements WatchHubContract {
       matches += this.#found.length;
       const events = new RecordEvents(record);
       for (const group of this.#found) {
-        if (group.matched.length === 0) touched.push(group);
+        if (group.matched.length === 0) matchedGroups.push(group);
         group.matched.push(events);
       }
     }
-    return touched;
+    return matchedGroups;
   }
 
-  /** One response for each watcher of the group; watchers that asked for the same see the same list of events. */
-  #handOut(group: WatchGroup, revision: number): void {
+  /**
+   * Sends one response to each watcher of the group. Watchers with the same options share one array of
+   * events.
+   */
+  #dispatch(group: WatchGroup, revision: number): void {
     const matched = group.matched.splice(0);
     const variants: (readonly WatchEvent[] | undefined)[] = new Array(watchVariantCount);
     for (const watcher of group.watchers) {
@@ -210,7 +227,7 @@ export class WatchHub implements WatchHubContract {
           .map((record) => viewEvent(record, options, this.#previous));
         variants[options.variant] = events;
       }
-      if (events.length === 0 || this.#large.keepsBack(watcher, revision)) continue;
+      if (events.length === 0 || this.#large.defers(watcher, revision)) continue;
       if (watcher.stream.isFull) {
         this.#synced.remove(watcher);
         watcher.nextRevision = revision;
@@ -223,10 +240,13 @@ export class WatchHub implements WatchHubContract {
     return new HistoryPin(this.#source.compactRevision, this.#source.pin());
   }
 
-  /** Of a commit that is not in memory: whom it concerns finds it, and what comes after, in history. */
+  /**
+   * Handles a commit whose records are not in memory by sending all synced watchers to read it from history.
+   */
   #readHistoryFrom(revision: number): void {
     const pin = this.#pinHistory();
-    // What a large commit has kept back may be older than what is compacted by now.
+    // Events deferred behind a large commit may predate the current compact revision, so the older pin is
+    // needed.
     const oldestPin = this.#large.pin ?? pin;
     for (const stream of this.#streams) {
       for (const watcher of stream.watchers()) {
@@ -240,7 +260,7 @@ export class WatchHub implements WatchHubContract {
     pin.release();
   }
 
-  /** A synced watcher that has everything before `revision` finds it, and what comes after, in history. */
+  /** Makes a synced watcher, which has received everything before `revision`, continue from history. */
   #readHistory(watcher: Watcher, revision: number): void {
     this.#synced.remove(watcher);
     watcher.nextRevision = Math.max(watcher.nextRevision, revision);
@@ -265,28 +285,31 @@ export class WatchHub implements WatchHubContract {
     else this.#catchUp.remove(watcher);
   }
 
-  #cancelOverwhelmed(watcher: Watcher, revision: number): void {
+  #cancelTooLarge(watcher: Watcher, revision: number): void {
     this.#leave(watcher);
     this.#cancel(watcher, {
       revision: this.#source.currentRevision,
-      cancelReason: `mvcc: revision ${revision} has more events in this range than fit in one response: list the keys, and watch them from revision ${revision + 1} on`,
+      cancelReason: `mvcc: revision ${revision} has too many events in this range for one response; read the keys again and watch from revision ${revision + 1}`,
     });
   }
 
-  /** No header revision and no reason: that is how clients tell it from other cancels (A2 rule 10). */
+  /**
+   * Cancels a watcher whose history was compacted. As in etcd, the response has a compact revision but no
+   * header revision or reason, which distinguishes it from other cancellations.
+   */
   #cancelCompacted(watcher: Watcher): void {
     this.#cancel(watcher, { compactRevision: this.#source.compactRevision });
   }
 
   #cancel(
     watcher: Watcher,
-    why: Partial<Pick<WatchDelivery, "revision" | "compactRevision" | "cancelReason">>,
+    fields: Partial<Pick<WatchDelivery, "revision" | "compactRevision" | "cancelReason">>,
   ): void {
     watcher.stream.forget(watcher);
     watcher.stream.deliver({
       ...{ watchId: watcher.id, created: false, canceled: true, events: [], fragment: false },
       ...{ revision: 0, compactRevision: 0, cancelReason: "" },
-      ...why,
+      ...fields,
     });
   }
 }

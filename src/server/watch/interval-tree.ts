@@ -1,3 +1,5 @@
+/** An interval tree over key ranges, used to find the range watchers that a key matches. */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import { OPEN_END } from "../../lib/bytes.ts";
 import type { Prng } from "../../lib/prng.ts";
@@ -8,18 +10,19 @@ interface TreeNode<V> {
   readonly end: ByteString;
   readonly value: V;
   readonly priority: number;
-  /** The furthest end in this subtree. */
+  /** The largest range end in this subtree. */
   endMax: ByteString;
   left: TreeNode<V> | undefined;
   right: TreeNode<V> | undefined;
 }
 
 /**
- * Distinct key ranges with a value each, and the question "which ranges hold this key" in O(log n + matches). A
- * treap ordered by (start, end), each node knowing the furthest end below it. Ends in etcd's notation: OPEN_END is
- * beyond every key; single keys (end "") do not belong here.
+ * Maps distinct key ranges to values and finds the ranges that contain a key without visiting all of them.
+ *
+ * It is a treap ordered by (start, end) in which each node stores the largest end of its subtree. Ends use
+ * etcd's notation, where OPEN_END means unbounded. Single keys (an empty end) must not be inserted.
  */
-export class WatchIntervalTree<V> {
+export class IntervalTree<V> {
   readonly #prng: Prng;
   #root: TreeNode<V> | undefined;
   #size = 0;
@@ -42,7 +45,7 @@ export class WatchIntervalTree<V> {
     return undefined;
   }
 
-  /** The range must not be in the tree. */
+  /** Inserts a range, which must not be in the tree yet. */
   insert(range: KeyInterval, value: V): void {
     const node: TreeNode<V> = {
       start: range.start,
@@ -57,13 +60,13 @@ export class WatchIntervalTree<V> {
     this.#size++;
   }
 
-  /** The range must be in the tree. */
+  /** Removes a range, which must be in the tree. */
   remove(range: KeyInterval): void {
     this.#root = removeNode(this.#root, range);
     this.#size--;
   }
 
-  /** Adds the values of all ranges that hold `key` to `found`, in the order of the ranges. */
+  /** Appends the values of all ranges that contain `key` to `found`, in range order. */
   collect(key: ByteString, found: V[]): void {
     if (this.#root !== undefined) collectFrom(this.#root, key, found);
   }
@@ -99,7 +102,7 @@ function removeNode<V>(root: TreeNode<V> | undefined, range: KeyInterval): TreeN
   return refreshed(root);
 }
 
-/** The parts of `root` below and above `range`. */
+/** Splits `root` into the subtrees that sort before and after `range`. */
 function split<V>(
   root: TreeNode<V> | undefined,
   range: KeyInterval,
@@ -115,7 +118,7 @@ function split<V>(
   return [left, refreshed(root)];
 }
 
-/** Everything in `left` is below everything in `right`. */
+/** Joins two subtrees. Every range in `left` must sort before every range in `right`. */
 function join<V>(left: TreeNode<V> | undefined, right: TreeNode<V> | undefined): TreeNode<V> | undefined {
   if (left === undefined) return right;
   if (right === undefined) return left;

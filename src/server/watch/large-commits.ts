@@ -1,44 +1,52 @@
+/** Handles commits that have too many records to match against the watchers in one event-loop iteration. */
+
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 import type { CatchUpLimits } from "./catch-up.ts";
 import type { HistoryPin } from "./history-pin.ts";
 import { isDropped, type Watcher } from "./watcher.ts";
-import type { WatchGroup, WatchIndex } from "./watcher-index.ts";
+import type { WatcherIndex, WatchGroup } from "./watcher-index.ts";
 
-/** A commit of which not all records have been looked up yet. */
+/** A commit whose records have not all been matched yet. */
 interface LargeCommit {
   readonly revision: number;
   readonly records: readonly VersionedRecord[];
-  /** Of the first: keeps all that a synced watcher may have missed. */
+  /** The pin of the oldest pending commit retains all history that a synced watcher may have missed. */
   pin: HistoryPin;
 }
 
 export interface LargeCommitsOptions {
-  /** The synced watchers. */
-  readonly synced: WatchIndex;
+  /** Index of the synced watchers. */
+  readonly synced: WatcherIndex;
   readonly clock: Clock;
   readonly limits: Pick<CatchUpLimits, "biteMs" | "stepsPerTimeCheck">;
   readonly pinHistory: () => HistoryPin;
-  /** The watcher has everything before `revision`, and reads on from there in history, which `pin` keeps. */
+  /**
+   * Makes a watcher that has received everything before `revision` continue from history, which `pin`
+   * retains.
+   */
   readonly readHistory: (watcher: Watcher, revision: number, pin: HistoryPin) => void;
 }
 
 /**
- * Commits of very many records: to look up whom each of them concerns takes more than one bite. Whom one concerns reads it
- * in history; all others stay as they are. Until that is known, what comes later for a watcher is kept back.
+ * Matches large commits in time slices. A watcher that matches reads the commit from history, and all others
+ * stay synced. Until the matching is complete, later events are deferred, so that no watcher receives them
+ * out of order.
  */
 export class LargeCommits {
   readonly #options: LargeCommitsOptions;
-  /** In order; the first is being looked through, and has been up to #looked. */
+  /**
+   * Pending commits, oldest first. The first is being matched, and `#matchedCount` of its records are done.
+   */
   #commits: LargeCommit[] = [];
-  #looked = 0;
-  /** Ranges of which no watcher is concerned by a further put of the first commit, and by a further delete. */
+  #matchedCount = 0;
+  /** Groups that have already been handled for a put, or for a delete, of the first commit. */
   readonly #donePuts = new Set<WatchGroup>();
   readonly #doneDeletes = new Set<WatchGroup>();
-  /** Records, ranges and watchers looked at since the last look at the clock. */
+  /** Number of records, groups and watchers visited since the last check of the clock. */
   #steps = 0;
-  /** Synced watchers for whom something came meanwhile, and the first revision of it. */
-  readonly #late = new Map<Watcher, number>();
+  /** Synced watchers that have deferred events, with the first deferred revision. */
+  readonly #deferred = new Map<Watcher, number>();
   readonly #found: WatchGroup[] = [];
   #timer: Timer | undefined;
 
@@ -46,80 +54,91 @@ export class LargeCommits {
     this.#options = options;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#commits.length > 0;
   }
 
-  /** Keeps all that a synced watcher may not have been given; undefined when each has all. */
+  /**
+   * The pin that retains all history a synced watcher may have missed. Undefined if no large commit is
+   * pending.
+   */
   get pin(): HistoryPin | undefined {
     return this.#commits[0]?.pin;
   }
 
   add(revision: number, records: readonly VersionedRecord[]): void {
     this.#commits.push({ revision, records, pin: this.#options.pinHistory() });
-    if (this.#commits.length === 1) this.#bite();
+    if (this.#commits.length === 1) this.#runSlice();
   }
 
-  /** Whether the watcher must wait with what `revision` brings: it may have to read of an earlier one first. */
-  keepsBack(watcher: Watcher, revision: number): boolean {
+  /**
+   * Returns true, and records the deferral, if the watcher's events of `revision` must wait because an
+   * earlier large commit may also match it.
+   */
+  defers(watcher: Watcher, revision: number): boolean {
     const last = this.#commits[this.#commits.length - 1];
     if (last === undefined) return false;
-    if (this.#late.has(watcher)) return true;
+    if (this.#deferred.has(watcher)) return true;
     if (watcher.nextRevision > last.revision) return false;
-    this.#late.set(watcher, revision);
+    this.#deferred.set(watcher, revision);
     return true;
   }
 
-  /** The watcher is synced no more. */
+  /** Forgets a watcher that is no longer synced. */
   remove(watcher: Watcher): void {
-    this.#late.delete(watcher);
+    this.#deferred.delete(watcher);
   }
 
-  /** The first revision that a synced watcher may not have been given; undefined when it has all. */
+  /**
+   * Returns the first revision that a synced watcher may have missed, or undefined if it has missed nothing.
+   */
   firstMissed(watcher: Watcher): number | undefined {
-    const unsure = this.#commits.find(({ revision }) => revision >= watcher.nextRevision)?.revision;
-    const late = this.#late.get(watcher);
-    return unsure === undefined || late === undefined ? (unsure ?? late) : Math.min(unsure, late);
+    const pending = this.#commits.find(({ revision }) => revision >= watcher.nextRevision)?.revision;
+    const deferred = this.#deferred.get(watcher);
+    return pending === undefined || deferred === undefined
+      ? (pending ?? deferred)
+      : Math.min(pending, deferred);
   }
 
-  /** Forgets all: the history was replaced, or nobody watches any more. */
+  /** Drops all pending commits, because the history was replaced or the hub is closing. */
   clear(): void {
     this.#timer?.cancel();
     for (const { pin } of this.#commits) pin.release();
     this.#commits = [];
     this.#beginNext();
-    this.#late.clear();
+    this.#deferred.clear();
   }
 
   #beginNext(): void {
-    this.#looked = 0;
+    this.#matchedCount = 0;
     this.#donePuts.clear();
     this.#doneDeletes.clear();
   }
 
-  #bite(): void {
+  #runSlice(): void {
     const { clock, limits } = this.#options;
     const startMs = clock.nowMs();
     for (let commit = this.#commits[0]; commit !== undefined; commit = this.#commits[0]) {
-      while (this.#looked < commit.records.length) {
-        this.#lookUp(commit, commit.records[this.#looked++] as VersionedRecord);
+      while (this.#matchedCount < commit.records.length) {
+        this.#match(commit, commit.records[this.#matchedCount++] as VersionedRecord);
         if (this.#steps < limits.stepsPerTimeCheck) continue;
         this.#steps = 0;
         const tookMs = clock.nowMs() - startMs;
-        if (tookMs < limits.biteMs) continue;
-        this.#timer = clock.after(Math.ceil(tookMs), () => this.#bite());
+        if (tookMs < limits.timeSliceMs) continue;
+        this.#timer = clock.after(Math.ceil(tookMs), () => this.#runSlice());
         return;
       }
       this.#end(commit);
     }
   }
 
-  #lookUp(commit: LargeCommit, record: VersionedRecord): void {
+  #match(commit: LargeCommit, record: VersionedRecord): void {
     const { synced, readHistory } = this.#options;
     this.#found.length = 0;
     synced.collect(record.key, this.#found);
     this.#steps += 1 + this.#found.length;
-    // Whom one delete concerns reads history from then on, and who comes later has the commit: the next finds nobody new.
+    // A group is handled once per event type. Matching watchers leave for history, and watchers that join
+    // later already have this commit, so a second record would find no new ones.
     const done = record.tombstone ? this.#doneDeletes : this.#donePuts;
     for (const group of this.#found) {
       if (done.has(group)) continue;
@@ -127,8 +146,8 @@ export class LargeCommits {
       this.#steps += group.watchers.size;
       for (const watcher of group.watchers) {
         if (watcher.nextRevision > commit.revision || isDropped(record, watcher.options)) continue;
-        const revision = Math.min(commit.revision, this.#late.get(watcher) ?? commit.revision);
-        this.#late.delete(watcher);
+        const revision = Math.min(commit.revision, this.#deferred.get(watcher) ?? commit.revision);
+        this.#deferred.delete(watcher);
         readHistory(watcher, revision, commit.pin);
       }
     }
@@ -139,11 +158,12 @@ export class LargeCommits {
     this.#beginNext();
     const next = this.#commits[0];
     if (next === undefined) {
-      const late = [...this.#late];
-      this.#late.clear();
-      for (const [watcher, revision] of late) this.#options.readHistory(watcher, revision, commit.pin);
-    } else if (this.#late.size > 0) {
-      // What was kept back may have been compacted before the next commit came, whose own pin does not keep it.
+      const deferred = [...this.#deferred];
+      this.#deferred.clear();
+      for (const [watcher, revision] of deferred) this.#options.readHistory(watcher, revision, commit.pin);
+    } else if (this.#deferred.size > 0) {
+      // The deferred events may have been compacted before the next commit arrived, so the next commit
+      // inherits the older pin.
       next.pin.release();
       next.pin = commit.pin;
       return;

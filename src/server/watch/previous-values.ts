@@ -3,13 +3,15 @@ import type { PreviousSource } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
 /**
- * What was there before each change (prev_kv), asked for one revision after the other. One revision may delete more than
- * fits in memory: what it has beyond `bytesMax` is left out, as what is compacted is.
+ * Looks up the previous values (`prev_kv`) of events, one revision at a time, with a size limit per revision.
+ *
+ * A single revision can delete more data than fits in memory. Previous values beyond `bytesMax` are omitted,
+ * as if they had been compacted.
  */
 export class PreviousValues implements PreviousSource {
   readonly #source: PreviousSource;
   readonly #bytesMax: number;
-  /** The one asked for last, and what it has given. */
+  /** The revision most recently looked up, and the bytes read for it. */
   #revision = 0;
   #bytes = 0;
 
@@ -22,19 +24,22 @@ export class PreviousValues implements PreviousSource {
     return this.#source.compactRevision;
   }
 
-  /** Whether nothing more is given of what was there at `revision`: it need not be read. */
-  isSpent(revision: number): boolean {
+  /**
+   * Returns whether the size limit for `revision` has been exceeded, so that further values need not be
+   * loaded.
+   */
+  isOverLimit(revision: number): boolean {
     return revision === this.#revision && this.#bytes > this.#bytesMax;
   }
 
   at(key: ByteString, revision: number): VersionedRecord | undefined {
-    if (this.isSpent(revision)) return undefined;
+    if (this.isOverLimit(revision)) return undefined;
     if (revision !== this.#revision) {
       this.#revision = revision;
       this.#bytes = 0;
     }
     const record = this.#source.at(key, revision);
     if (record !== undefined) this.#bytes += record.key.length + record.value.length;
-    return this.isSpent(revision) ? undefined : record;
+    return this.isOverLimit(revision) ? undefined : record;
   }
 }

@@ -1,3 +1,5 @@
+/** The hub's side of one watch stream, following the semantics of etcd's Watch API. */
+
 import type { WatchCreateRequest, WatchId } from "../../codec/index.ts";
 import { watchFilter } from "../../codec/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
@@ -11,14 +13,14 @@ import { leaveHistoryPin } from "./history-pin.ts";
 import type { Watcher, WatcherStream } from "./watcher.ts";
 import { createWatchOptions } from "./watcher.ts";
 
-/** So many are looked at in microseconds. */
+/** Up to this many watchers can be checked in microseconds, so their progress requests are not coalesced. */
 const FEW_WATCHERS = 100;
 
 /** Heap that a watcher uses apart from its keys, and that the id of an ended watcher uses. Both are rounded up. */
 const WATCHER_BYTES = 512;
 const ENDED_ID_BYTES = 64;
 
-/** What a stream needs of its hub. */
+/** The part of the hub that a stream uses. */
 export interface StreamHost {
   readonly clock: Clock;
   readonly prng: Prng;
@@ -27,41 +29,50 @@ export interface StreamHost {
   freeBytes: number;
   /** The newest revision of the store. */
   readonly currentRevision: number;
-  /** Every event up to this revision has been handed to the synced watchers. */
+  /** Every event up to this revision has been dispatched to the synced watchers. */
   readonly notifiedRevision: number;
-  /** But for those of a large commit, of which nobody knows yet whom it concerns. */
-  readonly isUnsure: boolean;
-  /** Puts a watcher to work from its nextRevision on. */
+  /** True while a large commit is being matched. Its events are then an exception to `notifiedRevision`. */
+  readonly hasPendingLargeCommit: boolean;
+  /** Starts delivering events to a watcher, beginning at its `nextRevision`. */
   enter(watcher: Watcher): void;
-  /** Stops giving events to a watcher, whatever its state. */
+  /** Stops delivering events to a watcher, whatever its state. */
   leave(watcher: Watcher): void;
   delivered(eventCount: number): void;
   closed(stream: HubStream): void;
 }
 
-/** The watch id of answers that belong to no watcher: refused creations and manual progress. */
+/**
+ * Watch id of the responses that belong to no watcher: rejected create requests and requested progress
+ * notifications.
+ */
 const NO_WATCH_ID = -1;
 
-const refusal = {
+const rejectionReasons = {
   emptyRange: "mvcc: watcher range is empty",
   duplicateId: "mvcc: duplicate watch ID provided on the WatchStream",
   tooMany: "mvcc: too many watchers on the WatchStream",
-  noMemory: "mvcc: too many watchers for the memory of this member",
+  noMemory: "mvcc: not enough memory on this member for another watcher",
 } as const;
 
-/** One watch stream: ids, answers to requests, progress (semantics-watch-lease A2, A3, A6). */
+/**
+ * One watch stream. Assigns watch ids, responds to create and cancel requests, and sends progress
+ * notifications.
+ */
 export class HubStream implements WatchStream, WatcherStream {
   readonly #host: StreamHost;
   readonly #sink: WatchSink;
   readonly #watchers = new Map<WatchId, Watcher>();
-  /** Ids of watchers that a compaction has ended: theirs, as in etcd, until their client cancels them too. */
+  /**
+   * Ids of watchers that the server has cancelled, for example after a compaction. As in etcd, an id stays
+   * reserved until the client cancels it too.
+   */
   readonly #ended = new Set<WatchId>();
   readonly #behind = new Set<Watcher>();
   #nextId = 0;
   #isFull = false;
   #isClosed = false;
   #progressTimer: Timer | undefined;
-  /** Of this turn. */
+  /** Number of progress requests received in this event-loop iteration. */
   #progressRequests = 0;
 
   constructor(host: StreamHost, sink: WatchSink) {
@@ -87,9 +98,9 @@ export class HubStream implements WatchStream, WatcherStream {
 
   create(request: WatchCreateRequest): void {
     if (this.#isClosed) return;
-    const reason = this.#findRefusal(request);
+    const reason = this.#findRejectionReason(request);
     if (reason !== undefined) {
-      this.#answer({ watchId: NO_WATCH_ID, created: true, canceled: true, cancelReason: reason });
+      this.#respond({ watchId: NO_WATCH_ID, created: true, canceled: true, cancelReason: reason });
       return;
     }
     const { startRevision, progressNotify } = request;
@@ -115,7 +126,7 @@ export class HubStream implements WatchStream, WatcherStream {
     this.#host.freeBytes -= bytesOf(watcher.range);
     this.#host.enter(watcher);
     if (progressNotify) this.#startProgressTimer();
-    this.#answer({ watchId: watcher.id, created: true, canceled: false, cancelReason: "" });
+    this.#respond({ watchId: watcher.id, created: true, canceled: false, cancelReason: "" });
   }
 
   cancel(watchId: WatchId): void {
@@ -125,7 +136,7 @@ export class HubStream implements WatchStream, WatcherStream {
       this.#host.leave(watcher);
     } else if (this.#ended.delete(watchId)) this.#host.freeBytes += ENDED_ID_BYTES;
     else return;
-    this.#answer({ watchId, created: false, canceled: true, cancelReason: "" });
+    this.#respond({ watchId, created: false, canceled: true, cancelReason: "" });
   }
 
   retain(isAllowed: (key: ByteString, rangeEnd: ByteString) => boolean, reason: () => string): void {
@@ -133,24 +144,27 @@ export class HubStream implements WatchStream, WatcherStream {
       if (isAllowed(watcher.range.start, watcher.range.end)) continue;
       this.forget(watcher);
       this.#host.leave(watcher);
-      this.#answer({ watchId: watcher.id, created: false, canceled: true, cancelReason: reason() });
+      this.#respond({ watchId: watcher.id, created: false, canceled: true, cancelReason: reason() });
     }
   }
 
-  /** A look at very many watchers takes a while: requests behind the first of a turn share one, at its end. */
+  /**
+   * Sends a progress notification if all watchers are synced. Checking very many watchers is slow, so all
+   * requests after the first in an event-loop iteration share one check.
+   */
   requestProgress(): void {
     if (this.#isFull || this.#watchers.size === 0) return;
     if (this.#watchers.size <= FEW_WATCHERS) {
-      this.#answerProgress(1);
+      this.#sendRequestedProgress(1);
       return;
     }
     this.#progressRequests++;
     if (this.#progressRequests > 1) return;
-    this.#answerProgress(1);
+    this.#sendRequestedProgress(1);
     this.#host.clock.defer(() => {
       const others = this.#progressRequests - 1;
       this.#progressRequests = 0;
-      if (others > 0) this.#answerProgress(others);
+      if (others > 0) this.#sendRequestedProgress(others);
     });
   }
 
@@ -190,7 +204,7 @@ export class HubStream implements WatchStream, WatcherStream {
 
   forget(watcher: Watcher): void {
     if (!this.#remove(watcher)) return;
-    // A client may never cancel what has ended: the oldest are forgotten.
+    // A client might never cancel these ids, so the oldest is dropped at the limit.
     if (this.#ended.size >= limits.watchersPerStreamMax)
       this.#ended.delete(this.#ended.values().next().value!);
     else this.#host.freeBytes -= ENDED_ID_BYTES;
@@ -209,16 +223,16 @@ export class HubStream implements WatchStream, WatcherStream {
     return this.#watchers.has(watchId) || this.#ended.has(watchId);
   }
 
-  #findRefusal(request: WatchCreateRequest): string | undefined {
+  #findRejectionReason(request: WatchCreateRequest): string | undefined {
     const { rangeEnd, watchId } = request;
     if (request.startRevision < 0) return errorTable.compacted.text;
     if (rangeEnd !== EMPTY && rangeEnd !== OPEN_END && firstKey(request.key) >= rangeEnd) {
-      return refusal.emptyRange;
+      return rejectionReasons.emptyRange;
     }
-    if (watchId !== 0 && this.#isTaken(watchId)) return refusal.duplicateId;
-    if (this.#watchers.size >= limits.watchersPerStreamMax) return refusal.tooMany;
+    if (watchId !== 0 && this.#isTaken(watchId)) return rejectionReasons.duplicateId;
+    if (this.#watchers.size >= limits.watchersPerStreamMax) return rejectionReasons.tooMany;
     const bytes = bytesOf({ start: firstKey(request.key), end: rangeEnd });
-    if (bytes > this.#host.freeBytes && !this.#sink.isInternal) return refusal.noMemory;
+    if (bytes > this.#host.freeBytes && !this.#sink.isInternal) return rejectionReasons.noMemory;
     return undefined;
   }
 
@@ -227,18 +241,18 @@ export class HubStream implements WatchStream, WatcherStream {
     return this.#nextId++;
   }
 
-  #answer(answer: Pick<WatchDelivery, "watchId" | "created" | "canceled" | "cancelReason">): void {
+  #respond(response: Pick<WatchDelivery, "watchId" | "created" | "canceled" | "cancelReason">): void {
     const revision = this.#host.currentRevision;
-    this.deliver({ ...answer, revision, compactRevision: 0, events: [], fragment: false });
+    this.deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
   }
 
-  /** Whether a progress answer now would be true for this watcher (A6). */
+  /** Returns whether a progress notification sent now would be correct for this watcher (invariant W6). */
   #hasProgress(watcher: Watcher): boolean {
-    if (this.#host.isUnsure) return false;
+    if (this.#host.hasPendingLargeCommit) return false;
     return watcher.state === "synced" && watcher.startRevision <= this.#host.notifiedRevision;
   }
 
-  #answerProgress(times: number): void {
+  #sendRequestedProgress(times: number): void {
     if (this.#watchers.size === 0) return;
     for (const watcher of this.#watchers.values()) if (!this.#hasProgress(watcher)) return;
     for (let i = 0; i < times && !this.#isFull; i++) this.#sendProgress(NO_WATCH_ID);
@@ -257,7 +271,10 @@ export class HubStream implements WatchStream, WatcherStream {
     });
   }
 
-  /** The jitter is chosen once per stream, so that streams opened together do not tick together for ever. */
+  /**
+   * Starts the timer for periodic progress notifications. Each stream gets its own jitter, so that streams
+   * opened together do not stay in step.
+   */
   #startProgressTimer(): void {
     if (this.#progressTimer !== undefined) return;
     const { clock, prng, progressIntervalMs } = this.#host;
@@ -279,7 +296,7 @@ function bytesOf({ start, end }: Watcher["range"]): number {
   return WATCHER_BYTES + start.length + end.length;
 }
 
-/** An empty key stands for the first key there can be. */
+/** Replaces an empty key with the smallest possible key, as etcd does. */
 function firstKey(key: ByteString): ByteString {
   return key === EMPTY ? ("\0" as ByteString) : key;
 }

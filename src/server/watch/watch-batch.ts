@@ -1,30 +1,35 @@
 import type { WatchEvent } from "../mvcc/index.ts";
 
-/** What an event takes in memory beside its keys and values, about. */
+/** Estimated memory of an event in addition to its keys and values, in bytes. */
 const EVENT_OVERHEAD_BYTES = 256;
 
 /**
- * Events of consecutive revisions, read from history and not sent yet. All watchers that see the same from its first event on
- * share one: a delete of very many keys would else take memory for each of them.
+ * Events from consecutive revisions that have been read from history but not yet sent.
+ *
+ * Watchers that see the same events from the same start share a batch. Otherwise a delete of very many keys
+ * would be held in memory once per watcher.
  */
 export class WatchBatch<Watcher> {
   readonly firstRevision: number;
   readonly events: WatchEvent[] = [];
-  /** Those that began with it; some may have left. */
+  /** The watchers that share this batch. Some may have left the pass since. */
   readonly watchers: Watcher[] = [];
   lastRevision = 0;
   revisionCount = 0;
   sizeBytes = 0;
-  /** It has reached its size, or one has been sent it: it goes out to all when its last revision is complete. */
+  /**
+   * True once the batch is full or one watcher has received it. All watchers then receive it as soon as its
+   * last revision is complete.
+   */
   isOverdue = false;
-  /** Where the events of the last revision begin. */
+  /** Index of the first event of the last revision. */
   #lastAt = 0;
 
   constructor(firstRevision: number) {
     this.firstRevision = firstRevision;
   }
 
-  /** Nothing happens when another watcher has brought the event already. */
+  /** Appends an event, unless another watcher of this batch has just added it. */
   add(event: WatchEvent): void {
     if (this.events.at(-1) === event) return;
     const { kv, prevKv } = event.event;

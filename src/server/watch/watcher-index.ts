@@ -1,27 +1,32 @@
+/** Finds the watchers that match a key. */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { RecordEvents } from "../mvcc/index.ts";
 import type { KeyInterval } from "../storage/index.ts";
-import { WatchIntervalTree } from "./interval-tree.ts";
+import { IntervalTree } from "./interval-tree.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** All watchers of one range: they see the same events, up to filters and prev_kv. */
+/** All watchers of one key range. They see the same events, apart from filters and `prev_kv`. */
 export interface WatchGroup {
   readonly range: KeyInterval;
   readonly watchers: Set<Watcher>;
-  /** The matches of the commit being handed out; empty otherwise. */
+  /** The matching records of the commit being dispatched. Empty at other times. */
   readonly matched: RecordEvents[];
 }
 
-/** Watchers by key: single keys in a map, ranges in an interval tree, each distinct one once. */
-export class WatchIndex {
+/**
+ * Indexes watchers by key range, with one group per distinct range. Single keys are kept in a map and ranges
+ * in an interval tree.
+ */
+export class WatcherIndex {
   readonly #keys = new Map<ByteString, WatchGroup>();
-  readonly #ranges: WatchIntervalTree<WatchGroup>;
+  readonly #ranges: IntervalTree<WatchGroup>;
   #size = 0;
 
   constructor(prng: Prng) {
-    this.#ranges = new WatchIntervalTree(prng);
+    this.#ranges = new IntervalTree(prng);
   }
 
   /** Number of watchers. */
@@ -29,7 +34,7 @@ export class WatchIndex {
     return this.#size;
   }
 
-  /** The watcher must not be inside. */
+  /** Adds a watcher, which must not be in the index yet. */
   add(watcher: Watcher): void {
     const { range } = watcher;
     let group = this.#find(range);
@@ -42,7 +47,7 @@ export class WatchIndex {
     this.#size++;
   }
 
-  /** Nothing happens when the watcher is not inside. */
+  /** Removes a watcher. Does nothing if it is not in the index. */
   remove(watcher: Watcher): void {
     const { range } = watcher;
     const group = this.#find(range);
@@ -53,7 +58,7 @@ export class WatchIndex {
     else this.#ranges.remove(range);
   }
 
-  /** Adds the groups whose range holds `key` to `found`. */
+  /** Appends the groups whose range contains `key` to `found`. */
   collect(key: ByteString, found: WatchGroup[]): void {
     const exact = this.#keys.get(key);
     if (exact !== undefined) found.push(exact);

@@ -1,3 +1,5 @@
+/** The state of a single watcher, and helpers that apply its options to events. */
+
 import type { WatchId } from "../../codec/index.ts";
 import type { PreviousSource, RecordEvents, WatchDelivery, WatchEvent } from "../mvcc/index.ts";
 import type { KeyInterval, VersionedRecord } from "../storage/index.ts";
@@ -5,32 +7,33 @@ import type { HistoryPin } from "./history-pin.ts";
 import type { WatchBatch } from "./watch-batch.ts";
 
 /**
- * Where a watcher gets its events from.
- * - synced: from each commit as it happens; it has everything up to the newest revision.
- * - unsynced: from history, in the next catch-up pass or in the one going on.
- * - behind: from nowhere until its stream resumes; it keeps its position only.
+ * The state of a watcher, which determines where its events come from.
+ * - synced: The watcher is up to date and receives each commit as it happens.
+ * - unsynced: The watcher reads from history, in the current or the next catch-up pass.
+ * - behind: The watcher's stream is full. It receives nothing and keeps only its position until the stream
+ *   resumes.
  */
 export type WatcherState = "synced" | "unsynced" | "behind";
 
-/** A watcher's stream as the hub uses it. */
+/** The part of a watcher's stream that the hub uses. */
 export interface WatcherStream {
-  /** The sink has said "no more now": nothing but answers to requests goes out. */
+  /** True while the sink applies backpressure. Only responses to requests are sent then. */
   readonly isFull: boolean;
-  /** Hands `delivery` to the sink and notes whether the sink is full now. */
+  /** Passes `delivery` to the sink and records whether the sink is now full. */
   deliver(delivery: WatchDelivery): void;
-  /** Keeps `watcher` until the stream resumes. */
+  /** Suspends `watcher` until the stream resumes. */
   park(watcher: Watcher): void;
-  /** Takes the watcher off the stream: it was cancelled by the hub. */
+  /** Removes a watcher that the server has cancelled. */
   forget(watcher: Watcher): void;
 }
 
-/** What a watcher asked for that decides how its events look. */
+/** The options of a watcher that affect which events it receives and in what form. */
 export interface WatchOptions {
   readonly prevKv: boolean;
   readonly isPutDropped: boolean;
   readonly isDeleteDropped: boolean;
   readonly fragment: boolean;
-  /** The same number for options that select the same events; below watchVariantCount. */
+  /** A number below `watchVariantCount` that is equal for options that produce the same events. */
   readonly variant: number;
 }
 
@@ -47,42 +50,45 @@ export interface Watcher {
   readonly stream: WatcherStream;
   readonly range: KeyInterval;
   readonly options: WatchOptions;
-  /** As asked for; 0 = from now on. */
+  /** The requested start revision. 0 means the next revision after the watcher was created. */
   readonly startRevision: number;
   readonly progressNotify: boolean;
   state: WatcherState;
   /**
-   * The lowest revision it has not been given. Exact while unsynced and behind; while synced a lower bound: commits
-   * below it are not for this watcher.
+   * The lowest revision that the watcher has not received. It is exact while the watcher is unsynced or
+   * behind. While it is synced this is only a lower bound, and commits below it are skipped.
    */
   nextRevision: number;
-  /** While it was up to date when it had to go to history: nothing that it reads there is removed. */
+  /**
+   * Protects the history that the watcher needs from compaction. Only set if the hub sent an up-to-date
+   * watcher to history.
+   */
   pin: HistoryPin | undefined;
-  /** Only inside a catch-up pass. */
+  /** Events collected but not yet sent. Only set during a catch-up pass. */
   batch: WatchBatch<Watcher> | undefined;
-  /** Whether events went out since the last tick of the stream's progress timer. */
+  /** Whether the watcher has received events since the stream's progress timer last fired. */
   hadEvents: boolean;
 }
 
-/** Whether what the watcher has to read next may have been removed by a compaction. */
-export function isPastGone(
+/** Returns whether compaction may have removed the next revision that the watcher needs. */
+export function isHistoryCompacted(
   { pin, nextRevision }: Watcher,
   source: Pick<PreviousSource, "compactRevision">,
 ): boolean {
   return pin === undefined && nextRevision < source.compactRevision;
 }
 
-/** The event of a record as a watcher with `options` sees it. */
+/** Returns the event for a record, with or without the previous value as `options` specify. */
 export function viewEvent(events: RecordEvents, options: WatchOptions, source: PreviousSource): WatchEvent {
   return options.prevKv ? events.withPrevious(source) : events.plain();
 }
 
-/** Whether the filters drop the event of `record`. */
+/** Returns whether the watcher's filters exclude the event for `record`. */
 export function isDropped(record: VersionedRecord, options: WatchOptions): boolean {
   return record.tombstone ? options.isDeleteDropped : options.isPutDropped;
 }
 
-/** Sends `events` (at least one) to the watcher as one response. */
+/** Sends `events`, which must not be empty, to the watcher as one response. */
 export function deliverEvents(watcher: Watcher, revision: number, events: readonly WatchEvent[]): void {
   watcher.hadEvents = true;
   watcher.stream.deliver({

@@ -204,7 +204,7 @@ export const nodeMutants: readonly Mutant[] = [
     number: 133,
     rule: "a deposed leader forgets the revokes that waited",
     file: "leader/lease-manager.ts",
-    from: "    this.#reign = newEpoch();\n    this.#lessor.demote();",
+    from: "    this.#epoch = newEpoch();\n    this.#lessor.demote();",
     to: "    this.#lessor.demote();",
   },
   {

@@ -6,7 +6,7 @@ export const watchMutants: readonly Mutant[] = [
     number: 501,
     rule: "a watch whose history was compacted is told, and does not go on behind the gap",
     file: "catch-up.ts",
-    from: "      if (!isPastGone(watcher, this.#source) || !this.#waiting.delete(watcher)) continue;\n      this.#targets.compacted(watcher);\n",
+    from: "      if (!isHistoryCompacted(watcher, this.#source) || !this.#waiting.delete(watcher)) continue;\n      this.#targets.compacted(watcher);\n",
     to: "      watcher.nextRevision = Math.max(watcher.nextRevision, this.#source.compactRevision);\n",
   },
   {
@@ -20,8 +20,8 @@ export const watchMutants: readonly Mutant[] = [
     number: 503,
     rule: "a compaction cancels no watch that has read beyond it",
     file: "catch-up-pass.ts",
-    from: "if (this.#revision >= compactRevision || !isPastGone",
-    to: "if (!isPastGone",
+    from: "if (this.#revision >= compactRevision || !isHistoryCompacted",
+    to: "if (!isHistoryCompacted",
   },
   {
     number: 504,
@@ -97,7 +97,7 @@ export const watchMutants: readonly Mutant[] = [
     number: 515,
     rule: "an event does not overtake a very large commit that may concern the watch",
     file: "hub.ts",
-    from: "if (events.length === 0 || this.#large.keepsBack(watcher, revision)) continue;",
+    from: "if (events.length === 0 || this.#large.defers(watcher, revision)) continue;",
     to: "if (events.length === 0) continue;",
   },
   {

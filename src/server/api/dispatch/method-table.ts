@@ -47,7 +47,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     log: options.log,
     requestBytesMax: options.requestBytesMax,
     txnOpsMax: options.txnOpsMax,
-    backupSpace: options.backupSpace,
+    spillFiles: options.spillFiles,
   };
   const served = new Map<string, MethodHandler>([
     ...methodsOfService("etcdserverpb.KV", createKvService(context)),

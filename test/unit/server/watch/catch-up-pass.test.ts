@@ -12,7 +12,7 @@ function revisionsOf(
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
-describe("WatchPass", () => {
+describe("CatchUpPass", () => {
   it("puts at most 1,000 revisions in one response, with the current revision in the header", () => {
     const world = new WatchWorld();
     for (let i = 0; i < 2_100; i++) world.put("a");
@@ -139,7 +139,7 @@ describe("WatchPass", () => {
   });
 
   it("adds nothing to a list that one of its watchers has been handed, while others still wait for it", () => {
-    const world = new WatchWorld({ biteMs: 0 });
+    const world = new WatchWorld({ timeSliceMs: 0 });
     world.put("a");
     world.put("a");
     const { stream, sink } = world.open();
@@ -190,7 +190,7 @@ describe("WatchPass", () => {
   });
 
   it("takes in what is committed while it is reading", () => {
-    const world = new WatchWorld({ biteMs: 1, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 5; i++) world.put("a");
     world.clock.readStepMs = 1;
     const { stream, sink } = world.open();
@@ -207,7 +207,7 @@ describe("WatchPass", () => {
   });
 
   it("cancels those whose next revision is compacted while it is reading, and only those", () => {
-    const world = new WatchWorld({ biteMs: 1, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 9; i++) world.put("a");
     world.clock.readStepMs = 1;
     const { stream, sink } = world.open();
@@ -228,7 +228,7 @@ describe("WatchPass", () => {
   });
 
   it("does not cancel those that have read beyond a compaction, though nothing was handed to them yet", () => {
-    const world = new WatchWorld({ biteMs: 1, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 9; i++) world.put("a");
     world.clock.readStepMs = 1;
     const { stream, sink } = world.open();

@@ -5,7 +5,7 @@ import { bytes, createRequest, LateSource, WatchWorld } from "./watch-fixture.ts
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
-describe("WatchCatchUp", () => {
+describe("CatchUp", () => {
   it("reads history once for many watchers, wherever they start", () => {
     const world = new WatchWorld();
     for (let i = 0; i < 300; i++) world.put("a");
@@ -76,7 +76,7 @@ describe("WatchCatchUp", () => {
       scanRecordsMax: 100,
       nearRevisions: 10,
       batchRevisionsMax: 50,
-      biteMs: 0,
+      timeSliceMs: 0,
     });
     for (let i = 0; i < 1_000; i++) world.put("a");
     const far = world.open();
@@ -121,7 +121,7 @@ describe("WatchCatchUp", () => {
   });
 
   it("does nothing more once it is stopped", () => {
-    const world = new WatchWorld({ biteMs: 0, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ timeSliceMs: 0, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 5; i++) world.put("a");
     const { stream, sink } = world.open();
     stream.create(createRequest({ ...everything, startRevision: 1 }));
@@ -133,7 +133,7 @@ describe("WatchCatchUp", () => {
   });
 });
 
-describe("WatchCatchUp where history has to be waited for", () => {
+describe("CatchUp where history has to be waited for", () => {
   const fromTheStart = createRequest({ ...everything, startRevision: 1 });
 
   function createLateWorld(commits: number, limits: ConstructorParameters<typeof WatchWorld>[0] = {}) {
@@ -162,7 +162,7 @@ describe("WatchCatchUp where history has to be waited for", () => {
   });
 
   it("is through although commits come as fast as pages", async () => {
-    const late = createLateWorld(5, { pageRecordsMax: 2, biteMs: 0, stepsPerTimeCheck: 1 });
+    const late = createLateWorld(5, { pageRecordsMax: 2, timeSliceMs: 0, stepsPerTimeCheck: 1 });
     const { world, source, clock, stream } = late;
     stream.create(fromTheStart);
     for (let i = 0; i < 60; i++) {
@@ -185,7 +185,7 @@ describe("WatchCatchUp where history has to be waited for", () => {
   });
 
   it("goes on with what it is told while it matches what it was told before, each once", async () => {
-    const late = createLateWorld(1, { biteMs: 0, stepsPerTimeCheck: 1 });
+    const late = createLateWorld(1, { timeSliceMs: 0, stepsPerTimeCheck: 1 });
     const { world, source, clock, stream } = late;
     stream.create(fromTheStart);
     clock.runNext();

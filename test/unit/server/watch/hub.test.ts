@@ -114,7 +114,7 @@ describe("WatchHub: events (A4)", () => {
   });
 
   it("cancels nobody who was up to date because a very large commit is compacted before it is read", () => {
-    const world = new WatchWorld({ handedOutRecordsMax: 2 });
+    const world = new WatchWorld({ dispatchRecordsMax: 2 });
     const { stream, sink } = world.open();
     stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes("l"), prevKv: true }));
     stream.create(createRequest({ key: bytes("z") }));
@@ -138,7 +138,7 @@ describe("WatchHub: events (A4)", () => {
   });
 
   it("finds in short turns whom a very large commit concerns, and keeps back what may have to follow it", () => {
-    const world = new WatchWorld({ handedOutRecordsMax: 2, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream, sink } = world.open();
     for (const key of ["a", "c", "z"]) stream.create(createRequest({ key: bytes(key) }));
     sink.take();
@@ -170,7 +170,7 @@ describe("WatchHub: events (A4)", () => {
   });
 
   it("misses nothing of a very large commit when a snapshot comes before it is known whom that concerns", () => {
-    const world = new WatchWorld({ handedOutRecordsMax: 2, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream, sink } = world.open();
     for (const key of ["c", "z"]) stream.create(createRequest({ key: bytes(key) }));
     world.clock.readStepMs = 10;
@@ -318,7 +318,7 @@ describe("WatchHub: after a snapshot (A8)", () => {
   });
 
   it("gives nothing twice when the snapshot comes in the middle of a read of history", () => {
-    const world = new WatchWorld({ batchRevisionsMax: 2, stepsPerTimeCheck: 1, biteMs: 1 });
+    const world = new WatchWorld({ batchRevisionsMax: 2, stepsPerTimeCheck: 1, timeSliceMs: 1 });
     for (let i = 0; i < 9; i++) world.put("a");
     world.clock.readStepMs = 1;
     const { stream, sink } = world.open();

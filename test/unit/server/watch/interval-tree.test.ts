@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { inRange } from "../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { KeyInterval } from "../../../../src/server/storage/index.ts";
-import { WatchIntervalTree } from "../../../../src/server/watch/interval-tree.ts";
+import { IntervalTree } from "../../../../src/server/watch/interval-tree.ts";
 import { bytes } from "./watch-fixture.ts";
 
 const letter = fc.constantFrom("a", "b", "c", "d", "e", "ab", "bb");
@@ -13,11 +13,11 @@ const range: fc.Arbitrary<KeyInterval> = fc
   .filter(({ start, end }) => end === "\0" || start < end);
 const step = fc.record({ isInsert: fc.boolean(), range });
 
-describe("WatchIntervalTree", () => {
+describe("IntervalTree", () => {
   it("finds exactly the ranges that hold a key, in order, after any inserts and removals", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), fc.nat(), (steps, seed) => {
-        const tree = new WatchIntervalTree<string>(createPrng(seed));
+        const tree = new IntervalTree<string>(createPrng(seed));
         const model = new Map<string, KeyInterval>();
         for (const { isInsert, range } of steps) {
           const name = `${range.start}-${range.end}`;
@@ -45,7 +45,7 @@ describe("WatchIntervalTree", () => {
   });
 
   it("refuses nothing and changes nothing for a range it does not hold", () => {
-    const tree = new WatchIntervalTree<number>(createPrng(1));
+    const tree = new IntervalTree<number>(createPrng(1));
     const found: number[] = [];
     tree.collect(bytes("a"), found);
     assert.deepEqual(found, []);

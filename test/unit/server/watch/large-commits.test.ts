@@ -36,7 +36,7 @@ function createWorldWithEventsKeptBack() {
 
 describe("LargeCommits", () => {
   it("keep history for nobody once the hub is closed, though they were not looked through", () => {
-    const world = new WatchWorld({ handedOutRecordsMax: 2, stepsPerTimeCheck: 1 });
+    const world = new WatchWorld({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream } = world.open();
     stream.create(createRequest({ key: bytes("c") }));
     world.clock.readStepMs = 10;
@@ -47,7 +47,7 @@ describe("LargeCommits", () => {
   });
 
   it("are those of few records too that concern watchers of very many ranges", () => {
-    const world = new WatchWorld({ handedOutMatchesMax: 5 });
+    const world = new WatchWorld({ dispatchMatchesMax: 5 });
     const { stream, sink } = world.open();
     for (const end of ["l", "m", "n"])
       stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes(end) }));
@@ -65,7 +65,7 @@ describe("LargeCommits", () => {
   });
 
   it("let others have turns where each record is of very many ranges whose watchers do not want it", () => {
-    const world = new WatchWorld({ handedOutMatchesMax: 5, stepsPerTimeCheck: 5 });
+    const world = new WatchWorld({ dispatchMatchesMax: 5, stepsPerTimeCheck: 5 });
     const { stream, sink } = world.open();
     world.put("k1", "k2", "k3");
     for (const end of ["l", "m", "n", "o", "p"]) {
@@ -82,7 +82,7 @@ describe("LargeCommits", () => {
   });
 
   it("look once at watchers of a range who want no deletes, however many keys are deleted", () => {
-    const world = new WatchWorld({ handedOutRecordsMax: 2, stepsPerTimeCheck: 10, biteMs: 0 });
+    const world = new WatchWorld({ dispatchRecordsMax: 2, stepsPerTimeCheck: 10, timeSliceMs: 0 });
     const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
     world.put(...keys);
     const { stream, sink } = world.open();

@@ -16,7 +16,7 @@ describe("PreviousValues", () => {
     const given = (revision: number): string[] =>
       ["a", "b", "c"].filter((key) => previous.at(bytes(key), revision) !== undefined);
     assert.deepEqual(given(2), ["a", "b"], "to the byte, as a delete that gives them back");
-    assert.deepEqual([previous.isSpent(2), previous.isSpent(3)], [true, false]);
+    assert.deepEqual([previous.isOverLimit(2), previous.isOverLimit(3)], [true, false]);
     assert.deepEqual(given(2), []);
     assert.deepEqual(given(3), ["a", "b"]);
   });

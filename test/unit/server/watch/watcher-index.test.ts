@@ -3,7 +3,7 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import type { Watcher } from "../../../../src/server/watch/watcher.ts";
 import { createWatchOptions } from "../../../../src/server/watch/watcher.ts";
 import type { WatchGroup } from "../../../../src/server/watch/watcher-index.ts";
-import { WatchIndex } from "../../../../src/server/watch/watcher-index.ts";
+import { WatcherIndex } from "../../../../src/server/watch/watcher-index.ts";
 import { bytes } from "./watch-fixture.ts";
 
 function createWatcher(start: string, end: string): Watcher {
@@ -27,15 +27,15 @@ function createWatcher(start: string, end: string): Watcher {
   };
 }
 
-function collect(index: WatchIndex, key: string): WatchGroup[] {
+function collect(index: WatcherIndex, key: string): WatchGroup[] {
   const found: WatchGroup[] = [];
   index.collect(bytes(key), found);
   return found;
 }
 
-describe("WatchIndex", () => {
+describe("WatcherIndex", () => {
   it("keeps the watchers of one range together", () => {
-    const index = new WatchIndex(createPrng(1));
+    const index = new WatcherIndex(createPrng(1));
     const watchers = [createWatcher("a", ""), createWatcher("a", ""), createWatcher("a", "c")];
     for (const watcher of watchers) index.add(watcher);
     assert.equal(index.size, 3);
@@ -51,7 +51,7 @@ describe("WatchIndex", () => {
   });
 
   it("forgets a range with its last watcher", () => {
-    const index = new WatchIndex(createPrng(1));
+    const index = new WatcherIndex(createPrng(1));
     const watchers = [createWatcher("a", ""), createWatcher("a", ""), createWatcher("a", "c")];
     for (const watcher of watchers) index.add(watcher);
     for (const watcher of watchers) index.remove(watcher);
@@ -62,7 +62,7 @@ describe("WatchIndex", () => {
   });
 
   it("does not take a watcher of the same range for the one it holds", () => {
-    const index = new WatchIndex(createPrng(1));
+    const index = new WatcherIndex(createPrng(1));
     index.add(createWatcher("a", ""));
     index.remove(createWatcher("a", ""));
     assert.equal(index.size, 1);

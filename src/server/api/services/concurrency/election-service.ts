@@ -22,7 +22,7 @@ import { recorded } from "../../dispatch/audit.ts";
 import { completeHeader, headerAt } from "../../response-header.ts";
 import type { MethodHandler, ServerStream, UnaryHandler } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
-import { roomOf } from "../shared/wait-writable.ts";
+import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { EventReader } from "./event-reader.ts";
 import { oldestOf, prefixOf, type Waiter, WaitQueue } from "./wait-queue.ts";
 
@@ -99,7 +99,7 @@ class Observer {
   readonly #stream: ServerStream;
   readonly #queue: WaitQueue;
   readonly #context: ServiceContext;
-  readonly #writable: ReturnType<typeof roomOf>;
+  readonly #writable: ReturnType<typeof createWritableWaiter>;
   #caller: Caller | undefined;
   #lastSent: Pick<KeyValue, "key" | "modRevision"> | undefined;
   #events: EventReader | undefined;
@@ -108,7 +108,7 @@ class Observer {
     this.#stream = stream;
     this.#queue = queue;
     this.#context = context;
-    this.#writable = roomOf(stream);
+    this.#writable = createWritableWaiter(stream);
     // Register only one listener. Each leader gets its own EventReader, and a call can see any number of
     // leaders.
     stream.context.onCancel(() => this.#events?.notifyCancelled());

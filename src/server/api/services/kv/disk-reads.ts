@@ -10,7 +10,7 @@ import { EMPTY } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
-import { BITE_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
+import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
 /** Number of keys that a range read may load from disk before their sizes are known. */
 const LIST_KEYS_UNSEEN = 16;
@@ -64,7 +64,7 @@ export async function readFromDisk<T>({
   try {
     // While the budget for unread responses is exhausted, a large result would only wait in memory, so it is
     // not loaded.
-    const bytesMax = responseBudget.isFull ? LARGE_BYTES : isOneKey ? Number.POSITIVE_INFINITY : BITE_BYTES;
+    const bytesMax = responseBudget.isFull ? LARGE_BYTES : isOneKey ? Number.POSITIVE_INFINITY : BATCH_BYTES;
     return await read(bytesMax);
   } catch (error) {
     if (error instanceof RequestError && error.code === "responseTooLarge") return undefined;

@@ -20,7 +20,7 @@ import {
   partsOfRange,
   partsOfTxn,
 } from "../shared/chunked-encoder.ts";
-import { type Call, LongAnswers } from "../shared/large-response-queue.ts";
+import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
 /**
  * Encodes the KV responses that can contain many keys.
@@ -29,16 +29,16 @@ import { type Call, LongAnswers } from "../shared/large-response-queue.ts";
  * moderately large ones while the budget for unread responses is exhausted.
  */
 export class RangeEncoder {
-  readonly #queue: LongAnswers;
+  readonly #queue: LargeResponseQueue;
 
   constructor(clock: Clock) {
-    this.#queue = new LongAnswers(clock);
+    this.#queue = new LargeResponseQueue(clock);
   }
 
   encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(responseBudget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
-    return this.#queue.make(() => partsOfRange(response), call);
+    return this.#queue.enqueue(() => partsOfRange(response), call);
   }
 
   /** Encodes a range response as one message of KV.RangeStream. */
@@ -46,20 +46,20 @@ export class RangeEncoder {
     const { kvs } = response;
     if (!isLong(kvs) && !(responseBudget.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
-    return this.#queue.make(() => partsOfChunk(response), call);
+    return this.#queue.enqueue(() => partsOfChunk(response), call);
   }
 
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
     if (!isLong(prevKvs) && !(responseBudget.isFull && isLarge(prevKvs)))
       return encodeDeleteRangeResponse(response);
-    return this.#queue.make(() => partsOfDeleteRange(response), call);
+    return this.#queue.enqueue(() => partsOfDeleteRange(response), call);
   }
 
   encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
     if (!isLongTxn(response) && !(responseBudget.isFull && isLargeTxn(response)))
       return encodeTxnResponse(response);
-    return this.#queue.make(() => partsOfTxn(response), call);
+    return this.#queue.enqueue(() => partsOfTxn(response), call);
   }
 
   /**
@@ -67,11 +67,11 @@ export class RangeEncoder {
    * results would exhaust the memory.
    */
   readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
-    return this.#queue.make(async () => partsOfRange(await read()), call);
+    return this.#queue.enqueue(async () => partsOfRange(await read()), call);
   }
 
   /** Like {@link readAndEncode}, for a read-only transaction. */
   readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
-    return this.#queue.make(async () => partsOfTxn(await read()), call);
+    return this.#queue.enqueue(async () => partsOfTxn(await read()), call);
   }
 }

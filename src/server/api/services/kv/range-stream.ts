@@ -13,7 +13,7 @@ import { completeHeader } from "../../response-header.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
 import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
-import { roomOf } from "../shared/wait-writable.ts";
+import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { readFromDisk, unseenKeys } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
 
@@ -59,7 +59,7 @@ async function sendChunks(
   encoder: RangeEncoder,
 ): Promise<void> {
   const { node, requestBytesMax } = context;
-  const writable = roomOf(stream);
+  const writable = createWritableWaiter(stream);
   const keysMax = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let chunkKeys = FIRST_CHUNK_KEYS;
   let sentKeys = 0;

@@ -1,7 +1,7 @@
 import { encodeLeaseLeasesResponse, type ResponseHeader } from "../../../../codec/index.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
-import type { AnswerParts } from "../shared/chunked-encoder.ts";
-import type { Call, LongAnswers } from "../shared/large-response-queue.ts";
+import type { ResponseParts } from "../shared/chunked-encoder.ts";
+import type { Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
 /** Number of lease ids encoded per event-loop iteration, which takes a few milliseconds. */
 const IDS_PER_BATCH = 2_000;
@@ -12,10 +12,10 @@ const IDS_PER_BATCH = 2_000;
  */
 export class LeaseListEncoder {
   readonly #clock: Clock;
-  readonly #queue: LongAnswers;
+  readonly #queue: LargeResponseQueue;
   readonly #encoded = new WeakMap<readonly bigint[], Promise<Buffer>>();
 
-  constructor(clock: Clock, queue: LongAnswers) {
+  constructor(clock: Clock, queue: LargeResponseQueue) {
     this.#clock = clock;
     this.#queue = queue;
   }
@@ -29,7 +29,7 @@ export class LeaseListEncoder {
     const parts = [encodeLeaseLeasesResponse({ header, leases: [] }), await leases];
     return ids.length <= IDS_PER_BATCH
       ? Buffer.concat(parts)
-      : this.#queue.make(() => afterYield(parts), call);
+      : this.#queue.enqueue(() => afterYield(parts), call);
   }
 
   async #encodeInBatches(ids: readonly bigint[]): Promise<Buffer> {
@@ -47,7 +47,7 @@ export class LeaseListEncoder {
  * Returns `parts` after one yield. Each of possibly hundreds of calls copies the shared encoding, so the
  * copies are spread over event-loop iterations.
  */
-function* afterYield(parts: Buffer[]): AnswerParts {
+function* afterYield(parts: Buffer[]): ResponseParts {
   yield;
   return parts;
 }

@@ -10,7 +10,7 @@ import { mapResult } from "../../operations.ts";
 import { completeHeader, headerAt } from "../../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import { areLongKeys, partsOfTimeToLive } from "../shared/chunked-encoder.ts";
-import { LongAnswers } from "../shared/large-response-queue.ts";
+import { LargeResponseQueue } from "../shared/large-response-queue.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { KeepAliveCall } from "./keep-alive.ts";
 import { LeaseListEncoder } from "./lease-list.ts";
@@ -21,7 +21,7 @@ import { LeaseListEncoder } from "./lease-list.ts";
  */
 export function createLeaseService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, operations } = context;
-  const largeResponses = new LongAnswers(context.clock);
+  const largeResponses = new LargeResponseQueue(context.clock);
   const listEncoder = new LeaseListEncoder(context.clock, largeResponses);
   const keepAlives = { pendingCount: 0 };
 
@@ -41,7 +41,7 @@ export function createLeaseService(context: ServiceContext): Record<string, Meth
     operations.leaseTimeToLive(decodeLeaseTimeToLiveRequest(bytes), call).then(async (response) => {
       completeHeader(response, node);
       if (!areLongKeys(response.keys)) return encodeLeaseTimeToLiveResponse(response);
-      return largeResponses.make(() => partsOfTimeToLive(response), call);
+      return largeResponses.enqueue(() => partsOfTimeToLive(response), call);
     });
 
   const leases: UnaryHandler = (_bytes, call) =>

@@ -1,3 +1,8 @@
+/**
+ * Implements the `etcdserverpb.Maintenance` gRPC service: status, alarms, hashes, defragmentation, snapshots
+ * and leadership transfer.
+ */
+
 import {
   type AlarmMember,
   type AlarmRequest,
@@ -29,10 +34,13 @@ import { ETCD_API_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createSnapshotStream } from "./snapshot-stream.ts";
 
-/** What an empty store weighs. Never 0: etcd's tools divide by the size, and leave a size of 0 out of their JSON. */
+/**
+ * Size reported for an empty store, in bytes. It must not be 0, because etcd's tools divide by the size and
+ * omit a size of 0 from their JSON.
+ */
 export const EMPTY_STORE_BYTES = 4_096;
 
-/** etcdserverpb.Maintenance (semantics-cluster-maintenance-auth, part B). Long: its RPCs one after the other, a few lines each. */
+/** Creates the handlers of the Maintenance service. Long: it lists eight RPCs of a few lines each. */
 export function createMaintenanceService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations } = context;
   const currentHeader = () => headerAt(node.kv.currentRevision, node);
@@ -64,7 +72,10 @@ export function createMaintenanceService(context: ServiceContext): Record<string
     );
   };
 
-  /** etcd hashes its file here; any value that is equal on equal members serves clients as well. */
+  /**
+   * etcd hashes its database file here. Clients only compare the result between members, so the hash of the
+   * key-value history serves the same purpose.
+   */
   const hash: UnaryHandler = (_bytes, call) => {
     guard.checkPreconditions(call, false);
     return node.kv.hashKv(0).then((read) => encodeHashResponse({ header: currentHeader(), hash: read.hash }));
@@ -78,7 +89,7 @@ export function createMaintenanceService(context: ServiceContext): Record<string
       .then((read) => encodeHashKvResponse({ header: currentHeader(), ...read }));
   };
 
-  /** Whoever is not the leader cannot hand leadership over, not even by asking it. */
+  /** Only the leader can transfer leadership. A follower rejects the request instead of forwarding it. */
   const moveLeader: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeMoveLeaderRequest(bytes), call);
     guard.checkPreconditions(call, false);
@@ -89,7 +100,7 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   const downgrade: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeDowngradeRequest(bytes), call);
     guard.checkPreconditions(call, false);
-    return encodeDowngradeResponse(downgraded(request, node));
+    return encodeDowngradeResponse(handleDowngrade(request, node));
   };
 
   return {
@@ -105,10 +116,10 @@ export function createMaintenanceService(context: ServiceContext): Record<string
 }
 
 /**
- * No earlier release of etcd reads the data of a member: whoever wants to go back to one restores a backup there. To cancel is
- * always done, as in etcd.
+ * Handles Downgrade. No etcd release can read a member's data directory, so every target version is rejected;
+ * to move to etcd, restore a backup there. Cancelling a downgrade always succeeds, as in etcd.
  */
-function downgraded({ action, version }: DowngradeRequest, node: ServerNode): DowngradeResponse {
+function handleDowngrade({ action, version }: DowngradeRequest, node: ServerNode): DowngradeResponse {
   if (action === downgradeAction.cancel) {
     const [minor = ""] = /^\d+\.\d+/.exec(clusterVersionText(node.clusterVersion)) ?? [];
     return { header: headerAt(node.kv.currentRevision, node), version: minor };
@@ -120,8 +131,8 @@ function downgraded({ action, version }: DowngradeRequest, node: ServerNode): Do
 }
 
 /**
- * etcd keeps whatever alarm it is told of, for good; here its member and type must exist. Member 0 stands for none of them:
- * members that differ, and nobody knows which is right.
+ * Throws unless the alarm's type and member exist. etcd, in contrast, stores any alarm permanently. Member id
+ * 0 is allowed; it means that members disagree and the faulty one is unknown.
  */
 function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): void {
   if (!Object.values<number>(alarmType).includes(alarm)) throw new RequestError("alarmTypeUnknown");
@@ -131,17 +142,17 @@ function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): vo
 
 function statusOf(node: ServerNode): StatusResponse {
   const stats = node.kv.stats();
-  const besideBytes = EMPTY_STORE_BYTES + node.usedBytes - stats.sizeBytes;
+  const overheadBytes = EMPTY_STORE_BYTES + node.usedBytes - stats.sizeBytes;
   return {
     header: headerAt(node.kv.currentRevision, node),
     version: ETCD_API_VERSION,
-    dbSize: besideBytes + node.kv.storedBytes(),
+    dbSize: overheadBytes + node.kv.storedBytes(),
     leader: node.leaderId,
     raftIndex: node.raftIndex,
     raftTerm: node.term,
     raftAppliedIndex: node.appliedIndex,
     errors: statusErrors(node),
-    dbSizeInUse: besideBytes + stats.sizeInUseBytes,
+    dbSizeInUse: overheadBytes + stats.sizeInUseBytes,
     isLearner: node.isLearner,
     storageVersion: clusterVersionText(node.clusterVersion),
     dbSizeQuota: node.quotaBytes,
@@ -149,7 +160,10 @@ function statusOf(node: ServerNode): StatusResponse {
   };
 }
 
-/** "etcdserver: no leader" and the alarms in protobuf's text form. */
+/**
+ * Returns the `errors` of a Status response: "etcdserver: no leader" if that applies, and the active alarms
+ * in protobuf text format.
+ */
 function statusErrors(node: ServerNode): string[] {
   const errors: string[] = node.leaderId === 0n ? [errorTable.noLeader.text] : [];
   for (const alarm of node.alarms()) errors.push(alarmText(alarm));

@@ -1,3 +1,12 @@
+/**
+ * Implements Maintenance.Snapshot, which streams a backup of this member's applied state as an etcd database
+ * file, followed by its SHA-256 digest in a separate message.
+ *
+ * The state is read as fast as the client downloads it, or spilled to a file if the client is slow. Memory
+ * use is therefore small, and writes and compaction continue. No leader is needed, so a member's data can be
+ * saved after the cluster has lost quorum.
+ */
+
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";
 import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
@@ -9,15 +18,10 @@ import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts
 import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import { PRODUCT_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
-import { roomOf } from "../shared/wait-writable.ts";
+import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { BackupBuffer } from "./backup-buffer.ts";
 
-/**
- * Maintenance.Snapshot (semantics-cluster-maintenance-auth B1): the applied state of this member as the database file of an
- * etcd, its SHA-256 in a message of its own at the end. It is read as the peer takes it, or into a file where the peer is slow,
- * so a state of any size costs little memory, and writes and compactions go on meanwhile. No leader is needed: it saves what a
- * member has when its cluster is lost.
- */
+/** Creates the handler of Maintenance.Snapshot. At most `limits.backupsMax` backups run concurrently. */
 export function createSnapshotStream(context: ServiceContext): MethodHandler {
   let running = 0;
 
@@ -26,7 +30,7 @@ export function createSnapshotStream(context: ServiceContext): MethodHandler {
     if (running >= limits.backupsMax) {
       throw new StatusError(
         grpcCode.resourceExhausted,
-        `etcdserver: ${running} snapshots are being sent already, try again when one has ended`,
+        `etcdserver: ${running} snapshots are already in progress; retry when one has finished`,
       );
     }
     running++;
@@ -49,7 +53,7 @@ export function createSnapshotStream(context: ServiceContext): MethodHandler {
 }
 
 async function sendSnapshot(stream: ServerStream, context: ServiceContext): Promise<void> {
-  const { node, clock, log, backupSpace } = context;
+  const { node, clock, log, spillFiles } = context;
   const assertStillRoot = rootCheck(stream, context);
   const startMs = clock.nowMs();
   const { metadata, state } = node.openView();
@@ -61,14 +65,14 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
     memberName: node.name,
   };
   const { clusterId, memberId } = node;
-  const facts = { index: metadata.index, to: stream.context.peer };
-  log.info("sending a backup", facts);
-  const room = roomOf(stream);
+  const logFields = { index: metadata.index, to: stream.context.peer };
+  log.info("sending a backup", logFields);
+  const writable = createWritableWaiter(stream);
   let sentBytes = 0;
   const header = { clusterId, memberId, metadata };
-  // The size of the whole is known before anything is read.
+  // The total size is known before any data is read.
   const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () => yieldToEventLoop(clock));
-  const buffer = new BackupBuffer(async () => backupSpace?.open(sizeBytes), clock);
+  const buffer = new BackupBuffer(async () => spillFiles?.open(sizeBytes), clock);
   const filled = buffer.fill(pieces).finally(() => state.close());
   stream.context.onCancel(() => buffer.close());
   try {
@@ -78,15 +82,15 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
       sentBytes += blob.length;
       const message = { header: undefined, remainingBytes: sizeBytes - sentBytes, blob, version };
       if (stream.send(encodeSnapshotResponse(message)) || isLast) continue;
-      await withinStall(room.wait(), clock);
+      await withStallTimeout(writable.wait(), clock);
     }
     log.info("sent a backup", {
-      ...facts,
+      ...logFields,
       sizeBytes,
       tookMs: Math.round(clock.nowMs() - startMs),
     });
   } catch (error) {
-    log.warn("a backup ended early", { ...facts, sentBytes, error });
+    log.warn("sending a backup failed", { ...logFields, sentBytes, error });
     throw error;
   } finally {
     buffer.close();
@@ -96,8 +100,8 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
 }
 
 /**
- * A slow reader can draw a backup out for days, and may lose the role meanwhile. Who calls is found out once: a backup may take
- * longer than its token lives.
+ * Returns a function that throws unless the caller still has the root role, which it could lose during a slow
+ * download. The user is identified only once, because a backup may outlast the token.
  */
 function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext): () => Promise<void> {
   let caller: Caller | undefined;
@@ -107,34 +111,37 @@ function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext):
   };
 }
 
-/** The pieces cut anew into messages of backupMessageBytes; the digest at the end is the last one, alone. */
+/**
+ * Regroups `pieces` into blobs of `limits.backupMessageBytes`. The trailing digest is always a blob of its
+ * own.
+ */
 async function* blobs(
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<{ readonly blob: Buffer; readonly isLast: boolean }> {
-  let gathered: Buffer = Buffer.alloc(0);
+  let buffered: Buffer = Buffer.alloc(0);
   for await (const piece of pieces) {
-    gathered =
-      gathered.length === 0
+    buffered =
+      buffered.length === 0
         ? Buffer.from(piece.buffer, piece.byteOffset, piece.length)
-        : Buffer.concat([gathered, piece]);
-    while (gathered.length >= limits.backupMessageBytes + digestBytes) {
-      yield { blob: gathered.subarray(0, limits.backupMessageBytes), isLast: false };
-      gathered = gathered.subarray(limits.backupMessageBytes);
+        : Buffer.concat([buffered, piece]);
+    while (buffered.length >= limits.backupMessageBytes + digestBytes) {
+      yield { blob: buffered.subarray(0, limits.backupMessageBytes), isLast: false };
+      buffered = buffered.subarray(limits.backupMessageBytes);
     }
   }
-  yield { blob: gathered.subarray(0, -digestBytes), isLast: false };
-  yield { blob: gathered.subarray(-digestBytes), isLast: true };
+  yield { blob: buffered.subarray(0, -digestBytes), isLast: false };
+  yield { blob: buffered.subarray(-digestBytes), isLast: true };
 }
 
-/** Throws StatusError when `wait` takes longer than backupStallMsMax. */
-async function withinStall(wait: Promise<void>, clock: ServiceContext["clock"]): Promise<void> {
+/** Waits for `wait`. Throws StatusError if that takes longer than `limits.backupStallMsMax`. */
+async function withStallTimeout(wait: Promise<void>, clock: ServiceContext["clock"]): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const timer = clock.after(limits.backupStallMsMax, () => {
       const seconds = limits.backupStallMsMax / 1_000;
       reject(
         new StatusError(
           grpcCode.aborted,
-          `etcdserver: the snapshot was not read for ${seconds} s and is given up`,
+          `etcdserver: snapshot aborted because the client read nothing for ${seconds} s`,
         ),
       );
     });

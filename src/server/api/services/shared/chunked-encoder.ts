@@ -1,3 +1,10 @@
+/**
+ * Encodes large responses incrementally, so that the event loop stays responsive.
+ *
+ * Concatenating protobuf messages merges their fields. A response is therefore encoded as a list of parts,
+ * one per batch of keys, by a generator that yields between batches.
+ */
+
 import {
   type DeleteRangeResponse,
   encodeDeleteRangeResponse,
@@ -13,56 +20,62 @@ import {
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
 
-/** About so much is encoded in one bite: some milliseconds. */
-export const BITE_BYTES = 1 << 20;
-/** So much is copied in one bite. */
+/** Approximate number of bytes encoded per batch, which takes a few milliseconds. */
+export const BATCH_BYTES = 1 << 20;
+/** Number of bytes copied per batch when the parts are joined. */
 const COPIED_BYTES = 16 << 20;
-/** What a key costs beside its bytes. */
+/** Estimated cost of a key in addition to the bytes of the key and its value. */
 const KEY_OVERHEAD_BYTES = 64;
-/** A connection may have so much unread beside thousands of others; an operation of a transaction with more ends its bite. */
+/**
+ * Size from which a response counts as large, in bytes. Smaller responses are cheap enough to leave unread on
+ * thousands of connections. A large result within a transaction also ends the current batch.
+ */
 export const LARGE_BYTES = 1 << 16;
 
-/** Length-delimited fields: of a streamed message its range, of a transaction's answer its operations, of an operation its answer. */
+/**
+ * Protobuf tags of the length-delimited fields that are framed by hand: the range in a RangeStream message,
+ * the results in a TxnResponse, and each kind of result in a ResponseOp.
+ */
 const rangeResponseTag = 0x0a;
 const responsesTag = 0x1a;
 const operationTags = { range: 0x0a, deleteRange: 0x1a, txn: 0x22 } as const;
 
-/** Parts of an answer, made in bites. Protobuf lets a message be the encodings of its parts, one after the other. */
-export type AnswerParts = Steps<Buffer[]>;
+/** A generator that encodes a response in batches and returns the encoded parts. */
+export type ResponseParts = Steps<Buffer[]>;
 
-export function* partsOfRange({ header, kvs, more, count }: RangeResponse): AnswerParts {
+export function* partsOfRange({ header, kvs, more, count }: RangeResponse): ResponseParts {
   const parts = [encodeRangeResponse({ header, kvs: [], more: false, count: 0 })];
-  yield* inBites(kvs, bytesOf, (bite) => {
-    parts.push(encodeRangeResponse({ header: undefined, kvs: bite, more: false, count: 0 }));
+  yield* inBatches(kvs, bytesOf, (batch) => {
+    parts.push(encodeRangeResponse({ header: undefined, kvs: batch, more: false, count: 0 }));
   });
   parts.push(encodeRangeResponse({ header: undefined, kvs: [], more, count }));
   return parts;
 }
 
-/** The same as one message of KV.RangeStream. */
-export function* partsOfChunk(response: RangeResponse): AnswerParts {
+/** Encodes a range response as one message of KV.RangeStream. */
+export function* partsOfChunk(response: RangeResponse): ResponseParts {
   const parts = yield* partsOfRange(response);
   parts.unshift(prefixOf(rangeResponseTag, lengthOf(parts)));
   return parts;
 }
 
-export function* partsOfDeleteRange({ header, deleted, prevKvs }: DeleteRangeResponse): AnswerParts {
+export function* partsOfDeleteRange({ header, deleted, prevKvs }: DeleteRangeResponse): ResponseParts {
   const parts = [encodeDeleteRangeResponse({ header, deleted, prevKvs: [] })];
-  yield* inBites(prevKvs, bytesOf, (bite) => {
-    parts.push(encodeDeleteRangeResponse({ header: undefined, deleted: 0, prevKvs: bite }));
+  yield* inBatches(prevKvs, bytesOf, (batch) => {
+    parts.push(encodeDeleteRangeResponse({ header: undefined, deleted: 0, prevKvs: batch }));
   });
   return parts;
 }
 
-export function* partsOfTimeToLive(response: LeaseTimeToLiveResponse): AnswerParts {
+export function* partsOfTimeToLive(response: LeaseTimeToLiveResponse): ResponseParts {
   const parts = [encodeLeaseTimeToLiveResponse({ ...response, keys: [] })];
-  yield* inBites(response.keys, bytesOfKey, (keys) => {
+  yield* inBatches(response.keys, bytesOfKey, (keys) => {
     parts.push(encodeLeaseTimeToLiveResponse({ header: undefined, id: 0n, ttl: 0, grantedTtl: 0, keys }));
   });
   return parts;
 }
 
-export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): AnswerParts {
+export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): ResponseParts {
   const parts = [encodeTxnResponse({ header, succeeded, responses: [] })];
   for (const operation of responses) {
     if (operation.case === "put") {
@@ -71,42 +84,48 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Answ
       if (put.length >= LARGE_BYTES) yield;
       continue;
     }
-    const answer = yield* partsOfOperation(operation);
-    const answerBytes = lengthOf(answer);
-    const within = prefixOf(operationTags[operation.case], answerBytes);
-    parts.push(prefixOf(responsesTag, within.length + answerBytes), within);
-    for (const part of answer) parts.push(part);
-    if (answerBytes >= LARGE_BYTES) yield;
+    const resultParts = yield* partsOfOperation(operation);
+    const resultBytes = lengthOf(resultParts);
+    const resultPrefix = prefixOf(operationTags[operation.case], resultBytes);
+    parts.push(prefixOf(responsesTag, resultPrefix.length + resultBytes), resultPrefix);
+    for (const part of resultParts) parts.push(part);
+    if (resultBytes >= LARGE_BYTES) yield;
   }
   return parts;
 }
 
-/** Whether so many keys are better encoded in bites. */
+/** Returns whether the key-value pairs need more than one batch to encode. */
 export function isLong(kvs: readonly KeyValue[]): boolean {
-  return biteEnd(kvs, 0, bytesOf) < kvs.length;
+  return batchEnd(kvs, 0, bytesOf) < kvs.length;
 }
 
-/** Whether so many keys without values are. */
+/** Returns whether the keys, without values, need more than one batch to encode. */
 export function areLongKeys(keys: readonly ByteString[]): boolean {
-  return biteEnd(keys, 0, bytesOfKey) < keys.length;
+  return batchEnd(keys, 0, bytesOfKey) < keys.length;
 }
 
-/** Whether so many keys are better not encoded while the member is short of room for answers. */
+/**
+ * Returns whether the key-value pairs are large enough to be deferred while the budget for unread responses
+ * is exhausted.
+ */
 export function isLarge(kvs: readonly KeyValue[]): boolean {
   return kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) >= LARGE_BYTES;
 }
 
-/** Whether the operations answer more together than one bite takes. */
+/** Returns whether the results of a transaction together need more than one batch to encode. */
 export function isLongTxn(response: TxnResponse): boolean {
-  return bytesOfTxn(response, BITE_BYTES) >= BITE_BYTES;
+  return bytesOfTxn(response, BATCH_BYTES) >= BATCH_BYTES;
 }
 
-/** isLarge of all that the operations answer. */
+/** Like {@link isLarge}, for all results of a transaction together. */
 export function isLargeTxn(response: TxnResponse): boolean {
   return bytesOfTxn(response, LARGE_BYTES) >= LARGE_BYTES;
 }
 
-/** Of the keys that are answered; counted up to `bytesMax` and little more. */
+/**
+ * Returns the size of the key-value pairs in a transaction's results. Counting stops soon after `bytesMax` is
+ * reached.
+ */
 function bytesOfTxn({ responses }: TxnResponse, bytesMax: number): number {
   let bytes = 0;
   for (const operation of responses) {
@@ -128,30 +147,30 @@ function keysOf(operation: Exclude<ResponseOp, { case: "txn" }>): readonly KeyVa
   return prevKv === undefined ? [] : [prevKv];
 }
 
-function partsOfOperation(operation: Exclude<ResponseOp, { case: "put" }>): AnswerParts {
+function partsOfOperation(operation: Exclude<ResponseOp, { case: "put" }>): ResponseParts {
   if (operation.case === "range") return partsOfRange(operation.response);
   if (operation.case === "deleteRange") return partsOfDeleteRange(operation.response);
   return partsOfTxn(operation.response);
 }
 
-function* inBites<T>(
+function* inBatches<T>(
   items: readonly T[],
   bytesOf: (item: T) => number,
-  take: (bite: T[]) => void,
+  take: (batch: T[]) => void,
 ): Steps<void> {
   for (let from = 0; from < items.length; ) {
-    const end = biteEnd(items, from, bytesOf);
+    const end = batchEnd(items, from, bytesOf);
     take(items.slice(from, end));
     if (from > 0 || end < items.length) yield;
     from = end;
   }
 }
 
-/** The end of the bite that begins with the item at `from`: one item at least. */
-function biteEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number): number {
+/** Returns the end index of the batch that starts at `from`. A batch contains at least one item. */
+function batchEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number): number {
   let bytes = 0;
   for (let i = from; i < items.length; i++) {
-    if (bytes >= BITE_BYTES) return i;
+    if (bytes >= BATCH_BYTES) return i;
     bytes += bytesOf(items[i] as T);
   }
   return items.length;
@@ -165,13 +184,13 @@ function bytesOf({ key, value }: KeyValue): number {
   return key.length + value.length + KEY_OVERHEAD_BYTES;
 }
 
-/** One message of its parts. */
-export function* joined(parts: AnswerParts): Steps<Buffer> {
-  const made = yield* parts;
-  const whole = Buffer.allocUnsafeSlow(lengthOf(made));
+/** Runs `parts` and concatenates the result into one message. */
+export function* joinParts(parts: ResponseParts): Steps<Buffer> {
+  const encoded = yield* parts;
+  const whole = Buffer.allocUnsafeSlow(lengthOf(encoded));
   let at = 0;
   let yieldedAt = 0;
-  for (const part of made) {
+  for (const part of encoded) {
     at += part.copy(whole, at);
     if (at - yieldedAt < COPIED_BYTES) continue;
     yieldedAt = at;
@@ -184,7 +203,7 @@ function lengthOf(parts: readonly Buffer[]): number {
   return parts.reduce((bytes, part) => bytes + part.length, 0);
 }
 
-/** A tag of one byte and a length, as protobuf writes them. */
+/** Encodes the prefix of a length-delimited protobuf field: a one-byte tag and the length as a varint. */
 function prefixOf(tag: number, length: number): Buffer {
   const bytes = [tag];
   let rest = length;

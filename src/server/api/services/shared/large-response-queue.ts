@@ -2,43 +2,47 @@ import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
 import type { CallContext } from "../../transport/transport.ts";
-import { type AnswerParts, joined } from "./chunked-encoder.ts";
+import { joinParts, type ResponseParts } from "./chunked-encoder.ts";
 
 const NOTHING = Buffer.alloc(0);
 
 export type Call = Pick<CallContext, "isCancelled">;
 
 /**
- * Makes long answers one at a time and over many turns: a million keys at once would keep heartbeats waiting for most of a
- * second. None is begun while clients leave unreadResponseBytesMax unread.
+ * Builds large responses one at a time, yielding to the event loop between batches. Encoding a million keys
+ * synchronously would delay Raft heartbeats for most of a second. No response is started while the budget for
+ * unread responses is exhausted.
  */
-export class LongAnswers {
+export class LargeResponseQueue {
   readonly #clock: Clock;
-  /** Resolves when the long answers so far are made. */
-  #made: Promise<void> = Promise.resolve();
+  /** Resolves when all responses queued so far have been built. */
+  #tail: Promise<void> = Promise.resolve();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** What comes of a call that is cancelled meanwhile is of no use to anybody, and empty. */
-  make(begin: () => MaybePromise<AnswerParts>, call: Call): Promise<Buffer> {
-    const answer = this.#made.then(() => this.#make(begin, call));
-    // Not the answer: it would stay in memory until the next one.
-    this.#made = answer.then(
+  /**
+   * Queues a response and resolves with its encoding. If the call is cancelled meanwhile, resolves with an
+   * empty buffer.
+   */
+  enqueue(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
+    const response = this.#tail.then(() => this.#build(begin, call));
+    // Discard the value, or the response would stay in memory until the next one is queued.
+    this.#tail = response.then(
       () => {},
       () => {},
     );
-    return answer;
+    return response;
   }
 
-  async #make(begin: () => MaybePromise<AnswerParts>, call: Call): Promise<Buffer> {
+  async #build(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
     if (call.isCancelled) return NOTHING;
     if (responseBudget.isFull) await responseBudget.waitForCapacity();
     if (call.isCancelled) return NOTHING;
-    const answer = joined(await begin());
+    const response = joinParts(await begin());
     for (;;) {
-      const step = answer.next();
+      const step = response.next();
       if (step.done === true) return step.value;
       await yieldToEventLoop(this.#clock);
       if (call.isCancelled) return NOTHING;

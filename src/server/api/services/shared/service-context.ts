@@ -4,9 +4,9 @@ import type { ServerNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
 import type { Operations } from "../../operations.ts";
 import type { RequestGuard } from "../../request-guard.ts";
-import type { BackupSpace } from "./spill-files.ts";
+import type { SpillFiles } from "./spill-files.ts";
 
-/** What every service works with. */
+/** The dependencies and limits that all gRPC services share. */
 export interface ServiceContext {
   readonly node: ServerNode;
   readonly guard: RequestGuard;
@@ -14,10 +14,13 @@ export interface ServiceContext {
   readonly credentials: Credentials;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Largest command (--max-request-bytes). */
+  /** Maximum size of a request, in bytes (`--max-request-bytes`). */
   readonly requestBytesMax: number;
-  /** Operations per list of a transaction (--max-txn-ops). */
+  /** Maximum number of operations in each list of a transaction (`--max-txn-ops`). */
   readonly txnOpsMax: number;
-  /** Undefined: backups wait for their clients, however slow these are. */
-  readonly backupSpace?: BackupSpace | undefined;
+  /**
+   * Temporary files for backups with slow clients. If undefined, a backup waits for its client however slow
+   * that is.
+   */
+  readonly spillFiles?: SpillFiles | undefined;
 }

@@ -4,19 +4,22 @@ import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 
 /**
- * Where the rest of a backup waits for a client that is slower than our disk. A file has no name once it is open: it is gone
- * with the backup, and with the process.
+ * Creates the temporary files that hold the rest of a backup while a slow client downloads it. Each file is
+ * unlinked as soon as it is open, so it disappears when it is closed or the process exits.
  */
-export class BackupSpace {
+export class SpillFiles {
   readonly #fs: Fs;
   readonly #directory: string;
   readonly #freeBytes: (path: string) => Promise<number>;
   readonly #log: Logger;
-  /** What those that are open may come to take. */
-  #promisedBytes = 0;
+  /** Disk space reserved for the open files, in bytes. */
+  #reservedBytes = 0;
   #lastNumber = 0;
 
-  /** `directory`: its own; what an earlier run has left there is removed with the first file. */
+  /**
+   * @param directory - A directory used only for these files. Leftovers of a previous process are removed
+   *   when the first file is opened.
+   */
   constructor(fs: Fs, directory: string, freeBytes: (path: string) => Promise<number>, log: Logger) {
     this.#fs = fs;
     this.#directory = directory;
@@ -25,26 +28,26 @@ export class BackupSpace {
   }
 
   /**
-   * A file for about so many bytes. Undefined where the disk has no room for it: the log and the snapshots of this member need
-   * theirs, and without a file a backup still works.
+   * Opens a file for about `sizeBytes` bytes. Returns undefined if that fails or the disk is too full. The
+   * WAL and snapshots need the space more, and a backup still works without the file.
    */
   async open(sizeBytes: number): Promise<FsFile | undefined> {
     const number = ++this.#lastNumber;
-    this.#promisedBytes += sizeBytes;
+    this.#reservedBytes += sizeBytes;
     try {
       if (number === 1) await this.#fs.removeTree(this.#directory);
       await this.#fs.createDirectory(this.#directory);
-      const leftBytes = (await this.#freeBytes(this.#directory)) - this.#promisedBytes;
-      // The next snapshot of this member takes as much as the backup.
-      if (leftBytes < sizeBytes + limits.backupFreeBytesMin) throw new Error("too little space is free");
+      const leftBytes = (await this.#freeBytes(this.#directory)) - this.#reservedBytes;
+      // Leave space for this member's next snapshot, which is about as large as the backup.
+      if (leftBytes < sizeBytes + limits.backupFreeBytesMin) throw new Error("not enough free disk space");
       const path = join(this.#directory, `${number}.tmp`);
       const file = await this.#fs.open(path, { access: "create", durable: true });
       await this.#fs.unlink(path);
-      return this.#returning(file, sizeBytes);
+      return this.#releasingOnClose(file, sizeBytes);
     } catch (error) {
-      this.#promisedBytes -= sizeBytes;
+      this.#reservedBytes -= sizeBytes;
       this.#log.warn(
-        "a backup is read slowly and cannot wait on the disk: until it ends, compaction frees nothing",
+        "could not buffer a slow backup download on disk; compaction frees no space until the download ends",
         {
           error,
         },
@@ -53,7 +56,7 @@ export class BackupSpace {
     }
   }
 
-  #returning(file: FsFile, sizeBytes: number): FsFile {
+  #releasingOnClose(file: FsFile, sizeBytes: number): FsFile {
     return {
       write: (buffers, position, done) => file.write(buffers, position, done),
       read: (target, position) => file.read(target, position),
@@ -61,7 +64,7 @@ export class BackupSpace {
       truncate: (bytes) => file.truncate(bytes),
       sync: () => file.sync(),
       close: () => {
-        this.#promisedBytes -= sizeBytes;
+        this.#reservedBytes -= sizeBytes;
         return file.close();
       },
     };

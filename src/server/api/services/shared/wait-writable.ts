@@ -1,13 +1,15 @@
+/** Backpressure for server-streaming RPCs, as a promise. */
+
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 
-/** Waits until the stream takes more, or its call is over. */
-export interface StreamRoom {
+/** Waits until a stream is writable again or its call is cancelled. */
+export interface WritableWaiter {
   wait(): Promise<void>;
 }
 
-/** Takes the stream's onDrain for itself. */
-export function roomOf(stream: ServerStream): StreamRoom {
+/** Creates a waiter for `stream`. It replaces the stream's `onDrain` callback. */
+export function createWritableWaiter(stream: ServerStream): WritableWaiter {
   let waiting: Deferred<void> | undefined;
   const wake = (): void => {
     waiting?.resolve();

@@ -1,3 +1,8 @@
+/**
+ * The sending side of a Watch call. Keeps responses in order, encodes long ones incrementally and applies
+ * backpressure.
+ */
+
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
@@ -8,65 +13,75 @@ import { LARGE_BYTES } from "../shared/chunked-encoder.ts";
 import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
 
 /**
- * Makes long watch responses over many turns, and one at a time for all streams: a delete of very many watched keys would
- * keep heartbeats waiting. None is begun while clients leave unreadResponseBytesMax unread.
+ * Encodes long watch responses incrementally, one at a time across all streams. Otherwise, deleting very many
+ * watched keys would delay Raft heartbeats. No response is started while the budget for unread responses is
+ * exhausted.
  */
-export class LongWatchResponses {
+export class LongWatchResponseQueue {
   readonly #encoder: WatchResponseEncoder;
   readonly #clock: Clock;
-  /** Resolves when those so far are made. */
-  #made: Promise<void> = Promise.resolve();
+  /** Resolves when all responses queued so far have been sent. */
+  #tail: Promise<void> = Promise.resolve();
 
   constructor(encoder: WatchResponseEncoder, clock: Clock) {
     this.#encoder = encoder;
     this.#clock = clock;
   }
 
-  /** Resolves when all messages were given to `send`, or `isWanted` has said no. */
-  make(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
-    this.#made = this.#made.then(async () => {
+  /**
+   * Queues a delivery. Resolves when all its messages have been passed to `send`, or when `isWanted` returns
+   * false.
+   */
+  enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
+    this.#tail = this.#tail.then(async () => {
       await yieldToEventLoop(this.#clock);
       if (isWanted() && responseBudget.isFull) await responseBudget.waitForCapacity();
       if (!isWanted()) return;
-      for (const message of this.#encoder.encodeInBites(delivery)) {
+      for (const message of this.#encoder.encodeInBatches(delivery)) {
         if (message !== undefined) send(message);
         await yieldToEventLoop(this.#clock);
         if (!isWanted()) return;
       }
     });
-    return this.#made;
+    return this.#tail;
   }
 }
 
-/** What one Watch call answers, in order: behind a long response the others wait here until it is sent. */
+/**
+ * Sends the responses of one Watch call in order. Responses that follow a long one are queued until it has
+ * been sent.
+ */
 export class WatchOutput {
   readonly #stream: ServerStream;
   readonly #encoder: WatchResponseEncoder;
-  readonly #long: LongWatchResponses;
-  readonly #onRoom: () => void;
+  readonly #longResponses: LongWatchResponseQueue;
+  readonly #onWritable: () => void;
   #waiting: WatchDelivery[] = [];
   #waitingBytes = 0;
-  /** Resolves when the peer has taken what it was sent; there while the first of those that wait needs it. */
+  /** Resolves when the stream drains. Only set while the queue is waiting for that. */
   #drained: Deferred<void> | undefined;
 
-  /** Takes the stream's onDrain for itself. `onRoom` follows when isFull was true. */
+  /**
+   * Replaces the stream's `onDrain` callback. `onWritable` is called when the output accepts responses again
+   * after being full.
+   */
   constructor(
     stream: ServerStream,
     encoder: WatchResponseEncoder,
-    long: LongWatchResponses,
-    onRoom: () => void,
+    longResponses: LongWatchResponseQueue,
+    onWritable: () => void,
   ) {
     this.#stream = stream;
     this.#encoder = encoder;
-    this.#long = long;
-    this.#onRoom = onRoom;
+    this.#longResponses = longResponses;
+    this.#onWritable = onWritable;
     stream.onDrain(() => {
       this.#drained?.resolve();
-      if (this.#waiting.length === 0) onRoom();
+      if (this.#waiting.length === 0) onWritable();
     });
   }
 
-  /** No more events should come, and no more requests be read. */
+  /** True if the hub should stop sending events and the call should stop reading requests. */
   get isFull(): boolean {
     const { queuedBytes, queuedMessages } = this.#stream;
     return (
@@ -75,10 +90,10 @@ export class WatchOutput {
     );
   }
 
-  /** Always takes the delivery. False: isFull. */
+  /** Sends or queues a delivery; it is never dropped. Returns false if the output is now full. */
   send(delivery: WatchDelivery): boolean {
     if (this.#waiting.length === 0) {
-      const messages = this.#encodeAtOnce(delivery);
+      const messages = this.#encodeNow(delivery);
       if (messages !== undefined) return this.#sendAll(messages) || !this.isFull;
     }
     this.#waiting.push(delivery);
@@ -87,47 +102,50 @@ export class WatchOutput {
     return !this.isFull;
   }
 
-  /** What waits is not sent any more. */
+  /** Drops the queued deliveries. */
   close(): void {
     this.#waiting = [];
     this.#waitingBytes = 0;
     this.#drained?.resolve();
   }
 
-  /** Undefined: it is long, or large while there is no room for answers, and has to wait for its turn. */
-  #encodeAtOnce(delivery: WatchDelivery): readonly Buffer[] | undefined {
+  /**
+   * Encodes a delivery synchronously. Returns undefined if it must be queued because it is long, or because
+   * it is large and the budget for unread responses is exhausted.
+   */
+  #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
     return this.#encoder.encode(delivery);
   }
 
   #sendAll(messages: readonly Buffer[]): boolean {
-    let hasRoom = true;
-    for (const message of messages) hasRoom = this.#stream.send(message);
-    return hasRoom;
+    let isWritable = true;
+    for (const message of messages) isWritable = this.#stream.send(message);
+    return isWritable;
   }
 
   async #sendWaiting(): Promise<void> {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const delivery = next;
       const isWanted = (): boolean => this.#waiting[0] === delivery;
-      const messages = this.#encodeAtOnce(delivery);
+      const messages = this.#encodeNow(delivery);
       if (messages !== undefined) this.#sendAll(messages);
-      else await this.#long.make(delivery, (message) => this.#stream.send(message), isWanted);
+      else await this.#longResponses.enqueue(delivery, (message) => this.#stream.send(message), isWanted);
       if (!isWanted()) return;
-      await this.#room();
+      await this.#waitWritable();
       if (!isWanted()) return;
       this.#waiting.shift();
       this.#waitingBytes -= sizeOf(delivery.events);
     }
-    this.#onRoom();
+    this.#onWritable();
   }
 
-  /** Until the peer has taken most of what it was sent, where that is much. */
-  async #room(): Promise<void> {
+  /** Waits for the stream to drain if its send queue has reached a limit. */
+  async #waitWritable(): Promise<void> {
     const { queuedBytes, queuedMessages } = this.#stream;
-    const isMuch =
+    const isAtLimit =
       queuedMessages >= limits.watchQueueResponsesMax || queuedBytes >= limits.watchQueueBytesMax;
-    if (!isMuch) return;
+    if (!isAtLimit) return;
     this.#drained = createDeferred<void>();
     await this.#drained.promise;
     this.#drained = undefined;

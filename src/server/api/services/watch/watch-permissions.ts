@@ -1,22 +1,24 @@
+/** Cancels watches whose user has lost the permission to read the watched keys. */
+
 import { type Clock, type Timer, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { AuthStore } from "../../../auth/index.ts";
 
-/** Changes that come together are looked at together. */
-const LOOK_MS = 100;
-/** Calls that are looked at in one turn. */
-const CALLS_PER_TURN = 100;
+/** Delay between an auth change and the review, so that a burst of changes causes only one review. */
+const REVIEW_DELAY_MS = 100;
+/** Number of calls reviewed per event-loop iteration. */
+const CALLS_PER_BATCH = 100;
 
-/** A call whose caller may lose what it was permitted while it goes on. */
+/** A long-lived call whose user can lose a permission while it runs. */
 export interface PermittedCall {
-  /** Ends what is not permitted any more. Never rejects. */
+  /** Cancels the watchers that are no longer permitted. Never rejects. */
   review(): Promise<void>;
 }
 
-/** Has all open calls reviewed soon after users, roles or permissions have changed. */
+/** Reviews all open Watch calls shortly after a user, role or permission changes. */
 export class WatchPermissions {
   readonly #clock: Clock;
   readonly #calls = new Set<PermittedCall>();
-  #due: Timer | undefined;
+  #timer: Timer | undefined;
 
   constructor(users: AuthStore, clock: Clock) {
     this.#clock = clock;
@@ -32,18 +34,21 @@ export class WatchPermissions {
   }
 
   #changed(): void {
-    if (this.#due !== undefined || this.#calls.size === 0) return;
-    this.#due = this.#clock.after(LOOK_MS, () => {
-      this.#due = undefined;
+    if (this.#timer !== undefined || this.#calls.size === 0) return;
+    this.#timer = this.#clock.after(REVIEW_DELAY_MS, () => {
+      this.#timer = undefined;
       void this.#review();
     });
   }
 
-  /** Side by side: a caller whom this member does not know takes a read barrier, and there may be thousands. */
+  /**
+   * Reviews the calls of each batch concurrently, because there may be thousands and identifying a user can
+   * take a read barrier.
+   */
   async #review(): Promise<void> {
     const calls = [...this.#calls];
-    for (let from = 0; from < calls.length; from += CALLS_PER_TURN) {
-      await Promise.all(calls.slice(from, from + CALLS_PER_TURN).map((call) => call.review()));
+    for (let from = 0; from < calls.length; from += CALLS_PER_BATCH) {
+      await Promise.all(calls.slice(from, from + CALLS_PER_BATCH).map((call) => call.review()));
       await yieldToEventLoop(this.#clock);
     }
   }

@@ -1,14 +1,22 @@
+/** Encodes the deliveries of the watch hub as WatchResponse messages. */
+
 import { type Event, encodeEvent, encodeWatchResponse, type WatchResponse } from "../../../../codec/index.ts";
 import type { WatchDelivery, WatchEvent } from "../../../mvcc/index.ts";
 import { type HeaderSource, headerAt } from "../../response-header.ts";
-import { type AnswerParts, joined } from "../shared/chunked-encoder.ts";
+import { joinParts, type ResponseParts } from "../shared/chunked-encoder.ts";
 
 const noEvents: Event[] = [];
-/** So much is encoded at once: some ten milliseconds where it is events of a few bytes. */
-const WHOLE_BYTES = 4 << 20;
-/** In one bite of a longer response. */
-const BITE_BYTES = 1 << 20;
-/** What an event costs beside its bytes, and more than it has beside them when it is encoded. */
+/**
+ * Maximum size of a response that is encoded synchronously. With tiny events this takes tens of milliseconds
+ * at most.
+ */
+const SYNC_BYTES_MAX = 4 << 20;
+/** Number of bytes encoded per batch of a longer response. */
+const BATCH_BYTES = 1 << 20;
+/**
+ * Estimated cost of an event in addition to its keys and values. It is larger than the overhead of the
+ * encoding.
+ */
 const EVENT_OVERHEAD_BYTES = 256;
 const NOTHING: WatchResponse = {
   header: undefined,
@@ -28,43 +36,51 @@ interface LastDelivery {
 }
 
 /**
- * Watch deliveries as WatchResponse messages: each event encoded once for all its watchers, large responses split.
+ * Encodes each event once for all its watchers, and splits large responses into fragments.
  *
- * The hub hands the same list of events to all watchers that see the same, one after the other, and most watchers
- * are the first of their stream: their whole message is then the same, and made once.
+ * The hub passes the same array of events to consecutive watchers that see the same events. Most watchers
+ * have the first id on their stream, so the whole message is often identical and is reused too.
  */
 export class WatchResponseEncoder {
   readonly #member: HeaderSource;
   readonly #fragmentBytesMax: number;
   #last: LastDelivery | undefined;
 
-  /** `fragmentBytesMax`: a response of at least this size is split when its watcher asked for that (A5). */
+  /**
+   * @param fragmentBytesMax - A response of at least this size is split if its watcher requested `fragment`.
+   */
   constructor(member: HeaderSource, fragmentBytesMax: number) {
     this.#member = member;
     this.#fragmentBytesMax = fragmentBytesMax;
   }
 
-  /** One message, or the chain of fragments. Undefined: it is long, and to be encoded in bites. */
+  /**
+   * Returns one message or a sequence of fragments, or undefined if the delivery is so long that it needs
+   * `encodeInBatches`.
+   */
   encode(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (delivery.events.length === 0) return this.#messagesOf(delivery, []);
     const last = this.#last;
     if (last === undefined || last.delivery.events !== delivery.events) {
-      if (biteEnd(delivery.events, 0, WHOLE_BYTES) < delivery.events.length) return undefined;
+      if (batchEnd(delivery.events, 0, SYNC_BYTES_MAX) < delivery.events.length) return undefined;
       return this.#remember(delivery, delivery.events.map(encodedEvent));
     }
     if (isSameMessage(last.delivery, delivery)) return last.messages;
     return this.#remember(delivery, last.encodedEvents);
   }
 
-  /** The messages of a long delivery, each as soon as it is whole; undefined where only a turn is to end. */
-  *encodeInBites(delivery: WatchDelivery): Generator<Buffer | undefined, void, void> {
+  /**
+   * Encodes a long delivery incrementally. Yields each message once it is complete, and undefined where the
+   * caller should only yield to the event loop.
+   */
+  *encodeInBatches(delivery: WatchDelivery): Generator<Buffer | undefined, void, void> {
     const response = this.#responseOf(delivery);
     if (!delivery.fragment) {
-      yield yield* joined(partsOf(response, delivery.events));
+      yield yield* joinParts(partsOf(response, delivery.events));
       return;
     }
-    const biteBytes = Math.min(BITE_BYTES, this.#fragmentBytesMax);
-    for (const { events, isLast } of inBites(delivery.events, biteBytes))
+    const batchBytes = Math.min(BATCH_BYTES, this.#fragmentBytesMax);
+    for (const { events, isLast } of inBatches(delivery.events, batchBytes))
       yield encodeWatchResponse({ ...response, fragment: !isLast }, events);
   }
 
@@ -94,7 +110,10 @@ export class WatchResponseEncoder {
     return this.#split(response, events);
   }
 
-  /** Greedy: at least one event each, below the limit when there are more; all but the last say `fragment`. */
+  /**
+   * Splits a response greedily. A fragment has at least one event and exceeds the limit only if it has
+   * exactly one. All but the last set `fragment`.
+   */
   #split(response: WatchResponse, events: readonly Uint8Array[]): Buffer[] {
     const fragment = { ...response, fragment: true };
     const emptyBytes = encodeWatchResponse(fragment, []).length;
@@ -120,39 +139,42 @@ function isSameMessage(a: WatchDelivery, b: WatchDelivery): boolean {
   return a.watchId === b.watchId && a.revision === b.revision && a.fragment === b.fragment;
 }
 
-/** Protobuf lets a message be the encodings of its parts, one after the other. */
-function* partsOf(response: WatchResponse, events: readonly WatchEvent[]): AnswerParts {
+/** Encodes a response as parts. Concatenating protobuf messages merges their fields. */
+function* partsOf(response: WatchResponse, events: readonly WatchEvent[]): ResponseParts {
   const parts = [encodeWatchResponse(response, [])];
-  for (const bite of inBites(events, BITE_BYTES)) {
-    parts.push(encodeWatchResponse(NOTHING, bite.events));
+  for (const batch of inBatches(events, BATCH_BYTES)) {
+    parts.push(encodeWatchResponse(NOTHING, batch.events));
     yield;
   }
   return parts;
 }
 
-function* inBites(events: readonly WatchEvent[], biteBytes: number) {
+function* inBatches(events: readonly WatchEvent[], batchBytes: number) {
   for (let from = 0; from < events.length; ) {
-    const end = biteEnd(events, from, biteBytes);
+    const end = batchEnd(events, from, batchBytes);
     yield { events: events.slice(from, end).map(encodedEvent), isLast: end === events.length };
     from = end;
   }
 }
 
-/** The end of the bite that begins with the event at `from`: one event at least. */
-function biteEnd(events: readonly WatchEvent[], from: number, biteBytes: number): number {
+/** Returns the end index of the batch that starts at `from`. A batch contains at least one event. */
+function batchEnd(events: readonly WatchEvent[], from: number, batchBytes: number): number {
   let bytes = 0;
   for (let i = from; i < events.length; i++) {
     bytes += bytesOf(events[i] as WatchEvent);
-    if (bytes > biteBytes && i > from) return i;
+    if (bytes > batchBytes && i > from) return i;
   }
   return events.length;
 }
 
-/** What the events take until they are sent, about; of a long delivery WHOLE_BYTES or little more. */
+/**
+ * Estimates the memory that the events occupy until they are sent. Counting stops soon after SYNC_BYTES_MAX
+ * is reached.
+ */
 export function sizeOf(events: readonly WatchEvent[]): number {
   let bytes = 0;
   for (const event of events) {
-    if (bytes >= WHOLE_BYTES) break;
+    if (bytes >= SYNC_BYTES_MAX) break;
     bytes += bytesOf(event);
   }
   return bytes;
@@ -168,7 +190,7 @@ function encodedEvent(event: WatchEvent): Uint8Array {
   return event.encoded;
 }
 
-/** Bytes of an embedded message of `length` bytes under a field number below 16. */
+/** Returns the encoded size of an embedded message of `length` bytes whose field number is below 16. */
 function fieldBytes(length: number): number {
   let lengthBytes = 1;
   for (let rest = length; rest >= 0x80; rest = Math.floor(rest / 0x80)) lengthBytes++;

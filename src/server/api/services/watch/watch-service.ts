@@ -1,3 +1,8 @@
+/**
+ * Implements the `etcdserverpb.Watch` gRPC service by connecting each bidirectional stream to the watch hub
+ * (src/server/watch).
+ */
+
 import { decodeWatchRequest, type WatchCreateRequest, type WatchRequest } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { codeNameOf, RequestError } from "../../../../lib/errors.ts";
@@ -6,20 +11,21 @@ import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
 import type { DuplexStream, MethodHandler } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
-import { LongWatchResponses, WatchOutput } from "./watch-output.ts";
+import { LongWatchResponseQueue, WatchOutput } from "./watch-output.ts";
 import { type PermittedCall, WatchPermissions } from "./watch-permissions.ts";
 import { WatchResponseEncoder } from "./watch-response.ts";
 
-/** etcdserverpb.Watch (semantics-watch-lease, part A). */
+/** Creates the handler of the Watch service. */
 export function createWatchService(context: ServiceContext): Record<string, MethodHandler> {
   const encoder = new WatchResponseEncoder(context.node, context.requestBytesMax + limits.grpcOverheadBytes);
-  const long = new LongWatchResponses(encoder, context.clock);
+  const longResponses = new LongWatchResponseQueue(encoder, context.clock);
   const permissions = new WatchPermissions(context.node.authorizer.users, context.clock);
   return {
     Watch: {
       kind: "duplex",
       handle: (stream) => {
-        const createOutput = (onRoom: () => void) => new WatchOutput(stream, encoder, long, onRoom);
+        const createOutput = (onWritable: () => void) =>
+          new WatchOutput(stream, encoder, longResponses, onWritable);
         new WatchCall(stream, createOutput, context, permissions).open();
       },
     },
@@ -27,9 +33,11 @@ export function createWatchService(context: ServiceContext): Record<string, Meth
 }
 
 /**
- * One Watch call: requests in, responses out, in the order of both. Responses to requests are never dropped;
- * instead no more requests are read while the peer does not take what it has asked for. Events wait in history,
- * not here: `send` tells the hub when enough is queued.
+ * Serves one Watch call, processing requests and sending responses in order.
+ *
+ * The response to a request is never dropped. Instead, reading pauses while the client is not reading its
+ * responses. Undelivered events stay in the store's history, because `send` signals the hub to stop when the
+ * output is full.
  */
 class WatchCall implements WatchSink, PermittedCall {
   readonly #stream: DuplexStream;
@@ -37,23 +45,23 @@ class WatchCall implements WatchSink, PermittedCall {
   readonly #context: ServiceContext;
   readonly #permissions: WatchPermissions;
   #watchers: WatchStream | undefined;
-  /** Who has made the last of them. */
+  /** The user that created the most recent watcher. */
   #caller: Caller | undefined;
-  /** Whether one may be made is being found out: the requests behind it wait. */
-  #isDeciding = false;
+  /** True while a create request is being authorized. Later requests wait for the outcome. */
+  #isAuthorizing = false;
   #stopRequiringLeader: (() => void) | undefined;
   #isOutputFull = false;
   #isInputPaused = false;
 
   constructor(
     stream: DuplexStream,
-    createOutput: (onRoom: () => void) => WatchOutput,
+    createOutput: (onWritable: () => void) => WatchOutput,
     context: ServiceContext,
     permissions: WatchPermissions,
   ) {
     this.#permissions = permissions;
     this.#stream = stream;
-    this.#output = createOutput(() => this.#goOn());
+    this.#output = createOutput(() => this.#onWritable());
     this.#context = context;
   }
 
@@ -66,7 +74,7 @@ class WatchCall implements WatchSink, PermittedCall {
       this.#close();
       stream.end(new RequestError("watchCanceled"));
     });
-    // The half-close is not listened for: the call goes on after it (A1).
+    // As in etcd, the call continues after the client half-closes, so there is no listener for that.
     stream.onMessage((message) => this.#receive(message));
   }
 
@@ -99,7 +107,7 @@ class WatchCall implements WatchSink, PermittedCall {
     }
   }
 
-  /** A request without content is ignored (A1). */
+  /** Dispatches a request. As in etcd, an empty request is ignored. */
   #route(request: WatchRequest, watchers: WatchStream): void {
     switch (request.case) {
       case "create":
@@ -125,7 +133,7 @@ class WatchCall implements WatchSink, PermittedCall {
       return;
     }
     const range = { key: firstKey(request.key), rangeEnd: request.rangeEnd };
-    this.#isDeciding = true;
+    this.#isAuthorizing = true;
     this.#isInputPaused = true;
     this.#stream.pause();
     Promise.resolve()
@@ -139,15 +147,18 @@ class WatchCall implements WatchSink, PermittedCall {
           },
         ),
       )
-      .catch((error: unknown) => this.#refuse(error))
+      .catch((error: unknown) => this.#reject(error))
       .finally(() => {
-        this.#isDeciding = false;
-        this.#readOn();
+        this.#isAuthorizing = false;
+        this.#resumeReading();
       });
   }
 
-  /** The call goes on: others of its watchers may be permitted. */
-  #refuse(error: unknown): void {
+  /**
+   * Rejects a create request. After a RequestError the call stays open, because its other watchers may be
+   * permitted.
+   */
+  #reject(error: unknown): void {
     if (this.#watchers === undefined) return;
     if (!(error instanceof RequestError)) {
       this.#close();
@@ -155,9 +166,9 @@ class WatchCall implements WatchSink, PermittedCall {
       return;
     }
     const { currentRevision: revision } = this.#context.node.kv;
-    const answer = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
+    const response = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
     this.#stream.context.audit?.finish({ code: codeNameOf(error.grpc) });
-    this.#deliver({ ...answer, revision, compactRevision: 0, events: [], fragment: false });
+    this.#deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
     // A full queue takes far more memory than the stream limit assumes, so a client without any permission must not fill it.
     if (this.#caller === undefined) this.#stream.pauseUntilSent?.();
   }
@@ -165,12 +176,12 @@ class WatchCall implements WatchSink, PermittedCall {
   async review(): Promise<void> {
     const { node, credentials } = this.#context;
     if (!node.authorizer.users.isEnabled) return;
-    let refusal: RequestError | undefined;
+    let rejection: RequestError | undefined;
     try {
-      // They may be from before authentication was on.
+      // The watchers may have been created before authentication was enabled, so the user may be unknown.
       this.#caller ??= await credentials.identifyCaller(this.#stream.context);
     } catch (error) {
-      refusal = error instanceof RequestError ? error : undefined;
+      rejection = error instanceof RequestError ? error : undefined;
     }
     const isAllowed = (key: ByteString, rangeEnd: ByteString): boolean => {
       try {
@@ -178,11 +189,11 @@ class WatchCall implements WatchSink, PermittedCall {
         return true;
       } catch (error) {
         if (!(error instanceof RequestError)) throw error;
-        refusal ??= error;
+        rejection ??= error;
         return false;
       }
     };
-    this.#watchers?.retain(isAllowed, () => reasonOf(refusal ?? new RequestError("permissionDenied")));
+    this.#watchers?.retain(isAllowed, () => reasonOf(rejection ?? new RequestError("permissionDenied")));
   }
 
   #close(): void {
@@ -193,27 +204,27 @@ class WatchCall implements WatchSink, PermittedCall {
     this.#output.close();
   }
 
-  #goOn(): void {
+  #onWritable(): void {
     if (this.#isOutputFull) {
       this.#isOutputFull = false;
       this.#watchers?.resume();
     }
-    this.#readOn();
+    this.#resumeReading();
   }
 
-  #readOn(): void {
-    if (!this.#isInputPaused || this.#isDeciding || this.#output.isFull) return;
+  #resumeReading(): void {
+    if (!this.#isInputPaused || this.#isAuthorizing || this.#output.isFull) return;
     this.#isInputPaused = false;
     this.#stream.resume();
   }
 }
 
-/** An empty key stands for the first key there can be. */
+/** Replaces an empty key with the smallest possible key, as etcd does. */
 function firstKey(key: ByteString): ByteString {
   return key === EMPTY ? ("\0" as ByteString) : key;
 }
 
-/** As Go's gRPC writes an error: its clients read the code out of it. */
+/** Formats an error like Go's gRPC library, because etcd's clients parse the status code out of this text. */
 function reasonOf({ grpc, message }: RequestError): string {
   return `rpc error: code = ${codeNameOf(grpc)} desc = ${message}`;
 }

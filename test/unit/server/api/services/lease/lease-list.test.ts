@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { decodeLeaseLeasesResponse } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { LeaseListEncoder } from "../../../../../../src/server/api/services/lease/lease-list.ts";
-import { LongAnswers } from "../../../../../../src/server/api/services/shared/large-response-queue.ts";
+import { LargeResponseQueue } from "../../../../../../src/server/api/services/shared/large-response-queue.ts";
 
 describe("LeaseListEncoder", () => {
   it("encode all ids in their order, behind the header, over several turns", async () => {
     const ids = Array.from({ length: 5_000 }, (_, i) => BigInt(i + 1));
     const header = { clusterId: 1n, memberId: 2n, revision: 3, raftTerm: 4 };
     const clock = new SystemClock();
-    const listings = new LeaseListEncoder(clock, new LongAnswers(clock));
+    const listings = new LeaseListEncoder(clock, new LargeResponseQueue(clock));
     const answer = decodeLeaseLeasesResponse(await listings.encode(header, ids, { isCancelled: false }));
     assert.deepEqual(answer, { header, leases: ids.map((id) => ({ id })) });
   });

@@ -9,7 +9,7 @@ import { StatusError } from "../../../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
-import { BackupSpace } from "../../../../../../src/server/api/index.ts";
+import { SpillFiles } from "../../../../../../src/server/api/index.ts";
 import { inspectBackup } from "../../../../../../src/server/backup/reader.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { fileOf } from "../../../backup/backup-fixture.ts";
@@ -123,8 +123,8 @@ describe("Maintenance.Snapshot", () => {
     writeFileSync(join(directory, "left.tmp"), "by a run that was killed");
     const freed: number[] = [Number.POSITIVE_INFINITY];
     const freeBytes = async (): Promise<number> => freed.shift() ?? 0;
-    const space = new BackupSpace(new NodeFs(), directory, freeBytes, silentLogger);
-    const slowApi = new FakeApi(node, { clock: new SystemClock(), backupSpace: space });
+    const space = new SpillFiles(new NodeFs(), directory, freeBytes, silentLogger);
+    const slowApi = new FakeApi(node, { clock: new SystemClock(), spillFiles: space });
     fill(100, 40_000);
     const revision = node.kv.currentRevision;
     const slow = slowApi.stream(PATH, empty, false);
@@ -150,7 +150,7 @@ describe("Maintenance.Snapshot", () => {
   it("needs backupFreeBytesMin, and as much again as it takes, on the disk for a file", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     let free = limits.backupFreeBytesMin + 300;
-    const space = new BackupSpace(new NodeFs(), directory, async () => free, silentLogger);
+    const space = new SpillFiles(new NodeFs(), directory, async () => free, silentLogger);
     const first = await space.open(100);
     assert.ok(first !== undefined);
     assert.equal(await space.open(101), undefined);
