@@ -296,19 +296,19 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
           fc.constantFrom(1, 3),
           fc.constantFrom(1, 2, 256),
           fc.constantFrom(1, 2, 100),
-          async (steps, past, readStepMs, biteMs, pageRecordsMax, handedOutRecordsMax) => {
+          async (steps, past, readStepMs, timeSliceMs, pageRecordsMax, dispatchRecordsMax) => {
             const under = await createEngine();
             const limits = {
               batchRevisionsMax: 3,
               batchBytesMax: 40,
               scanRecordsMax: 7,
               pageRecordsMax,
-              handedOutRecordsMax,
-              handedOutMatchesMax: handedOutRecordsMax,
+              dispatchRecordsMax,
+              dispatchMatchesMax: dispatchRecordsMax,
               watchersMax: 4,
               nearRevisions: 3,
               stepsPerTimeCheck: 1,
-              biteMs,
+              timeSliceMs,
             };
             const world = new WatchWorld(limits, new EngineSource(under.engine));
             world.clock.readStepMs = readStepMs;

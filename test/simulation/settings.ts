@@ -104,10 +104,10 @@ export function drawWorldSettings(
     watchProgressMs: random.pick([500, 3_000]),
     watchCatchUp: {
       intervalMs: random.pick([10, 100]),
-      biteMs: random.pick([0, 5]),
+      timeSliceMs: random.pick([0, 5]),
       batchRevisionsMax: random.pick([1, 5, 1_000]),
       scanRecordsMax: random.pick([3, 20_000]),
-      handedOutRecordsMax: random.pick([5, 10_000]),
+      dispatchRecordsMax: random.pick([5, 10_000]),
       stepsPerTimeCheck: random.pick([1, 256]),
     },
     network: {

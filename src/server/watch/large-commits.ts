@@ -19,7 +19,7 @@ export interface LargeCommitsOptions {
   /** Index of the synced watchers. */
   readonly synced: WatcherIndex;
   readonly clock: Clock;
-  readonly limits: Pick<CatchUpLimits, "biteMs" | "stepsPerTimeCheck">;
+  readonly limits: Pick<CatchUpLimits, "timeSliceMs" | "stepsPerTimeCheck">;
   readonly pinHistory: () => HistoryPin;
   /**
    * Makes a watcher that has received everything before `revision` continue from history, which `pin`

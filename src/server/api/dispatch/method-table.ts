@@ -25,7 +25,7 @@ import { type RpcRow, rpcTable } from "./rpc-table.ts";
 
 export type MethodTableOptions = Pick<
   ServiceContext,
-  "clock" | "log" | "requestBytesMax" | "txnOpsMax" | "backupSpace"
+  "clock" | "log" | "requestBytesMax" | "txnOpsMax" | "spillFiles"
 > & {
   /** Destination of the audit log (--audit-log). */
   readonly auditLog?: AuditSink | undefined;

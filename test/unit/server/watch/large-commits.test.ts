@@ -12,7 +12,7 @@ import {
   WatchWorld,
 } from "./watch-fixture.ts";
 
-const catchUp = { ...watchCatchUpLimits, handedOutRecordsMax: 2, stepsPerTimeCheck: 1 };
+const catchUp = { ...watchCatchUpLimits, dispatchRecordsMax: 2, stepsPerTimeCheck: 1 };
 
 /** A large commit @2 is being looked through; two events for a watcher of "w" wait behind it, the first compacted. */
 function createWorldWithEventsKeptBack() {

@@ -293,7 +293,7 @@ describe("HubStream: progress (A6)", () => {
     const host = {
       ...{ clock, prng: createPrng(7), progressIntervalMs: 1_000, currentRevision: 5, notifiedRevision: 5 },
       freeBytes: Number.POSITIVE_INFINITY,
-      get isUnsure() {
+      get hasPendingLargeCommit() {
         looks++;
         return false;
       },
