@@ -10,7 +10,7 @@ import { StorageFailure, UsageError } from "../lib/errors.ts";
 import { errorCode, type Fs, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import type { Logger } from "../lib/logger.ts";
-import { refuseOtherMembers, takeOver } from "./backup/index.ts";
+import { assertRestoredMembers, importEtcdDirectory } from "./backup/index.ts";
 import type { MemberStorage, OpenedMember } from "./bootstrap/index.ts";
 import {
   createNode,
@@ -28,13 +28,13 @@ import type { ServerMetrics } from "./metrics/index.ts";
 import { ClusterVersionMonitor, CorruptionCheck, type MemberNode } from "./node/index.ts";
 import type { SocketPeerNetwork } from "./peer/index.ts";
 import {
+  type BackgroundTasks,
   type EarlyPorts,
-  type Housekeeping,
   type Listeners,
   openEarlyPorts,
   openListeners,
   type ServerAddresses,
-  startHousekeeping,
+  startBackgroundTasks,
 } from "./runtime/index.ts";
 import type { MemberTls } from "./secrets/index.ts";
 import type { MemberIdentity } from "./storage/index.ts";
@@ -98,7 +98,7 @@ interface Components {
   readonly log: ServerLog;
   readonly metrics: ServerMetrics;
   readonly tls: MemberTls;
-  readonly failing: StartContext["failing"];
+  readonly failpointHooks: StartContext["failpointHooks"];
   readonly tracing: StartContext["tracing"];
   /**
    * Only `close` is kept. The storage object references the recovered log entries, which would otherwise stay
@@ -109,7 +109,7 @@ interface Components {
   node?: MemberNode;
   versions?: ClusterVersionMonitor;
   listeners?: Listeners;
-  housekeeping?: Housekeeping;
+  backgroundTasks?: BackgroundTasks;
 }
 
 async function start(
@@ -127,17 +127,17 @@ async function start(
   };
   const startedMs = clock.nowMs();
   const context = await createStartContext(config, clock, fs, log);
-  const { metrics, tls, failing, tracing } = context;
+  const { metrics, tls, failpointHooks, tracing } = context;
   let node: MemberNode | undefined;
-  const member = await openMember(context, takeOver, (failure) =>
+  const member = await openMember(context, importEtcdDirectory, (failure) =>
     node === undefined ? onFatal(failure) : node.fail(failure),
   );
   const { close, identity } = member.storage;
-  const parts: Components = { log, metrics, tls, failing, tracing, storage: { close } };
+  const parts: Components = { log, metrics, tls, failpointHooks, tracing, storage: { close } };
   const onAbort = (): void => void node?.stop();
   try {
     tls.watch();
-    const recovered = await recoverLog(context, member.storage, fatal.promise, refuseOtherMembers);
+    const recovered = await recoverLog(context, member.storage, fatal.promise, assertRestoredMembers);
     parts.network = await openNetwork(context, member.storage, () => node);
     await member.bootstrapCheck.waitForOldClusterToEnd(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);
@@ -199,15 +199,15 @@ async function serve(
   // Record the cluster version on disk before logging that the member is ready. A script that waits for that
   // line may stop the member and delete its directory immediately.
   await versions.recordCurrent();
-  parts.housekeeping = await startHousekeeping(context, node, { paths });
+  parts.backgroundTasks = await startBackgroundTasks(context, node, { paths });
   return parts.listeners.addresses;
 }
 
 /** Shuts down gracefully: transfers leadership, drains in-flight requests, then closes all components. */
 async function closeGracefully(parts: Components): Promise<void> {
-  const { log, node, versions, listeners, housekeeping } = parts;
+  const { log, node, versions, listeners, backgroundTasks } = parts;
   log.info("closing the server");
-  await housekeeping?.stop();
+  await backgroundTasks?.stop();
   await versions?.stop();
   await node?.resign(LEADER_TRANSFER_TIMEOUT_MS);
   await listeners?.close(STOP_GRACE_MS, () => node!.drainProposals(limits.stopWritesMsMax));
@@ -231,18 +231,26 @@ async function abortStartup(
   const isDisposable = node?.isPristine ?? (begin !== undefined && storage.hasPromisedNothing);
   // Discard a data directory that the cluster does not depend on, so that the next start can use corrected
   // flags.
-  if (error instanceof UsageError && isDisposable) storage.giveUp();
+  if (error instanceof UsageError && isDisposable) storage.discardOnClose();
   await close(parts);
   return error;
 }
 
-async function close({ storage, node, network, metrics, tls, failing, tracing }: Components): Promise<void> {
+async function close({
+  storage,
+  node,
+  network,
+  metrics,
+  tls,
+  failpointHooks,
+  tracing,
+}: Components): Promise<void> {
   await node?.stop();
   await network?.close();
   await storage.close();
   metrics.close();
   tls.close();
-  failing?.close();
+  failpointHooks?.close();
   await tracing?.close();
 }
 

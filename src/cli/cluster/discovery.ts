@@ -21,7 +21,7 @@ export interface DiscoveryService {
         readonly caFile: string | undefined;
         readonly certFile: string | undefined;
         readonly keyFile: string | undefined;
-        readonly isAnyCertificateTaken: boolean;
+        readonly insecureSkipVerify: boolean;
       }
     | undefined;
   readonly user: { readonly name: string; readonly password: string } | undefined;
@@ -146,10 +146,10 @@ async function connectTo(service: DiscoveryService): Promise<MetaStoreClient> {
 }
 
 async function tlsOf(tls: NonNullable<DiscoveryService["tls"]>) {
-  const { caFile, certFile, keyFile, isAnyCertificateTaken } = tls;
+  const { caFile, certFile, keyFile, insecureSkipVerify } = tls;
   return {
     ...(caFile === undefined ? {} : { ca: await readCaFile(caFile) }),
     ...(certFile === undefined || keyFile === undefined ? {} : await readPair(certFile, keyFile)),
-    insecureSkipVerify: isAnyCertificateTaken,
+    insecureSkipVerify,
   };
 }

@@ -6,15 +6,15 @@ import { writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
 
-/** The bytes of a backup, to be read at any place and more than once. To be closed. */
+/** Random access to the bytes of a backup, from a file or from stdin. The caller must close it. */
 export class BackupFile {
-  /** For messages. */
+  /** The path or "stdin", for messages. */
   readonly name: string;
   readonly sizeBytes: number;
   readonly #file: Pick<FsFile, "read" | "close">;
   readonly #signal: AbortSignal | undefined;
 
-  /** Once `signal` is aborted nothing more is read. */
+  /** Reads fail once `signal` is aborted. */
   constructor(
     name: string,
     sizeBytes: number,
@@ -27,7 +27,10 @@ export class BackupFile {
     this.#signal = signal;
   }
 
-  /** As commands are told it: a path, or - for what comes by stdin. Throws as open(), ofPipe() and `takeStdin` do. */
+  /**
+   * Opens a command-line argument: a path, or "-" for stdin. Throws the errors of open(), ofPipe() and
+   * `takeStdin`.
+   */
   static async named(
     fs: Fs,
     path: string,
@@ -40,14 +43,22 @@ export class BackupFile {
     return BackupFile.ofPipe(fs, tmpdir(), { name: "stdin", blocks: stdin, signal });
   }
 
-  /** Throws UsageError when it cannot be opened, StorageFailure when the disk fails. */
+  /**
+   * Opens a file. Throws UsageError if the path is not a readable file, and StorageFailure on a disk error.
+   */
   static async open(fs: Fs, path: string, signal?: AbortSignal): Promise<BackupFile> {
     const found = await fs.stat(path);
     if (found?.kind === "directory") {
-      throw new UsageError(`${path} is a directory`, "Name a file that metastore snapshot save has made.");
+      throw new UsageError(
+        `${path} is a directory`,
+        "Pass a file that was created by metastore snapshot save.",
+      );
     }
     if (found?.kind === "other") {
-      throw new UsageError(`${path} is not a regular file`, "Write - and pipe the snapshot to stdin.");
+      throw new UsageError(
+        `${path} is not a regular file`,
+        "To read the snapshot from a pipe, pass - and send it to stdin.",
+      );
     }
     try {
       const file = await fs.open(path, { access: "read" });
@@ -63,8 +74,8 @@ export class BackupFile {
   }
 
   /**
-   * What comes once, as from a pipe: it waits in a file without a name in `directory`, for a database is not read from its
-   * first byte to its last. Throws StorageFailure when there is no room, and what `blocks` throws.
+   * Buffers a stream in an unlinked temporary file in `directory`, because the database format needs random
+   * access. Throws StorageFailure if that file cannot be written. Errors from `blocks` propagate.
    */
   static async ofPipe(fs: Fs, directory: string, { name, blocks, signal }: PipedBackup): Promise<BackupFile> {
     const path = join(directory, `metastore-${secretUint32().toString(16).padStart(8, "0")}.tmp`);
@@ -83,14 +94,14 @@ export class BackupFile {
       await file?.close();
       if (errorCode(error) === undefined || signal?.aborted === true) throw error;
       throw new StorageFailure(
-        `cannot keep the snapshot from ${name} in ${directory}: ${(error as Error).message}`,
-        "Free space there, name another directory by TMPDIR, or save the snapshot to a file and name that.",
+        `cannot buffer the snapshot from ${name} in ${directory}: ${(error as Error).message}`,
+        "Free space in that directory, set TMPDIR to another one, or save the snapshot to a file and pass its path.",
         { cause: error },
       );
     }
   }
 
-  /** FsFile.read. Throws StorageFailure when the disk fails. */
+  /** Reads like FsFile.read. Throws StorageFailure on a disk error. */
   async read(target: Uint8Array, position: number): Promise<number> {
     this.#signal?.throwIfAborted();
     try {

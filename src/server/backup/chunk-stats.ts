@@ -1,3 +1,5 @@
+/** Gathers statistics about a backup while it is being read. */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMeta } from "../state/index.ts";
@@ -6,8 +8,11 @@ import { costOf, type VersionedRecord } from "../storage/index.ts";
 /** The newest record of a key whose lease is not in the backup. etcd serves such a key, and it never expires. */
 export type OrphanedKey = Pick<VersionedRecord, "key" | "lease" | "modRevision" | "sub">;
 
-/** Counts what the chunks hold, and sees whether they are in order. */
-export class Census {
+/**
+ * Counts the keys, records and leases in a backup's chunks, and checks that the records are in revision
+ * order.
+ */
+export class ChunkStats {
   keys = 0;
   records = 0;
   /** Size of the records and leases as the storage quota counts it. */
@@ -16,8 +21,9 @@ export class Census {
   readonly orphans = new Map<ByteString, OrphanedKey>();
   readonly #meta: StateMeta;
   /**
-   * Keys alive in the part of the history that compaction is still at work on: of it records are missing. Undefined
-   * when compaction has finished: then it holds one record for each key that is alive there.
+   * The live keys at or below the compaction revision, tracked only if that compaction was unfinished, when a
+   * key can have any subset of its old records. After a finished compaction, each such key has exactly one
+   * record there.
    */
   readonly #compacted: Set<ByteString> | undefined;
   #modRevision = 0;
@@ -28,7 +34,7 @@ export class Census {
     if (meta.finishedCompactRevision < meta.compactRevision) this.#compacted = new Set();
   }
 
-  /** What is wrong with the chunk; undefined when nothing is. */
+  /** Adds a chunk to the counts. Returns a description of the problem if its records are out of order. */
   add(chunk: StateChunk): string | undefined {
     for (const { id } of chunk.leases) this.leases.add(id);
     this.storeBytes += chunk.leases.length * leaseCostBytes;
@@ -38,7 +44,7 @@ export class Census {
         this.records > 0 &&
         (modRevision < this.#modRevision || (modRevision === this.#modRevision && sub <= this.#sub))
       ) {
-        return `record ${modRevision}/${sub} follows ${this.#modRevision}/${this.#sub}`;
+        return `record ${modRevision}/${sub} is out of order: it follows ${this.#modRevision}/${this.#sub}`;
       }
       this.#modRevision = modRevision;
       this.#sub = sub;

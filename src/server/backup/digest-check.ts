@@ -1,29 +1,31 @@
-import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
-import { damaged } from "./chunk-source.ts";
+/** Verifies the SHA-256 that ends every backup. */
 
-/** The bytes of a backup that are whole: the last 32 are the SHA-256 of all before. */
-export interface WholeBytes {
+import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
+import { corruptBackupError } from "./chunk-source.ts";
+
+/** The size and hash of a complete backup. Its last 32 bytes are the SHA-256 of everything before them. */
+export interface BackupDigest {
   readonly sizeBytes: number;
   readonly sha256: Buffer;
 }
 
 /**
- * Whether all bytes of a backup have come, as etcdctl looks at it: of what they say nothing is read. Throws StorageFailure, and
- * what `blocks` throws.
+ * Verifies the trailing SHA-256 without parsing the backup. Throws StorageFailure on a mismatch. Errors from
+ * `blocks` propagate.
  */
-export async function checkDigest(blocks: AsyncIterable<Uint8Array>, name: string): Promise<WholeBytes> {
+export async function checkDigest(blocks: AsyncIterable<Uint8Array>, name: string): Promise<BackupDigest> {
   const digest = createDigest();
   let sizeBytes = 0;
-  // What may yet turn out to be the end.
-  let kept: Uint8Array = new Uint8Array(0);
+  // The last 32 bytes so far are held back, because they may be the hash.
+  let tail: Uint8Array = new Uint8Array(0);
   for await (const block of blocks) {
     sizeBytes += block.length;
-    const bytes = kept.length === 0 ? block : Buffer.concat([kept, block]);
+    const bytes = tail.length === 0 ? block : Buffer.concat([tail, block]);
     const end = Math.max(0, bytes.length - digestBytes);
     digest.update(bytes.subarray(0, end));
-    kept = bytes.subarray(end);
+    tail = bytes.subarray(end);
   }
-  const sha256 = Buffer.from(kept);
-  if (!sha256.equals(digest.finish())) throw damaged(name, "its SHA-256 does not match");
+  const sha256 = Buffer.from(tail);
+  if (!sha256.equals(digest.finish())) throw corruptBackupError(name, "its SHA-256 does not match");
   return { sizeBytes, sha256 };
 }

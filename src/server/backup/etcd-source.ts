@@ -1,19 +1,21 @@
+/** Reads a backup, which is an etcd database file, as a stream of state chunks. */
+
 import { StorageFailure } from "../../lib/errors.ts";
 import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
-import { asDamage, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
-import { checkDigest, type WholeBytes } from "./digest-check.ts";
+import { asCorruptBackupError, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
+import { type BackupDigest, checkDigest } from "./digest-check.ts";
 
 const CHUNK_BYTES = 262_144;
-/** What bbolt's files are a multiple of, whatever their pages. */
+/** The size of a bbolt file is a multiple of this, whatever its page size. */
 const ALIGNMENT_BYTES = 512;
 
 /**
- * Opens a backup that etcd or MetaStore has saved, after verifying the SHA-256 at its end. With `skipsHashCheck` that hash may
- * be wrong or missing. Throws StorageFailure, and what `file` throws.
+ * Opens a backup saved by etcd or MetaStore after verifying its trailing SHA-256. With `skipsHashCheck`, the
+ * hash may be wrong or missing. Throws StorageFailure. Errors from `file` propagate.
  */
 export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean): Promise<ChunkSource> {
   const { name, sizeBytes } = file;
@@ -34,49 +36,56 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
   return await sourceOf(file, databaseBytes, await checkDigest(blocksOf(file, sizeBytes), name));
 }
 
-/** A database without a SHA-256 behind it, of which the caller knows that nobody writes to it. Throws the same. */
+/**
+ * Opens a database file that has no trailing SHA-256. The caller must ensure that no process is writing to
+ * it. Throws StorageFailure.
+ */
 export async function openEtcdDatabase(file: BackupFile): Promise<ChunkSource> {
   const { sizeBytes } = file;
   return await sourceOf(file, sizeBytes, { sizeBytes, sha256: Buffer.alloc(0) });
 }
 
-async function sourceOf(file: BackupFile, databaseBytes: number, whole: WholeBytes): Promise<ChunkSource> {
+async function sourceOf(
+  file: BackupFile,
+  databaseBytes: number,
+  backupDigest: BackupDigest,
+): Promise<ChunkSource> {
   const { name } = file;
   try {
     const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
     const { header, meta } = reader.facts;
-    return { header, meta, chunks: chunksOf(reader, name, whole) };
+    return { header, meta, chunks: chunksOf(reader, name, backupDigest) };
   } catch (error) {
-    throw asDamage(name, error);
+    throw asCorruptBackupError(name, error);
   }
 }
 
 async function* chunksOf(
   reader: EtcdReader,
   name: string,
-  whole: WholeBytes,
+  backupDigest: BackupDigest,
 ): AsyncGenerator<SourceChunk, BackupEnd> {
   try {
     for await (const leases of reader.leases()) {
       if (leases.length > 0) yield chunkOf({ meta: undefined, leases, records: [] });
     }
-    for await (const records of gathered(reader.records())) {
+    for await (const records of inChunks(reader.records())) {
       yield chunkOf({ meta: undefined, leases: [], records });
     }
   } catch (error) {
-    throw asDamage(name, error);
+    throw asCorruptBackupError(name, error);
   }
   const { origin, storageVersion } = reader.facts;
   const note = origin && noteOf(origin, storageVersion);
-  return { ...whole, storageVersion, note };
+  return { ...backupDigest, storageVersion, note };
 }
 
 function noteOf({ productVersion, takenAtMs, memberName }: Origin, storageVersion: string): BackupMetadata {
   return { storageVersion, productVersion, takenAtMs, memberName };
 }
 
-/** In chunks of about CHUNK_BYTES: a leaf of etcd's has a few records. */
-async function* gathered(pages: AsyncIterable<VersionedRecord[]>): AsyncGenerator<VersionedRecord[]> {
+/** Regroups records into chunks of about CHUNK_BYTES, because a bbolt leaf page holds only a few records. */
+async function* inChunks(pages: AsyncIterable<VersionedRecord[]>): AsyncGenerator<VersionedRecord[]> {
   let records: VersionedRecord[] = [];
   let bytes = 0;
   for await (const page of pages) {

@@ -1,3 +1,8 @@
+/**
+ * Checks that an etcd data directory is fresh from `etcdutl snapshot restore`, the only kind that MetaStore
+ * can import.
+ */
+
 import { join } from "node:path";
 import { DecodeError } from "../../lib/errors.ts";
 import { isZero } from "../../lib/fs/file-operations.ts";
@@ -8,27 +13,30 @@ import { BackupFile } from "./backup-file.ts";
 
 const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";
 const SPARE_SEGMENT = "0.tmp";
-/** A restore writes some hundred bytes for each member. */
+/** Maximum number of WAL bytes to decode. A restore writes a few hundred bytes per member. */
 const LOG_BYTES_MAX = 1 << 20;
 
 /**
- * The log of a directory that `etcdutl snapshot restore` has made, and in which no etcd has promised anything since. Only then is
- * the database all there is: otherwise acknowledged writes may be in the log alone. Throws UsageError for any other directory
- * of etcd's, and what BackupFile throws.
+ * Returns the WAL contents of a directory that `etcdutl snapshot restore` created and that etcd has not used
+ * since. Only then does the database hold all the data; otherwise acknowledged writes may exist only in the
+ * WAL.
+ *
+ * @throws UsageError for any other etcd directory. Errors from BackupFile propagate.
  */
 export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> {
   const { wal } = etcdPathsIn(path);
   const names = (await fs.stat(wal)) === undefined ? [] : await fs.readDirectory(wal);
-  if (names.length === 0) throw usedByEtcd(path, `its log is not in ${wal}`);
-  // An etcd that runs keeps its next segment ready there, also while it waits for a quorum and has written nothing.
+  if (names.length === 0) throw usedByEtcd(path, `no WAL was found in ${wal}`);
+  // A running etcd preallocates its next segment here, even while it waits for a quorum and has written
+  // nothing.
   if ((await withoutFailedSpare(fs, wal, names)).join() !== FIRST_SEGMENT)
-    throw usedByEtcd(path, "an etcd runs on it, or has");
+    throw usedByEtcd(path, "etcd is running on it or has run on it");
   const file = await BackupFile.open(fs, join(wal, FIRST_SEGMENT));
   try {
     const start = Buffer.alloc(Math.min(file.sizeBytes, LOG_BYTES_MAX));
     await file.read(start, 0);
     const log = decodeRestoredLog(start);
-    if (!(await isZeroFrom(file, log.sizeBytes))) throw usedByEtcd(path, "an etcd has run on it");
+    if (!(await isZeroFrom(file, log.sizeBytes))) throw usedByEtcd(path, "etcd has run on it");
     return log;
   } catch (error) {
     throw error instanceof DecodeError ? usedByEtcd(path, error.message) : error;

@@ -1,3 +1,8 @@
+/**
+ * Converts a data directory created by `etcdutl snapshot restore` on the first start, so that restore
+ * procedures written for etcd keep working.
+ */
+
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createDigest } from "../../lib/hash/sha256.ts";
@@ -10,9 +15,9 @@ import { DataDir, type EngineKind, etcdPathsIn, type MemberPaths, usedByEtcd } f
 import { BackupFile } from "./backup-file.ts";
 import { readUnusedLog } from "./etcdutl-directory.ts";
 import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
-import { beginningOf, type NewMember, writeLog, writeSnapshot } from "./restore.ts";
+import { initialStateOf, type NewMember, writeLog, writeSnapshot } from "./restore.ts";
 
-export interface TakeOverOptions {
+export interface ImportOptions {
   readonly fs: Fs;
   readonly log: Logger;
   readonly path: string;
@@ -20,26 +25,28 @@ export interface TakeOverOptions {
 }
 
 /**
- * Makes a member's directory of one that `etcdutl snapshot restore` has made, as a restore of ours would have: with the members
- * that etcdutl was told of, and the revisions as it left them. Throws UsageError for any other directory of etcd's,
- * StorageFailure when its database is damaged or the disk fails; etcd's files are as they were then.
+ * Converts a directory restored by etcdutl into a MetaStore data directory, keeping the members and revisions
+ * that etcdutl wrote. On failure, etcd's files are left unchanged.
+ *
+ * @throws UsageError for any other etcd directory, and StorageFailure if the database is corrupt or the disk
+ *   fails.
  */
-export async function takeOver(options: TakeOverOptions): Promise<void> {
+export async function importEtcdDirectory(options: ImportOptions): Promise<void> {
   const { fs, log, path } = options;
-  // Before the lock: nothing is put into a directory that is refused.
+  // Check before locking, so that no lock file is created in a directory that is rejected.
   const restored = await readUnusedLog(fs, path);
   const directory = await DataDir.open(fs, path, log, "takeOver");
   try {
-    // Another process may have done it meanwhile.
+    // Another process may have completed the import in the meantime.
     if (directory.identity !== undefined) return;
-    log.info("taking over the data directory that etcdutl has restored", { path });
+    log.info("importing the data directory restored by etcdutl", { path });
     const database = await BackupFile.open(fs, etcdPathsIn(path).database);
     await convert(options, directory, restored, database).finally(() => database.close());
-    log.info("took over the data directory; what etcdutl made is kept as member.etcd*, and may be removed", {
+    log.info("imported the data directory; etcdutl's files are kept as member.etcd* and can be deleted", {
       path,
     });
   } catch (error) {
-    // What failed is to be told, not that the draft could not be removed either.
+    // Report the original error, even if the cleanup fails too.
     await directory.discard().catch(() => undefined);
     throw error;
   } finally {
@@ -48,7 +55,7 @@ export async function takeOver(options: TakeOverOptions): Promise<void> {
 }
 
 async function convert(
-  { fs, log, path, engine }: TakeOverOptions,
+  { fs, log, path, engine }: ImportOptions,
   directory: DataDir,
   restored: RestoredLog,
   database: BackupFile,
@@ -56,11 +63,11 @@ async function convert(
   const checked = await BackupReader.ofDatabase(database);
   assertClusterVersionKnown(checked.meta.clusterVersion);
   if (checked.header.metadata.index !== restored.members.length)
-    throw usedByEtcd(path, "its database is not where its log ends");
+    throw usedByEtcd(path, "its database and its WAL are at different indexes");
   const { currentRevision } = checked.meta;
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
-      `${path} was restored with revision ${currentRevision}, beyond ${limits.restoredRevisionMax}`,
+      `${path} was restored with revision ${currentRevision}, which exceeds the maximum of ${limits.restoredRevisionMax}`,
       "Restore again with a smaller --bump-revision.",
     );
   }
@@ -68,19 +75,20 @@ async function convert(
   for (const orphan of orphans) log.warn(orphanWarning(orphan));
   const { identity, members } = clusterOf(restored, digest);
   const reader = await BackupReader.ofDatabase(database);
-  const plan: NewMember = { identity, ...beginningOf(reader, members, 0) };
+  const plan: NewMember = { identity, ...initialStateOf(reader, members, 0) };
   const populate = async (paths: MemberPaths): Promise<void> => {
     await writeSnapshot(fs, paths, plan, reader.chunks(undefined, orphans));
     await writeLog(fs, paths, plan);
-    // Our lock keeps no etcd out.
+    // Check again, because MetaStore's lock does not stop etcd from starting on the directory.
     await readUnusedLog(fs, path);
   };
   await directory.initialize(identity, engine, populate, dataFormatOf(plan.meta.clusterVersion));
 }
 
 /**
- * Not with etcdutl's ids, which are those that the same flags give to members that begin empty, or from another backup: these
- * must never mix. Its cluster id stands for the members and the token, the digest for the backup.
+ * Derives new ids from etcdutl's cluster id, which covers the members and the token, and from the digest of
+ * the state. etcdutl's own ids depend only on the flags, so members that started empty or from a different
+ * backup would have the same ids and could mix.
  */
 function clusterOf(
   { clusterId, memberId, members }: RestoredLog,
@@ -90,7 +98,10 @@ function clusterOf(
   return newClusterOf({ self, members, token: `etcdutl-${clusterId.toString(16)}-${digest}` });
 }
 
-/** Of the state, which is checked on the way. The bytes of the file differ from host to host, and its log index is overwritten. */
+/**
+ * Validates the state and returns its digest. The file itself cannot be hashed: its bytes differ between
+ * hosts, and etcdutl overwrites its log index.
+ */
 async function digestOf(reader: BackupReader): Promise<{ digest: string; orphans: BackupReport["orphans"] }> {
   const digest = createDigest();
   const meta = { ...reader.meta, members: [], removed: [] };

@@ -1,10 +1,10 @@
-/** Backups: made, read, restored. */
+/** Saves, inspects and restores backups. See DESIGN.md. */
 export { BackupFile } from "./backup-file.ts";
 export { checkDigest } from "./digest-check.ts";
-export { takeOver } from "./import-etcd-directory.ts";
+export { importEtcdDirectory } from "./import-etcd-directory.ts";
 export { type ListedKey, listBackup } from "./listing.ts";
 export { backupOfStopped } from "./offline-backup.ts";
 export { type BackupReport, inspectBackup } from "./reader.ts";
 export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
-export { refuseOtherMembers } from "./restore-checks.ts";
+export { assertRestoredMembers } from "./restore-checks.ts";
 export { saveBackup } from "./save.ts";

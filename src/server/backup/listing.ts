@@ -1,12 +1,17 @@
+/** Lists the keys in a backup without restoring it. */
+
 import { type ByteString, compare } from "../../lib/bytes.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { inspectBackup } from "./reader.ts";
 
-/** A key of a backup, without its value: all values together may not fit into memory. */
+/** A key in a backup. The value is omitted because all values together may not fit in memory. */
 export type ListedKey = Pick<VersionedRecord, "key" | "createRevision" | "modRevision" | "version" | "lease">;
 
-/** The keys with this prefix that are there at the backup's revision, in byte order. Throws as BackupReader does. */
+/**
+ * Returns the keys with `prefix` that exist at the backup's revision, in byte order. Throws StorageFailure if
+ * the backup is corrupt.
+ */
 export async function listBackup(
   file: BackupFile,
   prefix: ByteString,

@@ -1,3 +1,5 @@
+/** Creates a backup from the data directory of a stopped member. */
+
 import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -103,7 +105,7 @@ export async function* backupOfStopped(
 
 function noMember(path: string): UsageError {
   return new UsageError(
-    `no member's data is in ${path}`,
-    "Name the --data-dir that the server had; NAME.metastore in its working directory unless it was told another.",
+    `${path} contains no member data`,
+    "Pass the server's --data-dir. The default is NAME.metastore in the server's working directory.",
   );
 }

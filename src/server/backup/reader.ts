@@ -1,3 +1,8 @@
+/**
+ * Reads and validates a backup. Saving, inspecting and restoring all use this reader, so they accept the same
+ * files.
+ */
+
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/hash/crc32c.ts";
@@ -5,32 +10,35 @@ import { isBolt, metaPageBytes } from "../backup-format/index.ts";
 import { encodeStateChunk, type StateChunk, type StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
-import { type BackupEnd, type ChunkSource, damaged } from "./chunk-source.ts";
-import { Census, type OrphanedKey } from "./chunk-stats.ts";
+import { type BackupEnd, type ChunkSource, corruptBackupError } from "./chunk-source.ts";
+import { ChunkStats, type OrphanedKey } from "./chunk-stats.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 
-/** What a backup holds; everything in it has been checked. */
+/** Summary of a backup that has been fully validated. */
 export interface BackupReport extends BackupEnd {
   /**
-   * CRC-32C of the records: the same in backups of a cluster at one revision and one compact revision, whichever
-   * members they are from, unless compaction was at work on one of them.
+   * CRC-32C of the records. Backups from different members have the same hash if their revision and
+   * compaction revision match and no compaction was in progress.
    */
   readonly hash: number;
   readonly revision: number;
-  /** -1 when the history was never compacted. */
+  /** Revision of the latest compaction, or -1 if the history was never compacted. */
   readonly compactRevision: number;
-  /** Keys that are there at `revision`. */
+  /** Number of keys that exist at `revision`. */
   readonly keys: number;
-  /** Versions of keys that are kept, deletions among them. */
+  /** Number of stored key versions, including tombstones. */
   readonly records: number;
   readonly leases: number;
   /** Size of the data as the storage quota counts it. */
   readonly storeBytes: number;
   readonly orphans: readonly OrphanedKey[];
-  /** 0n, as the member's: a real etcd does not say. */
+  /**
+   * Id of the source cluster. This and `memberId` are 0n if etcd wrote the backup, because etcd does not
+   * record them.
+   */
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Where in the log of its cluster the state stands. */
+  /** Raft log index of the state in the source cluster. */
   readonly index: number;
   readonly term: number;
   readonly members: readonly Member[];
@@ -38,8 +46,8 @@ export interface BackupReport extends BackupEnd {
 }
 
 /**
- * Reads a backup forward, once, and checks all of it: checksums, encodings, the order of its records. Only when
- * chunks() has ended without an error is any of it to be believed.
+ * Reads a backup once, in order, and validates its checksums, encoding and record order. The data can be
+ * trusted only after chunks() has finished without an error.
  */
 export class BackupReader {
   readonly header: SnapshotHeader;
@@ -54,32 +62,39 @@ export class BackupReader {
     this.#source = source;
   }
 
-  /** Reads what stands before leases and records. Throws StorageFailure when it is damaged, and what `file` throws. */
+  /**
+   * Opens a backup and reads its metadata. Throws StorageFailure if it is corrupt. Errors from `file`
+   * propagate.
+   */
   static async open(file: BackupFile, skipsHashCheck = false): Promise<BackupReader> {
     const start = Buffer.alloc(metaPageBytes);
     const read = await file.read(start, 0);
     if (!isBolt(start.subarray(0, read))) {
-      throw damaged(file.name, "it does not start with the header of an etcd database");
+      throw corruptBackupError(file.name, "it does not start with the header of an etcd database");
     }
     return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
   }
 
-  /** The same of the database in a directory that etcdutl has restored. */
+  /** Like open(), for the database in a directory restored by etcdutl, which has no trailing hash. */
   static async ofDatabase(file: BackupFile): Promise<BackupReader> {
     return new BackupReader(file.name, await openEtcdDatabase(file));
   }
 
   /**
-   * The encoded chunks behind the meta data, each checked; then, as the value that it returns, what the backup holds. To be
-   * iterated once. `onRecord` is shown each record, the oldest first. The `orphans`, found by an earlier pass, are
-   * detached from their leases in the chunks. Throws StorageFailure.
+   * Yields the encoded lease and record chunks, validating each, and returns the report. Can be iterated only
+   * once.
+   *
+   * @param onRecord - Called with each record, oldest first.
+   * @param orphans - Keys, found by an earlier pass, whose lease is missing. They are yielded without a
+   *   lease.
+   * @throws StorageFailure if the backup is corrupt.
    */
   async *chunks(
     onRecord?: (record: VersionedRecord) => void,
     orphans: readonly OrphanedKey[] = [],
   ): AsyncGenerator<Uint8Array, BackupReport> {
     const detached = new Set(orphans.map(revisionOf));
-    const census = new Census(this.meta);
+    const stats = new ChunkStats(this.meta);
     const { chunks } = this.#source;
     let hash = 0;
     let end: BackupEnd | undefined;
@@ -91,8 +106,8 @@ export class BackupReader {
           break;
         }
         const { state, bytes } = next.value;
-        const objection = census.add(state);
-        if (objection !== undefined) throw damaged(this.#name, objection);
+        const problem = stats.add(state);
+        if (problem !== undefined) throw corruptBackupError(this.#name, problem);
         if (state.records.length > 0) hash = crc32c(bytes, hash);
         if (onRecord !== undefined) for (const record of state.records) onRecord(record);
         yield detached.size === 0 ? bytes : encodeStateChunk(withoutLeases(state, detached));
@@ -106,11 +121,11 @@ export class BackupReader {
       hash,
       revision: meta.currentRevision,
       compactRevision: meta.compactRevision,
-      keys: census.keys,
-      records: census.records,
-      leases: census.leases.size,
-      storeBytes: census.storeBytes,
-      orphans: [...census.orphans.values()],
+      keys: stats.keys,
+      records: stats.records,
+      leases: stats.leases.size,
+      storeBytes: stats.storeBytes,
+      orphans: [...stats.orphans.values()],
       clusterId: header.clusterId,
       memberId: header.memberId,
       index: header.metadata.index,
@@ -121,7 +136,7 @@ export class BackupReader {
   }
 }
 
-/** Reads and checks a backup. Throws as BackupReader does. */
+/** Validates a whole backup and returns its report. Throws StorageFailure if it is corrupt. */
 export async function inspectBackup(
   file: BackupFile,
   onRecord?: (record: VersionedRecord) => void,

@@ -3,11 +3,11 @@ import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 
 /**
- * A restored member starts for the first time: the flags must tell of the members that the restore was told of. A
- * mistake would be found late otherwise, as members that are silent, or as three clusters in place of one. A member
- * that was restored alone and is started alone may be started with any flags. Throws UsageError.
+ * Throws UsageError unless the flags at the first start of a restored member list the same members as the
+ * restore did. A mismatch would otherwise show up much later, as unreachable peers or as several separate
+ * clusters. A member that was restored alone and starts alone may use any flags.
  */
-export function refuseOtherMembers(
+export function assertRestoredMembers(
   initial: InitialMembers,
   memberId: bigint,
   restored: readonly Member[],
@@ -16,13 +16,12 @@ export function refuseOtherMembers(
   const self = restored.find(({ id }) => id === memberId);
   const isSame = urlsOf(initial.members) === urlsOf(restored);
   if (isSame && self !== undefined && urlsOf([initial.self]) === urlsOf([self])) return;
-  const wanted = restored.map(({ peerUrls }) => peerUrls.join(",")).join("; ");
+  const restoredUrls = restored.map(({ peerUrls }) => peerUrls.join(",")).join("; ");
   throw new UsageError(
-    `the data directory was restored as the member at ${self?.peerUrls.join(",") ?? "(none)"} of a cluster at ` +
-      `${wanted}; the flags say that it is at ${initial.self.peerUrls.join(",")} of a cluster at ` +
+    `the data directory was restored for the member at ${self?.peerUrls.join(",") ?? "(none)"} in a cluster of ` +
+      `${restoredUrls}, but the flags describe the member at ${initial.self.peerUrls.join(",")} in a cluster of ` +
       `${initial.members.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}`,
-    "Start it with the --name, --initial-cluster and --initial-advertise-peer-urls that the restore " +
-      "had, or name the --data-dir that was restored for this member.",
+    "Start with the same --name, --initial-cluster and --initial-advertise-peer-urls as the restore, or set --data-dir to the directory that was restored for this member.",
   );
 }
 

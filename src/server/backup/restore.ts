@@ -1,3 +1,8 @@
+/**
+ * Implements `metastore snapshot restore`, which creates the data directory for one member of a new cluster
+ * from a backup.
+ */
+
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import { SystemClock } from "../../lib/clock.ts";
@@ -34,51 +39,58 @@ import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./rea
 
 export interface RestoreOptions {
   readonly fs: Fs;
-  /** Read twice: nothing is made before all of it has been checked. */
+  /** The backup. It is read twice, so that it is fully validated before anything is created. */
   readonly backup: BackupFile;
-  /** Must not exist, or be empty. */
+  /** The directory to create. It must be empty or not exist. */
   readonly dataDir: string;
-  /** Who the members are: the flags of serve that say so, and the environment. */
+  /** The `serve` flags and the environment, which define the members of the new cluster. */
   readonly input: ConfigInput;
-  /** What is added to the revision; 0 keeps it. More marks everything before as compacted. */
+  /**
+   * Amount to add to the revision. If it is greater than 0, all earlier revisions are also marked as
+   * compacted.
+   */
   readonly bumpRevision: number;
   /** Accepts a backup whose trailing SHA-256 is missing or wrong. Its structure is still validated. */
   readonly skipsHashCheck: boolean;
 }
 
-/** The member that a restore has made. */
+/** The result of a restore. */
 export interface RestoredMember extends MemberIdentity {
   readonly engine: EngineKind;
   readonly self: InitialMember;
-  /** As the flags name them, this one among them. */
+  /** All members of the new cluster as the flags list them, including this one. */
   readonly members: readonly InitialMember[];
   readonly revision: number;
   readonly compactRevision: number;
-  /** Alarms of the old cluster, which the new one does not have. */
+  /** Alarms that were active in the backup. The restore clears them. */
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
-  /** The file of settings that told who the members are, and the data directory that it names. */
+  /** The config file that defined the members, if any, and the data directory that it specifies. */
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
-  /** What was ignored in flags, environment and backup, one sentence each. */
+  /** Warnings about the flags, the environment and the backup. */
   readonly warnings: readonly string[];
 }
 
-/** Its log begins behind the snapshot: one segment that holds a mark. */
+/** Size of the restored WAL's only segment, which holds just a snapshot record and the hard state. */
 const SEGMENT_BYTES = 65_536;
 
 /**
- * Makes the data directory of one member of a new cluster that begins with the state of a backup. Everything is
- * checked before anything is made, and the directory becomes a member's by one rename. Keys, history, leases and the
- * lease clock are those of the backup; members and ids are new ones, alarms are gone. Throws UsageError when flags or
- * directory do not fit, StorageFailure when the backup is damaged or the disk fails; nothing is left then.
+ * Creates the data directory for one member of a new cluster that starts with the state in a backup. Keys,
+ * history, leases and the lease clock are preserved. The members and ids are new, and alarms are cleared.
+ *
+ * The backup is validated before anything is created, and one rename completes the directory. A failure
+ * leaves nothing behind.
+ *
+ * @throws UsageError if the flags or the directory are unsuitable, and StorageFailure if the backup is
+ *   corrupt or the disk fails.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
   const { fs, dataDir, bumpRevision, skipsHashCheck } = options;
-  await refuseUsed(fs, dataDir);
+  await assertUnusedDirectory(fs, dataDir);
   const { values, warnings: ignored } = resolveValues(options.input);
   const warnings = [...ignored];
   const settings = new Settings(values);
-  // Flags that contradict each other are told before a large file is read.
+  // Validate the flags before reading a potentially large file.
   const configFile = configFileOf(settings, initialMembersOf(settings).self.name);
   const storage = storageOf(settings, memoryBudgetOf(options.input.memory ?? availableMemory()), warnings);
   const checked = await readToEnd((await BackupReader.open(options.backup, skipsHashCheck)).chunks());
@@ -120,7 +132,7 @@ function configFileOf(settings: Settings, name: string): RestoredMember["configF
   return { path: settings.text("config-file"), dataDir: dataDirOf(settings, name) };
 }
 
-/** Who a restored member is, and what its first snapshot says. */
+/** The identity of a restored member and the metadata of its first snapshot. */
 export interface NewMember {
   readonly identity: MemberIdentity;
   readonly metadata: SnapshotMetadata;
@@ -130,7 +142,7 @@ export interface NewMember {
 interface RestorePlan extends NewMember {
   readonly self: InitialMember;
   readonly members: readonly InitialMember[];
-  /** Flag --storage: the server must be started with the same. */
+  /** The value of --storage. The server must be started with the same engine. */
   readonly engine: EngineKind;
 }
 
@@ -153,8 +165,8 @@ function planOf(
   const { identity, members } = newClusterOf({ ...named, token: [...ownToken, ...givenToken].join("-") });
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
-      `--bump-revision=${bumpRevision} leads to revision ${currentRevision}, beyond ${limits.restoredRevisionMax}`,
-      "Give a smaller one: 1000000000 is more than a busy cluster writes in weeks.",
+      `--bump-revision=${bumpRevision} results in revision ${currentRevision}, which exceeds the maximum of ${limits.restoredRevisionMax}`,
+      "Use a smaller value, such as 1000000000. It only has to exceed the number of revisions written since the backup.",
     );
   }
   return {
@@ -162,12 +174,12 @@ function planOf(
     identity,
     self: named.self,
     members: named.members,
-    ...beginningOf({ header, meta }, members, bumpRevision),
+    ...initialStateOf({ header, meta }, members, bumpRevision),
   };
 }
 
-/** The state of a backup as the one that a new cluster of `members` begins with. */
-export function beginningOf(
+/** Returns the backup's metadata, adapted to be the initial state of a new cluster of `members`. */
+export function initialStateOf(
   { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
   members: readonly MemberAddress[],
   bumpRevision: number,
@@ -205,24 +217,27 @@ async function makeDirectory(
   let directory: DataDir | undefined;
   try {
     directory = await DataDir.open(fs, path, silentLogger, "restore");
-    // Under the lock: another restore may have ended meanwhile.
-    await refuseUsed(fs, path);
+    // Check again while holding the lock, because another restore may have finished in the meantime.
+    await assertUnusedDirectory(fs, path);
     let backup: BackupReport | undefined;
     const populate = async (paths: MemberPaths): Promise<void> => {
       backup = await writeSnapshot(fs, paths, plan, chunks);
       if (!checked.sha256.equals(backup.sha256)) {
-        throw new UsageError(`${name} was changed while it was read`, "Restore from a file that stays.");
+        throw new UsageError(
+          `${name} changed during the restore`,
+          "Wait until the file is no longer being written, then restore again.",
+        );
       }
       await writeLog(fs, paths, plan);
     };
     const format = dataFormatOf(plan.meta.clusterVersion);
     await directory.initialize(plan.identity, plan.engine, populate, format);
     await directory.close();
-    assert(backup !== undefined, "the directory was filled");
+    assert(backup !== undefined, "the data directory was initialized without reading the backup");
     return backup;
   } catch (error) {
     await chunks.return(undefined as never).catch(() => undefined);
-    await undo(fs, directory, existed);
+    await cleanUp(fs, directory, existed);
     throw asRestoreFailure(path, error);
   }
 }
@@ -240,11 +255,11 @@ export async function writeSnapshot(
   }
   const store = new FileSnapshotStore({ fs, directory: snapshots, ...identity });
   await store.write(metadata, restored());
-  assert(backup !== undefined, "the backup was read to its end");
+  assert(backup !== undefined, "the snapshot was written without reading the whole backup");
   return backup;
 }
 
-/** A log that begins behind the snapshot, as that of a member that has just received one. */
+/** Creates a WAL that starts after the snapshot, like that of a member that has just installed one. */
 export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: NewMember): Promise<void> {
   let failure: StorageFailure | undefined;
   const options = {
@@ -271,32 +286,35 @@ export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: Ne
   if (failure !== undefined) throw failure;
 }
 
-async function refuseUsed(fs: Fs, path: string): Promise<void> {
+async function assertUnusedDirectory(fs: Fs, path: string): Promise<void> {
   if (await DataDir.isUnused(fs, path)) return;
   throw new UsageError(
-    `data-dir ${JSON.stringify(path)} not empty or could not be read: a restore makes a new one`,
-    "Name a directory that does not exist or is empty.",
+    `data-dir ${JSON.stringify(path)} not empty or could not be read: a restore needs a new directory`,
+    "Set --data-dir to a directory that is empty or does not exist.",
   );
 }
 
-/** What failed is to be told, not that something could not be removed either: a server does not start from that. */
-async function undo(fs: Fs, directory: DataDir | undefined, existed: boolean): Promise<void> {
-  // Without the lock the directory may be somebody else's by now.
+/**
+ * Cleans up after a failed restore. Errors are ignored so that they do not hide the original one; a server
+ * does not start from the leftovers.
+ */
+async function cleanUp(fs: Fs, directory: DataDir | undefined, existed: boolean): Promise<void> {
+  // If the lock was never acquired, the directory may belong to another process.
   if (directory === undefined) return;
   const { path } = directory;
   await directory.discard().catch(() => undefined);
-  // Somebody may have put a file of theirs into it meanwhile.
+  // Another process may have put files into the directory in the meantime.
   const isOurs = !existed && (await DataDir.isUnused(fs, path).catch(() => false));
   if (isOurs) await fs.removeTree(path).catch(() => undefined);
   await directory.close().catch(() => undefined);
 }
 
 function asRestoreFailure(path: string, error: unknown): unknown {
-  const isSystems = error instanceof StorageFailure && errorCode(error.cause) !== undefined;
-  if (!isSystems) return error;
+  const isSystemError = error instanceof StorageFailure && errorCode(error.cause) !== undefined;
+  if (!isSystemError) return error;
   return new StorageFailure(
     `cannot restore into ${path}: ${error.message}`,
-    "Free space on that file system or check it and its permissions, then restore again: nothing was left behind.",
+    "Check the free space, health and permissions of that file system, then restore again. The failed restore left nothing behind.",
     { cause: error },
   );
 }

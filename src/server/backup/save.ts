@@ -1,3 +1,5 @@
+/** Writes a backup stream to a file, atomically and only after validating it. */
+
 import { dirname } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { writeFully } from "../../lib/fs/file-operations.ts";
@@ -6,14 +8,18 @@ import { secretUint32 } from "../../lib/secure-random.ts";
 import { BackupFile } from "./backup-file.ts";
 import { type BackupReport, inspectBackup } from "./reader.ts";
 
-/** So much is written between two syncs: at the end all would keep the log of a member on the same disk waiting. */
+/**
+ * Maximum number of bytes written between syncs. One large sync at the end would stall the WAL of a member on
+ * the same disk.
+ */
 const UNSYNCED_BYTES_MAX = 1 << 20;
 
 /**
- * Writes a backup to `path`, whole or not at all: its bytes go to a draft beside it, are checked there, and get the name
- * when all are there and durable. A backup that has the name already is replaced. Throws UsageError when
- * nothing can be written there, StorageFailure when the disk fails or the bytes are damaged, and what `blocks` throws;
- * nothing is left of the draft then.
+ * Writes a backup to a temporary file next to `path`, syncs and validates it, and renames it to `path`,
+ * replacing any existing file. The temporary file is removed on failure.
+ *
+ * @throws UsageError if the file cannot be created, and StorageFailure if the disk fails or the backup is
+ *   corrupt. Errors from `blocks` propagate.
  */
 export async function saveBackup(
   fs: Fs,
@@ -25,13 +31,13 @@ export async function saveBackup(
   if (found !== undefined && found.kind !== "file") {
     throw new UsageError(
       `${path} is ${found.kind === "directory" ? "a directory" : "not a regular file"}`,
-      "Name a file in a directory that exists; - writes the snapshot to stdout.",
+      "Pass a file path in an existing directory, or - to write the snapshot to stdout.",
     );
   }
-  const draft = `${path}.${secretUint32().toString(16).padStart(8, "0")}.part`;
+  const tempPath = `${path}.${secretUint32().toString(16).padStart(8, "0")}.part`;
   let file: FsFile;
   try {
-    file = await fs.open(draft, { access: "create" });
+    file = await fs.open(tempPath, { access: "create" });
   } catch (error) {
     throw cannotCreate(path, error);
   }
@@ -44,18 +50,18 @@ export async function saveBackup(
       await file.close();
     }
     await guardWrites(path, async () => {
-      await fs.rename(draft, path);
+      await fs.rename(tempPath, path);
       await fs.syncDirectory(dirname(path));
     });
     return report;
   } catch (error) {
-    // What went wrong is to be told, not that the draft could not be removed either.
-    await fs.unlink(draft).catch(() => undefined);
+    // Report the original error, even if the cleanup fails too.
+    await fs.unlink(tempPath).catch(() => undefined);
     throw error;
   }
 }
 
-/** Returns how many bytes there were, which are durable then. */
+/** Writes and syncs all blocks, and returns their total size. */
 async function write(file: FsFile, path: string, blocks: AsyncIterable<Uint8Array>): Promise<number> {
   let position = 0;
   let synced = 0;
@@ -79,7 +85,7 @@ function cannotCreate(path: string, error: unknown): unknown {
   if (code === "ENOSPC" || code === "EIO" || code === "EDQUOT") return failedWrite(path, error);
   return new UsageError(
     `cannot create ${path}: ${error.message}`,
-    "Name a file in a directory that exists and that you may write to.",
+    "Pass a file path in an existing directory that this user can write to.",
   );
 }
 
@@ -94,7 +100,7 @@ async function guardWrites(path: string, work: () => Promise<void>): Promise<voi
 function failedWrite(path: string, error: Error): StorageFailure {
   return new StorageFailure(
     `cannot write ${path}: ${error.message}`,
-    "Free space on that file system or name a file on another; what had this name before is as it was.",
+    "Free space on that file system or save to another one. An existing file with this name is replaced only by a complete backup.",
     { cause: error },
   );
 }

@@ -97,7 +97,8 @@ export class BootstrapCheck {
     );
     for (const remote of responses) {
       if (remote === undefined) continue;
-      // A cluster with further members would survive in those. A cluster with an unstarted member waits for this one.
+      // A cluster with additional members would live on in them. A cluster with an unstarted member is
+      // waiting for this one.
       const isOld =
         remote.clusterId !== identity.clusterId &&
         areSameMembers(initial.members, remote.members) &&

@@ -62,7 +62,7 @@ function demoteInfoToDebug(log: Logger): Logger {
 
 /** Creates the node without starting it. `onFatal` is called if the member has to stop. */
 export function createNode(
-  { config, clock, prng, log, metrics, failing }: StartContext,
+  { config, clock, prng, log, metrics, failpointHooks }: StartContext,
   { storage, begin }: OpenedMember,
   { hardState, entries }: RecoveredLog,
   network: SocketPeerNetwork,
@@ -76,20 +76,20 @@ export function createNode(
     ...{ source: store.watchSource, clock, prng, catchUp: watchCatchUpLimits },
     ...{ progressIntervalMs: config.watchProgressIntervalMs, watcherBytesMax: config.memory.storeBytes / 2 },
   });
-  if (failing !== undefined) store.onCommit(() => failing.revisionWritten());
+  if (failpointHooks !== undefined) store.onCommit(() => failpointHooks.revisionWritten());
   store.onCommit((revision, records) => watchHub.notify(revision, records));
   const node = new MemberNode({
     ...identity,
     ...{ name: config.name, clock, prng, log: log.forModule("node"), network, state, watchHub },
     ...(config.log.format === "console" ? { raftLog: demoteInfoToDebug(log.forModule("raft")) } : {}),
     ...(durable === undefined ? {} : { durable }),
-    wal: failing?.log(opened.wal) ?? opened.wal,
-    snapshots: failing?.snapshots(storage.snapshots) ?? storage.snapshots,
-    ...(failing === undefined
+    wal: failpointHooks?.log(opened.wal) ?? opened.wal,
+    snapshots: failpointHooks?.snapshots(storage.snapshots) ?? storage.snapshots,
+    ...(failpointHooks === undefined
       ? {}
       : {
-          ...{ beforeApply: failing.beforeApply, beforeDefragment: failing.beforeDefragment },
-          ...{ beforeReady: failing.beforeReady, beforeRenewal: failing.beforeRenewal },
+          ...{ beforeApply: failpointHooks.beforeApply, beforeDefragment: failpointHooks.beforeDefragment },
+          ...{ beforeReady: failpointHooks.beforeReady, beforeRenewal: failpointHooks.beforeRenewal },
         }),
     recovered: { hardState, entries, snapshot: opened.snapshotRecord },
     bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,

@@ -36,7 +36,7 @@ export async function openByFlags(
     // With a log, the member can restart and wait for the peers listed there. Without one, fail as if there
     // were no directory.
     if (!isEmpty) return { storage, begin: undefined };
-    if (hasPromisedNothing) storage.giveUp();
+    if (hasPromisedNothing) storage.discardOnClose();
     await storage.close();
     throw error;
   }
@@ -44,7 +44,7 @@ export async function openByFlags(
   if (!hasPromisedNothing && begin.kind === "bootstrap")
     begin = { kind: "join", identity, members: begin.members };
   if (!hasPromisedNothing || isSame(begin.identity, identity)) return { storage, begin };
-  storage.giveUp();
+  storage.discardOnClose();
   await storage.close();
   return { storage: await open(identify), begin };
 }

@@ -1,3 +1,8 @@
+/**
+ * Opens a member's data directory according to its configuration, and runs the checks that must pass before
+ * the member contacts its peers.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -16,32 +21,46 @@ import { forceNewCluster, type RecoveredLog } from "./force-new-cluster.ts";
 import { type MemberStorage, openMemberStorage } from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
-/** Small enough that a new member starts in a moment: its first segment is written out in zeros. */
+/**
+ * Size of a WAL segment. The first segment is filled with zeros at creation, so a larger size would slow down
+ * the first start.
+ */
 const SEGMENT_BYTES = 16 * 1024 * 1024;
-/** For each peer URL that is asked who the members are. */
+/** Timeout for fetching the member list from one peer URL. */
 const FETCH_TIMEOUT_MS = 2_000;
-/** Each start of a member whose own address swallows what comes takes so much longer. */
-const TWIN_TIMEOUT_MS = 1_000;
+/**
+ * Timeout for probing this member's own peer URL for a duplicate process. It delays every start if that
+ * address drops packets.
+ */
+const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
 
 /**
- * The data of the member that the flags name, made where there is none; `onFailure`: its disk broke. Throws UsageError when the
- * flags and the cluster disagree, and StorageFailure.
+ * Opens the member's storage, creating it if the data directory is new and importing it if etcdutl restored
+ * it.
+ *
+ * @param onFailure - Called if the disk fails later.
+ * @throws UsageError if the flags conflict with the cluster, and StorageFailure if the data cannot be read.
  */
 export async function openMember(
-  { config, clock, fs, log, metrics, failing, askMembers }: StartContext,
-  takeOver: (options: { fs: Fs; log: Logger; path: string; engine: Config["engine"] }) => Promise<unknown>,
+  { config, clock, fs, log, metrics, failpointHooks, queryMembers }: StartContext,
+  importEtcdDirectory: (options: {
+    fs: Fs;
+    log: Logger;
+    path: string;
+    engine: Config["engine"];
+  }) => Promise<unknown>,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
   const { engine, dataDir, cacheSizeBytes, compactionThrottle } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
-    await takeOver({ fs, log: log.forModule("storage"), path: dataDir, engine });
+    await importEtcdDirectory({ fs, log: log.forModule("storage"), path: dataDir, engine });
   }
   const observer: StoreObserver = {
     ...metrics.timings,
-    compactionBatchStarted: () => failing?.compactionBatchStarted(),
+    compactionBatchStarted: () => failpointHooks?.compactionBatchStarted(),
     compactionFinished(durationMs, recordsRemoved, compactRevision) {
-      failing?.compactionFinished();
+      failpointHooks?.compactionFinished();
       metrics.timings.compactionFinished(durationMs, recordsRemoved, compactRevision);
       const fields = { compactRevision, recordsRemoved, tookMs: Math.round(durationMs) };
       log.forModule("compactor").info("finished scheduled compaction", fields);
@@ -68,58 +87,69 @@ export async function openMember(
       capacity: config.memory,
       onSync: metrics.timings.walSynced,
     });
-  const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => askMembers(urls, FETCH_TIMEOUT_MS));
+  const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
   const decide = (): Promise<ClusterStart> => {
-    if (config.forceNewCluster) throw nothingToForce(dataDir);
+    if (config.forceNewCluster) throw noDataToForceError(dataDir);
     return bootstrapCheck.decide();
   };
   return { ...(await openByFlags(open, decide)), bootstrapCheck };
 }
 
 /**
- * What the log holds, once it is sure that the directory is this member's and no other process runs on it. With
- * --force-new-cluster the log makes a cluster of this member alone; `failure` resolves when its disk breaks meanwhile. Throws
- * UsageError, and that failure.
+ * Verifies that the data directory belongs to this member and that no duplicate of the member is running,
+ * then returns the log to start from. With --force-new-cluster, first appends the entries that remove all
+ * other members.
+ *
+ * @param failure - Resolves if the disk fails during that write. The error is then thrown.
+ * @throws UsageError if a check fails.
  */
 export async function recoverLog(
   context: StartContext,
   storage: MemberStorage,
   failure: Promise<Error>,
-  refuseOtherMembers: (peers: Config["peers"], memberId: bigint, members: readonly Member[]) => void,
+  assertRestoredMembers: (peers: Config["peers"], memberId: bigint, members: readonly Member[]) => void,
 ): Promise<RecoveredLog> {
-  const { config, clock, fs, log, askMembers } = context;
+  const { config, clock, fs, log, queryMembers } = context;
   const { identity, state } = storage;
-  // After etcdutl a member is commonly started without --initial-cluster: flags that name no others contradict nothing.
-  const isUntold = config.peers.members.length === 1 && (await wasTakenOver(fs, config.dataDir));
-  if (isFirstStartOfRestored(storage) && !isUntold) {
-    refuseOtherMembers(config.peers, identity.memberId, state.membership.list());
+  // A member restored by etcdutl is often started without --initial-cluster. Flags that list no peers are not
+  // a conflict then.
+  const isImportedWithoutPeerFlags =
+    config.peers.members.length === 1 && (await wasTakenOver(fs, config.dataDir));
+  if (isFirstStartOfRestored(storage) && !isImportedWithoutPeerFlags) {
+    assertRestoredMembers(config.peers, identity.memberId, state.membership.list());
   }
-  const ask = (urls: readonly string[]) => askMembers(urls, TWIN_TIMEOUT_MS);
-  const fetchMembers = (urls: readonly string[]) => askMembers(urls, FETCH_TIMEOUT_MS);
-  const past = recoverMembership(state, storage.opened.entries, storage.opened.hardState.commit);
-  await assertOwnDataDir(config.dataDir, config.peers.self, identity, past, ask);
+  const probeMembers = (urls: readonly string[]) => queryMembers(urls, DUPLICATE_PROBE_TIMEOUT_MS);
+  const fetchMembers = (urls: readonly string[]) => queryMembers(urls, FETCH_TIMEOUT_MS);
+  const recorded = recoverMembership(state, storage.opened.entries, storage.opened.hardState.commit);
+  await assertOwnDataDir(config.dataDir, config.peers.self, identity, recorded, probeMembers);
   await checkDataLossMarker(
     fs,
     storage.paths,
     { ...config.peers.self, id: identity.memberId },
     config.forceNewCluster,
   );
-  // Who is refused is as before: the others are not gone from its log.
+  // This runs last, so that a rejected start leaves the membership in the log unchanged.
   return await forceNewCluster({
     ...{ isForced: config.forceNewCluster, storage, clock, log: log.forModule("storage") },
     ...{ fetchMembers, failure },
   });
 }
 
-/** A new cluster in place of the data that somebody wants to save would be the opposite of that. */
-function nothingToForce(path: string): UsageError {
+/**
+ * Returns the error for --force-new-cluster without data. Starting an empty cluster would hide that nothing
+ * was recovered.
+ */
+function noDataToForceError(path: string): UsageError {
   return new UsageError(
-    `--force-new-cluster: no member's data is in ${path}`,
-    "Name the --data-dir of the member that is left. To begin anew without data leave the flag out.",
+    `cannot use --force-new-cluster: ${path} contains no member data`,
+    "Set --data-dir to the directory of the surviving member. To create an empty cluster, remove --force-new-cluster.",
   );
 }
 
-/** It begins with a snapshot and has told nobody its name. */
+/**
+ * Returns whether the member was restored and has never started: its log holds only a snapshot record, and
+ * its name is unpublished.
+ */
 function isFirstStartOfRestored({ opened, identity, state }: MemberStorage): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
   return isAtSnapshot && state.membership.get(identity.memberId)?.name === "";

@@ -1,3 +1,8 @@
+/**
+ * Opens and locks a data directory, and recovers the state machine up to the start of the log. The node
+ * replays the log afterwards.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -25,73 +30,95 @@ import {
   type WalSync,
 } from "../storage/index.ts";
 
-/** How long a second server on another computer may write beside this one before this one ends. */
+/**
+ * Interval between checks that this process still holds the directory lock. It bounds how long two hosts can
+ * write to a shared directory.
+ */
 const LOCK_CHECK_MS = 1_000;
 
-/** A state without content, and what keeps its records. */
+/** A state machine together with the engine that stores its records. */
 export interface MemberState {
   readonly state: StateMachine;
-  /** Where the records are on disk: what was there has been recovered. */
+  /**
+   * Persists the state if the engine is on disk, and has already recovered it. Undefined for the memory
+   * engine.
+   */
   readonly durable: DurableState | undefined;
-  /** After the node has stopped. `isKept` false: what was applied since the last sync is not written down. */
+  /**
+   * Closes the engine. Call this after the node has stopped. If `isKept` is false, changes applied since the
+   * last sync are not persisted.
+   */
   close(isKept?: boolean): Promise<void>;
 }
 
-/** What a member keeps on disk, open and locked; the state holds what the snapshot or the engine held. */
+/**
+ * A member's open and locked data directory. `state` holds what was recovered from the snapshot or the
+ * engine.
+ */
 export interface MemberStorage extends Omit<MemberState, "close"> {
   readonly identity: MemberIdentity;
   readonly opened: OpenedWal;
   readonly snapshots: FileSnapshotStore;
   readonly paths: MemberPaths;
-  /** What was found, or made: as MemberNode.hasPromisedNothing. */
+  /**
+   * Whether the directory, when opened, had no snapshot and had never seen an election. It can then be
+   * discarded safely.
+   */
   readonly hasPromisedNothing: boolean;
-  /** From now on builds that do not know this cluster version refuse the directory. Throws StorageFailure. */
+  /**
+   * Records the cluster version, so that releases that do not support it reject the directory. Throws
+   * StorageFailure.
+   */
   markVersion(clusterVersion: number): Promise<void>;
-  /** What it keeps is worth nothing: close() removes it. */
-  giveUp(): void;
-  /** `isStateKept`: as for MemberState.close. */
+  /** Makes close() delete the member's data. */
+  discardOnClose(): void;
+  /** Closes everything and releases the lock. `isStateKept` is passed to MemberState.close. */
   close(isStateKept?: boolean): Promise<void>;
 }
 
 export interface MemberStorageOptions {
   readonly fs: Fs;
   readonly path: string;
-  /** Who a member without data is. On a restart the identity is the one on disk, whatever the flags say (as in etcd). */
+  /**
+   * Returns the identity for a new data directory. As in etcd, a restart uses the stored identity regardless
+   * of the flags.
+   */
   readonly identify: () => Promise<MemberIdentity>;
-  /** Undefined: the one that the directory was made for. */
+  /** The expected engine. Undefined accepts the engine that the directory was created with. */
   readonly engine: EngineKind | undefined;
-  /** Makes the state; `path`: where an engine on disk has its files. */
+  /** Creates the state. `path` is the directory for the files of a disk engine. */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
   readonly clock: Clock;
   readonly log: Logger;
   /** Size of a segment of the write-ahead log. */
   readonly segmentBytes: number;
-  /** Limits the snapshot that is loaded into the memory engine. Unlimited if left out. */
+  /** Limits the size of a snapshot that is loaded into the memory engine. Unlimited if omitted. */
   readonly capacity?: StoreCapacity;
   readonly onSync: (sync: WalSync) => void;
   readonly onFailure: (failure: StorageFailure) => void;
 }
 
 /**
- * Opens the data directory, making it the member's that `identify` names when it is new, loads the newest snapshot
- * into the state and reads the log behind it. Throws what `identify` throws, before anything is made, UsageError or
- * StorageFailure; the directory is unlocked again then.
+ * Opens the data directory, initializing it if it is new, loads the latest snapshot and reads the log entries
+ * after it. The directory is unlocked again on failure.
+ *
+ * @throws UsageError, StorageFailure, or the error of `identify`, which is called before anything is created.
  */
 export async function openMemberStorage(options: MemberStorageOptions): Promise<MemberStorage> {
   const { fs, identify, clock, log } = options;
-  const isHeld = await DataDir.holdsMember(fs, options.path);
-  const fresh = isHeld ? undefined : await identify();
+  const holdsMember = await DataDir.holdsMember(fs, options.path);
+  const fresh = holdsMember ? undefined : await identify();
   const directory = await DataDir.open(fs, options.path, log);
-  const parts = new OpenParts();
+  const resources = new OpenResources();
   let isStateKept = true;
-  let isGivenUp = false;
-  parts.add(() => directory.close());
-  parts.add(async () => {
-    if (isGivenUp) await empty(directory, log);
+  let isDiscarded = false;
+  resources.add(() => directory.close());
+  resources.add(async () => {
+    if (isDiscarded) await clearDirectory(directory, log);
   });
   const close = (isKept = true): Promise<void> => {
     isStateKept &&= isKept;
-    return parts.close();
+    return resources.close();
   };
   try {
     const identity = directory.identity ?? (await initialize(directory, options, fresh));
@@ -99,35 +126,38 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     assertEngine(engine, options);
     const { paths } = directory;
     const opened = await openWal(walOptions(directory, options, paths.wal, identity));
-    // Not the whole of it: the entries that were read are in memory as long as somebody knows them.
+    // Capture only `wal`. A closure over `opened` would keep all recovered entries in memory.
     const { wal } = opened;
-    parts.add(() => wal.close());
+    resources.add(() => wal.close());
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
-    // Before anything needs the space that they take.
-    await removeOthers(snapshots, opened, log);
+    // Remove obsolete snapshots first, because recovery may need the disk space.
+    await removeObsoleteSnapshots(snapshots, opened, log);
     const { state, durable, close: closeState } = await options.openState(paths.database, engine);
-    parts.add(() => closeState(isStateKept));
+    resources.add(() => closeState(isStateKept));
     await recover(state, durable, snapshots, opened, options);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
-    parts.add(async () => check.cancel());
+    resources.add(async () => check.cancel());
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
     return {
       ...{ identity, opened, snapshots, paths, state, durable, close },
       hasPromisedNothing: isPristineRaftState(opened.snapshotRecord !== undefined, term),
       markVersion: (clusterVersion) => directory.raiseFormat(dataFormatOf(clusterVersion)),
-      giveUp: () => {
-        isGivenUp = true;
+      discardOnClose: () => {
+        isDiscarded = true;
       },
     };
   } catch (error) {
-    // What was found says more than that something cannot be closed.
+    // Report the original error, even if closing fails too.
     await close().catch(() => undefined);
     throw error;
   }
 }
 
-/** What stays for want of a file descriptor goes with the next snapshot. */
-async function removeOthers(
+/**
+ * Removes obsolete snapshot files. If file descriptors run out, they are left for the next snapshot to
+ * remove.
+ */
+async function removeObsoleteSnapshots(
   snapshots: FileSnapshotStore,
   { snapshotRecord }: OpenedWal,
   log: Logger,
@@ -136,19 +166,21 @@ async function removeOthers(
     await snapshots.removeOthers(snapshotRecord);
   } catch (error) {
     if (!isResourceShortage(error)) throw error;
-    log.warn("older snapshots stay for now", { reason: String(error) });
+    log.warn("could not remove old snapshots; they will be removed after the next snapshot", {
+      reason: String(error),
+    });
   }
 }
 
-/** What is open so far. */
-class OpenParts {
+/** The resources that have been opened so far. */
+class OpenResources {
   readonly #closers: (() => Promise<void>)[] = [];
 
   add(close: () => Promise<void>): void {
     this.#closers.push(close);
   }
 
-  /** The last that was opened first; each of them, even if another one fails to close. */
+  /** Closes all resources in reverse order, continuing if one of them fails. */
   async close(): Promise<void> {
     const closer = this.#closers.pop();
     if (closer === undefined) return;
@@ -160,12 +192,20 @@ class OpenParts {
   }
 }
 
-/** Why the directory is given up is to be told, not that something could not be removed. */
-async function empty(directory: DataDir, log: Logger): Promise<void> {
-  await directory.empty().catch((error: Error) => log.warn("the data directory was not emptied", { error }));
+/**
+ * Deletes the member's data. A failure is only logged, so that it does not hide the error that aborted the
+ * start.
+ */
+async function clearDirectory(directory: DataDir, log: Logger): Promise<void> {
+  await directory
+    .empty()
+    .catch((error: Error) => log.warn("could not clear the data directory after a failed start", { error }));
 }
 
-/** Makes the directory the member's that `fresh` names, or else `identify`. */
+/**
+ * Initializes a new data directory with the identity `fresh`, or with the result of `identify` if `fresh` is
+ * undefined.
+ */
 async function initialize(
   directory: DataDir,
   options: MemberStorageOptions,
@@ -191,7 +231,10 @@ function walOptions(
   };
 }
 
-/** Brings the state to where the log begins, with what the snapshot holds if the engine has not come so far. */
+/**
+ * Advances the state to the start of the log, loading the snapshot unless the engine has already reached its
+ * index.
+ */
 export async function recover(
   state: StateMachine,
   durable: DurableState | undefined,
@@ -200,17 +243,17 @@ export async function recover(
   { log, capacity }: Pick<MemberStorageOptions, "log" | "capacity">,
 ): Promise<void> {
   assertNotAhead(state, opened);
-  const mark = opened.snapshotRecord;
-  if (mark !== undefined && mark.index > state.appliedIndex) {
-    log.info("Recovering from snapshot backend", { index: mark.index, appliedIndex: state.appliedIndex });
-    await load(state, snapshots, mark, durable === undefined ? capacity : undefined);
+  const snapshot = opened.snapshotRecord;
+  if (snapshot !== undefined && snapshot.index > state.appliedIndex) {
+    log.info("Recovering from snapshot backend", { index: snapshot.index, appliedIndex: state.appliedIndex });
+    await load(state, snapshots, snapshot, durable === undefined ? capacity : undefined);
     await durable?.sync();
   } else {
     durable?.assertConsistent();
   }
 }
 
-/** The format of a data directory whose cluster is at that version. */
+/** Returns the data directory format that corresponds to a cluster version. */
 export function dataFormatOf(clusterVersion: number): number {
   return dataDirFormats.first + clusterVersion - clusterVersionBaseline;
 }
@@ -218,16 +261,16 @@ export function dataFormatOf(clusterVersion: number): number {
 async function load(
   state: StateMachine,
   snapshots: FileSnapshotStore,
-  mark: SnapshotMetadata,
+  snapshot: SnapshotMetadata,
   capacity: StoreCapacity | undefined,
 ): Promise<void> {
   const restore = state.beginRestore(
     capacity && snapshotSizeCheck((sizeBytes) => assertLoadable(sizeBytes, capacity)),
   );
-  const { chunks } = await snapshots.open(mark);
+  const { chunks } = await snapshots.open(snapshot);
   for await (const chunk of chunks) await restore.load(chunk);
   await restore.prepare();
-  restore.finish(mark);
+  restore.finish(snapshot);
 }
 
 function assertEngine(
@@ -236,13 +279,15 @@ function assertEngine(
 ): void {
   if (engine === undefined || found === engine) return;
   throw new UsageError(
-    `the data in ${path} is kept by --storage ${found}, and the server was started with --storage ${engine}`,
-    `Start with --storage ${found}. To change the engine: metastore snapshot save FILE on the running server, then ` +
-      `metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY, and start on that.`,
+    `${path} was created with --storage ${found}, but the server was started with --storage ${engine}`,
+    `Start with --storage ${found}. To switch engines, run metastore snapshot save FILE against the running server, then metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY, and start with the new directory.`,
   );
 }
 
-/** What an engine has applied was durable in the log before; a log that ends earlier is not the one it came from. */
+/**
+ * Throws StorageFailure if the engine is ahead of the log. Entries are durable in the log before they are
+ * applied, so such a log is incomplete or from another member.
+ */
 function assertNotAhead(
   { appliedIndex: index }: StateMachine,
   opened: Pick<OpenedWal, "entries" | "snapshotRecord">,
@@ -250,8 +295,7 @@ function assertNotAhead(
   const lastIndex = opened.entries.at(-1)?.index ?? opened.snapshotRecord?.index ?? 0;
   if (index <= lastIndex) return;
   throw new StorageFailure(
-    `the database is at log index ${index}, and the log ends at ${lastIndex}`,
-    "Log and database are not of one member, or part of the log was lost. Remove the member and add it anew, so that " +
-      "it gets the state from the others, or restore a snapshot.",
+    `the database is at log index ${index}, but the log ends at index ${lastIndex}`,
+    "Part of the log was lost, or the log and the database belong to different members. Remove this member and add it again so that it receives the state from its peers, or restore a backup.",
   );
 }

@@ -1,17 +1,25 @@
+/**
+ * Finds the members of a new cluster in DNS SRV records (--discovery-srv), using the same record names as
+ * etcd.
+ */
+
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember, type SrvDiscovery } from "../config/index.ts";
 
-/** As node:dns: rejects with the code ENOTFOUND or ENODATA where there are no records. */
+/** Looks up SRV records. Like node:dns, rejects with the code ENOTFOUND or ENODATA if there are none. */
 export type ResolveSrv = (
   name: string,
 ) => Promise<readonly { readonly name: string; readonly port: number }[]>;
 
-/** The service of the name system that names members, for each way to speak with them. */
+/** The SRV service name for each peer URL scheme. */
 const services = { https: "etcd-server-ssl", http: "etcd-server" } as const;
 
 /**
- * The members of a new cluster, `self` first, one for each SRV record of the domain. The others are named by numbers: they tell their
- * names themselves. A record that names no host ("." says that there is no service) counts for none. Throws UsageError where the records are not to be had, or none is this member's.
+ * Returns the members that the domain's SRV records list, with `self` first. The other members get numbers as
+ * placeholder names until they publish their own. Records without a valid host, such as "." (no service), are
+ * skipped.
+ *
+ * @throws UsageError if no records are found or none matches this member.
  */
 export async function membersInDns(
   { domain, suffix }: SrvDiscovery,
@@ -29,11 +37,12 @@ export async function membersInDns(
       }
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
-      // Members have records of one kind, and some name servers refuse to speak of the other.
+      // Report this only if no records are found. A cluster normally uses one scheme, and some name servers
+      // return an error for the other.
       if (code !== "ENOTFOUND" && code !== "ENODATA")
         failure = new UsageError(
-          `--discovery-srv: ${name} cannot be looked up: ${message}`,
-          "look at the name server",
+          `--discovery-srv: DNS lookup of ${name} failed: ${message}`,
+          "Check the domain and this host's DNS configuration.",
         );
     }
   }
@@ -41,19 +50,19 @@ export async function membersInDns(
     throw (
       failure ??
       new UsageError(
-        `--discovery-srv: ${domain} has no SRV records of members`,
-        `make one for each: _${services.http}._tcp.${domain}, or _${services.https} for https`,
+        `--discovery-srv: no member SRV records found for ${domain}`,
+        `Create one SRV record per member: _${services.http}._tcp.${domain}, or _${services.https}._tcp.${domain} for https.`,
       )
     );
   }
   const own = new Set(self.peerUrls.map(comparableUrl));
   const isOwn = (url: string): boolean => own.has(comparableUrl(url));
-  // As the record writes it: that is what the others make this member's id of.
+  // Use the spelling from the record, because the peers derive this member's id from it.
   const ownUrls = found.filter(isOwn);
   if (ownUrls.length === 0) {
     throw new UsageError(
-      `--discovery-srv: none of the records of ${domain} is this member's: ${found.join(", ")}`,
-      "let --initial-advertise-peer-urls name the host as its record does",
+      `--discovery-srv: none of the SRV records of ${domain} matches this member: ${found.join(", ")}`,
+      "Set --initial-advertise-peer-urls to the host name and port in this member's SRV record.",
     );
   }
   const others = found.filter((url) => !isOwn(url)).map((url, i) => ({ name: String(i), peerUrls: [url] }));

@@ -4,14 +4,14 @@ import { createPrng, type Prng } from "../../lib/prng.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
 import { ETCD_API_VERSION, PRODUCT_VERSION, rpcTable } from "../api/index.ts";
 import type { Config } from "../config/index.ts";
-import type { FailingParts } from "../failpoints/index.ts";
+import type { FailpointHooks } from "../failpoints/index.ts";
 import type { ServerLog } from "../logging/index.ts";
 import { ServerMetrics } from "../metrics/index.ts";
 import { type ClusterMembers, fetchMembers } from "../peer/index.ts";
 import { type MemberTls, openMemberTls } from "../secrets/index.ts";
 import { openTracing, type Tracing } from "../tracing/index.ts";
 
-/** What the parts of a member are made with. */
+/** The configuration and shared services from which a member's components are built. */
 export interface StartContext {
   readonly config: Config;
   readonly clock: Clock;
@@ -20,13 +20,19 @@ export interface StartContext {
   readonly prng: Prng;
   readonly metrics: ServerMetrics;
   readonly tls: MemberTls;
-  readonly failing: FailingParts | undefined;
+  readonly failpointHooks: FailpointHooks | undefined;
   readonly tracing: Tracing | undefined;
-  /** Who the members are, from the first of these peer URLs where one answers; each has `timeoutMs`. Rejects as fetchMembers. */
-  readonly askMembers: (peerUrls: readonly string[], timeoutMs: number) => Promise<ClusterMembers>;
+  /**
+   * Fetches the member list from the first of `peerUrls` that responds. `timeoutMs` applies to each URL.
+   * Rejects if none responds.
+   */
+  readonly queryMembers: (peerUrls: readonly string[], timeoutMs: number) => Promise<ClusterMembers>;
 }
 
-/** Throws UsageError for certificate files that cannot be used, and for modules that are asked for and missing. */
+/**
+ * Creates the shared services. Throws UsageError if a TLS file is unusable or a required optional module is
+ * not installed.
+ */
 export async function createStartContext(
   config: Config,
   clock: Clock,
@@ -42,11 +48,11 @@ export async function createStartContext(
   const tracing = config.tracing && (await openTracing(config.tracing, clock, log.forModule("tracing")));
   const prng = createPrng(secretUint32());
   const tls = await openMemberTls(config, fs, clock, log);
-  const failing =
+  const failpointHooks =
     config.failpoints &&
     (await (await import("../failpoints/index.ts")).openFailpoints(config.failpoints, clock, prng, log));
   return {
-    ...{ config, clock, fs, log, prng, metrics, tls, failing, tracing },
-    askMembers: (urls, timeoutMs) => fetchMembers(urls, tls.peer, timeoutMs, clock),
+    ...{ config, clock, fs, log, prng, metrics, tls, failpointHooks, tracing },
+    queryMembers: (urls, timeoutMs) => fetchMembers(urls, tls.peer, timeoutMs, clock),
   };
 }

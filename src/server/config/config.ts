@@ -174,7 +174,7 @@ function cacheSizeOf(settings: Settings, memory: MemoryBudget, warnings: string[
   const cacheBytes = Math.min(requestedBytes, Math.max(bounds.min, memory.storeBytes));
   if (cacheBytes < requestedBytes && settings.isSet("storage-cache-bytes")) {
     warnings.push(
-      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is ${cacheBytes} bytes.` +
+      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is ${cacheBytes} bytes. ` +
         memoryAdvice(requestedBytes),
     );
   }

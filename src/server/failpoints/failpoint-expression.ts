@@ -1,7 +1,9 @@
+/** Parses and evaluates the expressions, which gofail calls terms, that say what a failpoint does. */
+
 import type { Prng } from "../../lib/prng.ts";
 import { parseDurationMs } from "../config/index.ts";
 
-/** What happens to whoever passes a failpoint; undefined: nothing. */
+/** What a failpoint does when execution reaches it. */
 export type Effect =
   | { readonly kind: "panic" }
   | { readonly kind: "sleep"; readonly durationMs: number }
@@ -13,25 +15,34 @@ interface Step {
   timesLeft: number;
 }
 
-/** In so many parts a chance is told. */
+/** Resolution of probabilities: one part per million. */
 const PARTS = 1_000_000;
-/** [PERCENT% or COUNT*]ACTION[(ARGUMENT)] */
+/** Matches one step: [PERCENT% or COUNT*]ACTION[(ARGUMENT)], followed by "->" or the end of the text. */
 const stepText =
   /(?:(\d+(?:\.\d+)?)%|(\d+)\*)?(off|panic|sleep|return)(?:\(("(?:[^"\\]|\\.)*"|[^()"]*)\))?(->|$)/y;
 
-/** What a failpoint is set to, as gofail writes it: `sleep("3s")`, `panic`, `2*return("no space")->5%sleep(100)`. */
-export class Term {
+/**
+ * A failpoint expression in gofail's syntax, such as `sleep("3s")`, `panic` or `2*return("no
+ * space")->5%sleep(100)`.
+ */
+export class FailpointExpression {
   readonly text: string;
   readonly #steps: readonly Step[];
 
-  /** Throws RangeError for a text that gofail would refuse, and for its actions `print` and `break`, which do nothing here. */
+  /**
+   * Throws RangeError for invalid syntax, and for gofail's `print` and `break` actions, which are not
+   * supported.
+   */
   constructor(text: string) {
     this.text = text;
     this.#steps = parse(text);
   }
 
-  /** The first step whose turn it is has its effect. */
-  take(prng: Prng): Effect | undefined {
+  /**
+   * Returns the effect of the first step whose count and probability allow it to fire, or undefined if there
+   * is no effect.
+   */
+  evaluate(prng: Prng): Effect | undefined {
     for (const step of this.#steps) {
       if (step.timesLeft <= 0 || prng.below(PARTS) >= (step.percent / 100) * PARTS) continue;
       step.timesLeft--;
@@ -46,7 +57,7 @@ function parse(text: string): Step[] {
   stepText.lastIndex = 0;
   for (let end = ""; end !== "" || steps.length === 0; ) {
     const match = stepText.exec(text);
-    if (match === null) throw new RangeError(`${JSON.stringify(text)} is no term of a failpoint`);
+    if (match === null) throw new RangeError(`${JSON.stringify(text)} is not a valid failpoint expression`);
     const [, percent, count, action, argument = "", next] = match;
     steps.push({
       effect: effectOf(action as "off" | Effect["kind"], unquoted(argument)),
@@ -70,7 +81,7 @@ function effectOf(action: "off" | Effect["kind"], argument: string): Effect | un
       const isNumber = /^\d+$/.test(argument);
       const durationMs = isNumber
         ? Number(argument)
-        : parseDurationMs({ text: argument, source: "sleep of a failpoint" });
+        : parseDurationMs({ text: argument, source: "failpoint sleep duration" });
       return { kind: "sleep", durationMs };
     }
   }

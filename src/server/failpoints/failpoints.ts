@@ -1,8 +1,13 @@
+/**
+ * The registry of failpoints: named places in the server where a test can inject a crash, a delay or an
+ * error.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { Prng } from "../../lib/prng.ts";
-import { Term } from "./failpoint-expression.ts";
+import { FailpointExpression } from "./failpoint-expression.ts";
 
-/** Where a member can be made to fail: as etcd names the place that does the same. */
+/** The supported failpoints. Each has the name of the equivalent failpoint in etcd. */
 export const failpointNames = [
   "applyAfterOpenSnapshot",
   "applyBeforeOpenSnapshot",
@@ -27,38 +32,47 @@ export type FailpointName = (typeof failpointNames)[number];
 export interface FailpointsOptions {
   readonly clock: Clock;
   readonly prng: Prng;
-  /** Ends the process as a crash does: nothing is written any more. */
+  /** Terminates the process immediately, without writing anything more. */
   readonly crash: () => void;
-  /** Holds the thread for so long. */
+  /** Blocks the thread for the given time. */
   readonly block: (durationMs: number) => void;
 }
 
-/** What those who pass a failpoint meet. Nothing, until one is set. */
+/**
+ * Holds the expression that each failpoint is set to, and evaluates it. A failpoint that is not set does
+ * nothing.
+ */
 export class Failpoints {
   readonly #options: FailpointsOptions;
-  readonly #terms = new Map<FailpointName, Term>();
+  readonly #expressions = new Map<FailpointName, FailpointExpression>();
 
   constructor(options: FailpointsOptions) {
     this.#options = options;
   }
 
-  /** By name, in its order; an empty text for one that is not set. */
+  /**
+   * Returns every failpoint with its expression, sorted by name. The expression is empty if the failpoint is
+   * not set.
+   */
   list(): [FailpointName, string][] {
-    return failpointNames.map((name) => [name, this.#terms.get(name)?.text ?? ""]);
+    return failpointNames.map((name) => [name, this.#expressions.get(name)?.text ?? ""]);
   }
 
-  /** Throws RangeError for a name that is none, and for a text that is no term. */
+  /** Sets a failpoint. Throws RangeError for an unknown name or an invalid expression. */
   set(name: string, text: string): void {
-    this.#terms.set(known(name), new Term(text));
+    this.#expressions.set(known(name), new FailpointExpression(text));
   }
 
-  /** Several: `raftBeforeSave=sleep("200ms");raftAfterSave=panic`. Throws as set(). */
+  /**
+   * Sets several failpoints, for example `raftBeforeSave=sleep("200ms");raftAfterSave=panic`. Throws like
+   * set().
+   */
   setAll(text: string): void {
     const [missing] = this.setKnown(text);
     if (missing !== undefined) known(missing);
   }
 
-  /** As setAll(), but answers the names that are none. */
+  /** Like setAll(), but returns the unknown names instead of throwing for them. */
   setKnown(text: string): string[] {
     const missing: string[] = [];
     for (const each of text.split(";").filter((part) => part !== "")) {
@@ -70,15 +84,18 @@ export class Failpoints {
     return missing;
   }
 
-  /** Throws RangeError for a name that is none. */
+  /** Clears a failpoint. Throws RangeError for an unknown name. */
   remove(name: string): void {
-    this.#terms.delete(known(name));
+    this.#expressions.delete(known(name));
   }
 
-  /** Undefined: nothing is in the way. Throws Error for one that is set to return something; a panic comes at once. */
-  pass(name: FailpointName): Promise<void> | undefined {
+  /**
+   * Evaluates a failpoint. `sleep` returns a promise to wait for, `return` throws an Error, and `panic`
+   * crashes the process. Returns undefined if the failpoint has no effect.
+   */
+  trigger(name: FailpointName): Promise<void> | undefined {
     const { clock, prng, crash } = this.#options;
-    const effect = this.#terms.get(name)?.take(prng);
+    const effect = this.#expressions.get(name)?.evaluate(prng);
     switch (effect?.kind) {
       case undefined:
         return undefined;
@@ -92,10 +109,13 @@ export class Failpoints {
     }
   }
 
-  /** For a place within a turn: a sleep holds the thread, as slow work there would. There is nobody to return anything to. */
-  passInTurn(name: FailpointName): void {
+  /**
+   * Evaluates a failpoint in synchronous code. `sleep` blocks the thread, as slow work would, and `return` is
+   * ignored.
+   */
+  triggerSync(name: FailpointName): void {
     const { prng, crash, block } = this.#options;
-    const effect = this.#terms.get(name)?.take(prng);
+    const effect = this.#expressions.get(name)?.evaluate(prng);
     if (effect?.kind === "panic") crash();
     else if (effect?.kind === "sleep") block(effect.durationMs);
   }
@@ -106,6 +126,6 @@ function isKnown(name: string): name is FailpointName {
 }
 
 function known(name: string): FailpointName {
-  if (!isKnown(name)) throw new RangeError(`there is no failpoint ${JSON.stringify(name)}`);
+  if (!isKnown(name)) throw new RangeError(`unknown failpoint ${JSON.stringify(name)}`);
   return name;
 }

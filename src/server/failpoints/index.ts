@@ -1,4 +1,4 @@
-/** Faults on demand, for tests: gofail's protocol, under etcd's names. */
+/** Fault injection for tests, using gofail's protocol and etcd's failpoint names. See DESIGN.md. */
 
 export { openFailpoints } from "./open.ts";
-export type { FailingParts } from "./wrappers.ts";
+export type { FailpointHooks } from "./wrappers.ts";

@@ -1,3 +1,8 @@
+/**
+ * Connects failpoints to a member by wrapping its WAL and snapshot store and by supplying hooks to the node
+ * and the store.
+ */
+
 import type { NodeOptions } from "../node/index.ts";
 import { type Entry, entryType } from "../raft/index.ts";
 import type { FailpointServer } from "./failpoint-server.ts";
@@ -6,8 +11,8 @@ import type { FailpointName, Failpoints } from "./failpoints.ts";
 type MemberLog = NodeOptions["wal"];
 type MemberSnapshots = NodeOptions["snapshots"];
 
-/** Parts of a member that pass the failpoints on their way. */
-export class FailingParts {
+/** The wrappers and hooks through which a member reaches its failpoints. */
+export class FailpointHooks {
   readonly #failpoints: Failpoints;
   readonly #server: FailpointServer | undefined;
 
@@ -24,38 +29,38 @@ export class FailingParts {
     return failingSnapshots(snapshots, this.#failpoints);
   }
 
-  /** NodeOptions.beforeReady */
-  readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.pass("raftBeforeSave");
+  /** Implements NodeOptions.beforeReady. */
+  readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.trigger("raftBeforeSave");
 
-  /** NodeOptions.beforeApply */
+  /** Implements NodeOptions.beforeApply. */
   readonly beforeApply = (entries: readonly Entry[]): Promise<void> | undefined => {
     const isChange = entries.some(({ type }) => type !== entryType.normal);
-    return this.#failpoints.pass(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
+    return this.#failpoints.trigger(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
   };
 
-  /** The changes of a revision are made, and no reader or watcher has seen them. */
+  /** Called after a revision is written and before any reader or watcher can see it. */
   revisionWritten(): void {
-    this.#failpoints.passInTurn("beforeWritebackBuf");
+    this.#failpoints.triggerSync("beforeWritebackBuf");
   }
 
   compactionBatchStarted(): void {
-    this.#failpoints.passInTurn("compactAfterAcquiredBatchTxLock");
+    this.#failpoints.triggerSync("compactAfterAcquiredBatchTxLock");
   }
 
-  /** All is removed, and nothing says so yet. */
+  /** Called after a compaction has removed its records and before it is recorded as finished. */
   compactionFinished(): void {
-    this.#failpoints.passInTurn("compactBeforeSetFinishedCompact");
+    this.#failpoints.triggerSync("compactBeforeSetFinishedCompact");
   }
 
-  /** NodeOptions.beforeDefragment */
+  /** Implements NodeOptions.beforeDefragment. */
   readonly beforeDefragment = async (): Promise<void> => {
     for (const name of ["defragOpenFileError", "defragBeforeCopy", "defragdbFail"] as const)
-      await this.#failpoints.pass(name);
+      await this.#failpoints.trigger(name);
   };
 
-  /** NodeOptions.beforeRenewal */
+  /** Implements NodeOptions.beforeRenewal. */
   readonly beforeRenewal = async (): Promise<void> => {
-    await this.#failpoints.pass("beforeCheckpointInLeaseRenew");
+    await this.#failpoints.trigger("beforeCheckpointInLeaseRenew");
   };
 
   close(): void {
@@ -63,24 +68,24 @@ export class FailingParts {
   }
 }
 
-/** The log as a disk makes it that hangs, or a crash beside a write. */
+/** Wraps the WAL so that `raftAfterSave` can simulate a stalled disk, or a crash right after a write. */
 function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
-  // What comes later waits too: the order is what the log promises.
+  // Later completions wait for earlier ones, because the WAL guarantees their order.
   let before: Promise<void> | undefined;
-  const tell = (done: () => void): void => {
-    const held = failpoints.pass("raftAfterSave");
+  const complete = (done: () => void): void => {
+    const held = failpoints.trigger("raftAfterSave");
     if (held === undefined && before === undefined) {
       done();
       return;
     }
-    const turn = Promise.all([before, held]).then(done);
-    before = turn;
-    void turn.then(() => {
-      if (before === turn) before = undefined;
+    const completion = Promise.all([before, held]).then(done);
+    before = completion;
+    void completion.then(() => {
+      if (before === completion) before = undefined;
     });
   };
   return {
-    append: (batch, done) => log.append(batch, () => tell(done)),
+    append: (batch, done) => log.append(batch, () => complete(done)),
     appendSnapshotRecord: (metadata) => log.appendSnapshotRecord(metadata),
     release: (index) => log.release(index),
   };
@@ -89,30 +94,30 @@ function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
 function failingSnapshots(snapshots: MemberSnapshots, failpoints: Failpoints): MemberSnapshots {
   return {
     async write(metadata, chunks, contentBytes) {
-      // Only of one that another member sends it is known how large it will be.
+      // `contentBytes` is known in advance only for a snapshot that is received from a peer.
       const isReceived = contentBytes !== undefined;
-      if (!isReceived) await failpoints.pass("raftBeforeSaveSnap");
+      if (!isReceived) await failpoints.trigger("raftBeforeSaveSnap");
       const sizeBytes = await snapshots.write(metadata, chunks, contentBytes);
       const after: readonly FailpointName[] = isReceived
         ? ["snapDBRenameBeforeDirSync", "snapDBDirSyncError"]
         : ["raftAfterSaveSnap"];
-      for (const name of after) await failpoints.pass(name);
+      for (const name of after) await failpoints.trigger(name);
       return sizeBytes;
     },
     async open(metadata) {
-      await failpoints.pass("applyBeforeOpenSnapshot");
+      await failpoints.trigger("applyBeforeOpenSnapshot");
       const { chunks } = await snapshots.open(metadata);
-      return { chunks: behindOpening(chunks, failpoints) };
+      return { chunks: chunksAfterOpen(chunks, failpoints) };
     },
-    removeBefore: (index, pace) => snapshots.removeBefore(index, pace),
+    removeBefore: (index, throttle) => snapshots.removeBefore(index, throttle),
   };
 }
 
-/** Whoever has opened the file knows that it is open, and has read nothing of it yet. */
-async function* behindOpening(
+/** Triggers `applyAfterOpenSnapshot` after the file is opened and before its first chunk is read. */
+async function* chunksAfterOpen(
   chunks: AsyncIterable<Uint8Array>,
   failpoints: Failpoints,
 ): AsyncGenerator<Uint8Array> {
-  await failpoints.pass("applyAfterOpenSnapshot");
+  await failpoints.trigger("applyAfterOpenSnapshot");
   yield* chunks;
 }

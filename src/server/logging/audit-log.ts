@@ -4,10 +4,13 @@ import { LogFile } from "../../lib/log-file.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LogTime } from "./timestamp.ts";
 
-/** Minimum interval between two reports of the same problem in the server's log. */
+/** Minimum interval between two reports of the same problem in the server log. */
 const REPORT_INTERVAL_MS = 10_000;
 
-/** The outputs of `--audit-log`. Writes JSON lines, reopens its files on SIGHUP, and counts and logs failures. */
+/**
+ * Writes the audit log (--audit-log) as JSON lines. Reopens its files on SIGHUP, and counts and logs write
+ * failures.
+ */
 export class AuditLog {
   writeErrors = 0;
   linesDropped = 0;

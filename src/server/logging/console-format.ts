@@ -1,6 +1,6 @@
 /**
- * One JSON line of the log as columns for people, separated by tabs: time, level, caller, message, the rest as JSON
- * (etcd --log-format=console). What is no JSON object passes unchanged.
+ * Converts a JSON log line to the format of --log-format=console: tab-separated time, level, caller and
+ * message, followed by the other fields as JSON. A line that is not a JSON object is returned unchanged.
  */
 export function consoleLine(line: string): string {
   const parsed = parseObject(line);
@@ -8,11 +8,14 @@ export function consoleLine(line: string): string {
   const { level, ts, caller, msg, ...rest } = parsed;
   const columns = [ts, level, caller, msg].map((column) => String(column ?? ""));
   if (Object.keys(rest).length > 0) columns.push(JSON.stringify(rest));
-  return `${columns.map(visible).join("\t")}\n`;
+  return `${columns.map(escapeControlCharacters).join("\t")}\n`;
 }
 
-/** Clients choose the names and keys that stand in messages: a terminal must not obey them. */
-function visible(text: string): string {
+/**
+ * Escapes control characters. Messages can contain keys and names chosen by clients, which must not be able
+ * to control a terminal.
+ */
+function escapeControlCharacters(text: string): string {
   return text.replace(
     /\p{Cc}/gu,
     (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`,

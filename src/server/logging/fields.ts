@@ -1,30 +1,35 @@
+/** Converts log fields to JSON-safe values and redacts secrets. */
+
 import { RequestError, UsageError } from "../../lib/errors.ts";
 import type { LogFields } from "../../lib/logger.ts";
 
 const secretName =
   /pass(?:word|wd|phrase)?$|secret|credential|authorization|cookie|private.?key|^token$|.token$/i;
-/** --initial-cluster-token is a name, not a secret. */
+/** Field names that match `secretName` but are not secret. The cluster token is only an identifier. */
 const publicNames = new Set(["initial-cluster-token", "initialClusterToken"]);
 const reservedNames = new Set(["level", "ts", "caller", "msg"]);
 const depthMax = 5;
 const redacted = "[redacted]";
 
 /**
- * Fields as they may be logged: values of secret-sounding names are replaced at any depth, errors become their
- * message (with the stack as "stacktrace"), ids (bigint) hexadecimal as etcd prints them, bytes their number, and
- * names that the line itself uses get an underscore in front.
+ * Returns the fields in the form in which they are logged:
+ *
+ * - Values whose names suggest a secret are redacted, at any depth.
+ * - An error becomes its message. The stack of an unexpected error is added as `stacktrace`.
+ * - A bigint becomes hexadecimal, as etcd prints ids, and a byte array becomes its length.
+ * - A name that the log line itself uses, such as `level`, is prefixed with an underscore.
  */
 export function loggable(fields: LogFields): Record<string, unknown> {
   const result: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields)) {
     result[reservedNames.has(name) ? `_${name}` : name] = isSecret(name) ? redacted : loggableValue(value, 0);
-    if (value instanceof Error && !saysAll(value)) result["stacktrace"] = stackOf(value);
+    if (value instanceof Error && !isExpectedError(value)) result["stacktrace"] = stackOf(value);
   }
   return result;
 }
 
-/** What its reader did wrong, or an answer that callers get as well: where in the program that was found helps nobody. */
-function saysAll(error: Error): boolean {
+/** Returns whether the error is a usage or request error, for which a stack trace would add nothing. */
+function isExpectedError(error: Error): boolean {
   return error instanceof UsageError || error instanceof RequestError;
 }
 
@@ -34,7 +39,7 @@ function loggableValue(value: unknown, depth: number): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (value instanceof Error) return value.message;
   if (value instanceof Uint8Array) return `${value.byteLength} bytes`;
-  // Also what ends a structure that contains itself.
+  // The depth limit also terminates circular structures.
   if (depth === depthMax) return "[nested]";
   if (Array.isArray(value)) return value.map((item) => loggableValue(item, depth + 1));
   if (value instanceof Map || value instanceof Set) return loggableValue([...value], depth);

@@ -1,3 +1,5 @@
+/** Implements the server log on top of pino, in etcd's JSON or console format. */
+
 import pino from "pino";
 import type { Clock } from "../../lib/clock.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
@@ -5,7 +7,7 @@ import { consoleLine } from "./console-format.ts";
 import { loggable } from "./fields.ts";
 import { LogTime } from "./timestamp.ts";
 
-/** Where lines go; pino's own file and standard streams in production, a recorder in tests. */
+/** Receives log lines: a pino stream in production, or a recorder in tests. */
 export interface LogDestination {
   write(line: string): void;
 }
@@ -13,33 +15,33 @@ export interface LogDestination {
 export interface ServerLogOptions {
   readonly level: "debug" | "info" | "warn" | "error";
   readonly format: "json" | "console";
-  /** "stderr", "stdout" or paths of files. */
+  /** Log destinations: "stderr", "stdout" or file paths. */
   readonly outputs: readonly string[];
   readonly clock: Clock;
-  /** For tests: used instead of `outputs`. */
+  /** Replaces `outputs` in tests. */
   readonly destination?: LogDestination;
 }
 
 /**
- * The log of a running member: one line per event with etcd's keys (level, ts, caller, msg; etcd flags.md section
- * 2.2), or tab-separated columns. Written synchronously, so that the last line before an exit is on its way.
+ * The logger of a running member. Each event is one line, either JSON with etcd's keys (level, ts, caller,
+ * msg) or tab-separated columns. Writes are synchronous so that the last lines before an exit are not lost.
  */
 export interface ServerLog extends Logger {
-  /** The same log with `name` as the caller of its lines. */
+  /** Returns a logger that writes to the same outputs with `name` in the `caller` field. */
   forModule(name: string): Logger;
-  /** Lines that could not be written, a closed pipe for example. */
+  /** Number of lines that could not be written, for example to a closed pipe. */
   readonly linesLost: number;
   close(): void;
 }
 
-/** Opens the outputs. Throws Node's error when a file cannot be opened. */
+/** Creates the logger and opens its outputs. Throws Node's error if a file cannot be opened. */
 export function createServerLog(options: ServerLogOptions): ServerLog {
   let linesLost = 0;
   const opened =
     options.destination === undefined
       ? options.outputs.map((output) => {
           const stream = pino.destination({ dest: destinationOf(output), sync: true, mkdir: true });
-          // There is no other place to tell of it: the number goes to whoever asks.
+          // A failure to log cannot be logged, so it is only counted.
           stream.on("error", () => {
             linesLost += 1;
           });

@@ -1,9 +1,17 @@
+/**
+ * Produces log timestamps with microsecond resolution by adding monotonic time to a reading of the wall
+ * clock.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 
-/** The wall clock may be set while we count; beyond this difference, in milliseconds, we follow it. */
+/**
+ * If the computed time differs from the wall clock by more than this, the wall clock was adjusted and is read
+ * again.
+ */
 const driftMsMax = 2;
 
-/** Timestamps with microseconds and a numeric zone: 2026-08-20T15:13:15.123456+0100, "Z" for UTC. */
+/** Generates timestamps such as 2026-08-20T15:13:15.123456+0100. The zone is "Z" for UTC. */
 export class LogTime {
   readonly #clock: Clock;
   #wallAnchorMs: number;
@@ -28,7 +36,9 @@ export class LogTime {
   }
 }
 
-/** `epochMs` may have a fraction; `zoneMinutes` is minutes east of UTC. */
+/**
+ * Formats a time with microseconds. `epochMs` may be fractional, and `zoneMinutes` is the offset east of UTC.
+ */
 export function formatTimestamp(epochMs: number, zoneMinutes: number): string {
   const micros = Math.floor(epochMs * 1e3);
   const wholeMs = Math.floor(micros / 1e3);

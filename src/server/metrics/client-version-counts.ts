@@ -1,12 +1,13 @@
 import { limits } from "../../lib/limits.ts";
 import type { CounterCell } from "../../lib/metrics/registry.ts";
 
-/** What etcd's client sends: "X.Y" or "X.Y.Z", with what a build adds behind it. */
+/** Matches the versions that etcd clients send: "X.Y" or "X.Y.Z", with an optional build suffix. */
 const versionPattern = /^\d{1,4}\.\d{1,4}(?:\.\d{1,4})?(?:[-+][\w.+-]{1,16})?$/;
 
 /**
- * Counter cells by the client-api-version of a call's metadata. "unknown": none was sent (as in etcd). "other": no
- * version, or one more than limits.clientVersionsMax: clients cannot grow the number of series.
+ * Counters by the `client-api-version` metadata of a request. As in etcd, requests without it count as
+ * "unknown". Malformed versions, and new ones beyond limits.clientVersionsMax, count as "other", so that
+ * clients cannot create unlimited time series.
  */
 export class ClientVersionCounts {
   readonly #create: (version: string) => CounterCell;

@@ -1,3 +1,5 @@
+/** Assembles the Prometheus metrics of a member. docs/reference/metrics.md is generated from them. */
+
 import type { Clock } from "../../lib/clock.ts";
 import { EventLoopLag } from "../../lib/metrics/event-loop-lag.ts";
 import { type CounterFamily, MetricsRegistry } from "../../lib/metrics/registry.ts";
@@ -13,18 +15,21 @@ import { type ObservedMethod, TransportMetrics } from "./transport.ts";
 export interface ServerMetricsOptions {
   readonly clock: Clock;
   readonly versions: ReportedVersions;
-  /** Every method of the API, for the families that are exposed with 0 from the start. */
+  /** All API methods. Their series are exposed with the value 0 from startup. */
   readonly methods: Iterable<ObservedMethod>;
-  /** Flag --metrics=extensive. */
+  /** Whether --metrics=extensive is set. */
   readonly isExtensive: boolean;
 }
 
 /**
- * All metrics of one member. Made first, because the WAL and the transport report into it; `attach` follows when
- * the node runs. Names are etcd's where they mean the same here; metastore_* are ours. Not exposed, because there
- * is nothing behind them: go_*, etcd_server_go_version, etcd_grpc_proxy_*, etcd_debugging_store_* (the v2 store),
- * the phases of etcd_disk_backend_commit_* (bbolt),
- * etcd_debugging_snap_save_marshalling_* and etcd_snap_fsync_* (snapshots are encoded and synced piece by piece).
+ * All metrics of one member. This object is created first, because the WAL and the transport report to it.
+ * `attach` is called once the node exists.
+ *
+ * A metric has etcd's name if it means the same as in etcd, and the prefix `metastore_` otherwise. These etcd
+ * metrics have no equivalent: `go_*`, `etcd_server_go_version`, `etcd_grpc_proxy_*`, `etcd_debugging_store_*`
+ * (the v2 store), the phases of `etcd_disk_backend_commit_*` (bbolt), and
+ * `etcd_debugging_snap_save_marshalling_*` and `etcd_snap_fsync_*` (snapshots are encoded and synced
+ * incrementally).
  */
 export class ServerMetrics implements MetricsPage {
   readonly timings: TimingHooks;
@@ -47,7 +52,7 @@ export class ServerMetrics implements MetricsPage {
     this.#registry.pulledGauge(
       {
         name: "metastore_event_loop_lag_seconds",
-        help: "How late the event loop ran within the last 30 to 60 seconds, by quantile; 1 is the worst.",
+        help: "Event loop delay over the last 30 to 60 seconds, by quantile, in seconds. Quantile 1 is the maximum.",
         labelNames: ["quantile"],
       },
       () => {
@@ -62,17 +67,17 @@ export class ServerMetrics implements MetricsPage {
     );
     this.#scrapes = this.#registry.counter({
       name: "promhttp_metric_handler_requests_total",
-      help: "Scrapes, by HTTP status.",
+      help: "Number of metrics scrapes, by HTTP status code.",
       labelNames: ["code"],
     });
     for (const code of ["200", "500"]) this.#scrapes.cell({ code });
     this.#registry.pulledGauge(
-      { name: "promhttp_metric_handler_requests_in_flight", help: "Scrapes being answered." },
+      { name: "promhttp_metric_handler_requests_in_flight", help: "Number of metrics scrapes in progress." },
       () => this.#scrapesInFlight,
     );
   }
 
-  /** Adds what is counted on the way to the other members. Call once. */
+  /** Registers the peer network metrics and returns their observer. Call once. */
   observePeers(memberId: bigint): PeerObserver {
     return registerPeerMetrics(this.#registry, memberId);
   }
@@ -92,7 +97,7 @@ export class ServerMetrics implements MetricsPage {
     );
   }
 
-  /** Adds what is pulled from the running node. Call once. */
+  /** Registers the metrics that are read from the running node. Call once. */
   attach(sources: MetricsSources): void {
     registerNodeMetrics(this.#registry, sources, this.#versions);
   }
@@ -101,7 +106,10 @@ export class ServerMetrics implements MetricsPage {
     return this.#registry.contentType;
   }
 
-  /** The exposition text. Rejects when a source throws: a scrape with holes would pass for a healthy one. */
+  /**
+   * Returns all metrics in the Prometheus text format. Rejects if a source throws, because a partial scrape
+   * would look healthy.
+   */
   async render(): Promise<string> {
     this.#scrapesInFlight += 1;
     try {
@@ -116,7 +124,7 @@ export class ServerMetrics implements MetricsPage {
     }
   }
 
-  /** Names of all families, sorted. */
+  /** Returns the sorted names of all metric families. */
   names(): string[] {
     return this.#registry.names();
   }
@@ -126,19 +134,25 @@ export class ServerMetrics implements MetricsPage {
   }
 }
 
-/** etcd_server_health_* and etcd_server_healthcheck* (etcd http.md sections 2.2, 2.3). */
+/** Registers the metrics of /health, /livez and /readyz, and returns their observer. */
 function registerHealth(registry: MetricsRegistry): HealthObserver {
   const successes = registry
-    .counter({ name: "etcd_server_health_success", help: "Answers of /health that said healthy." })
+    .counter({
+      name: "etcd_server_health_success",
+      help: "Number of /health requests that reported the member as healthy.",
+    })
     .cell();
   const failures = registry
-    .counter({ name: "etcd_server_health_failures", help: "Answers of /health that said unhealthy." })
+    .counter({
+      name: "etcd_server_health_failures",
+      help: "Number of /health requests that reported the member as unhealthy.",
+    })
     .cell();
   const last = new Map<string, { kind: CheckKind; name: string; passed: boolean }>();
   registry.pulledGauge(
     {
       name: "etcd_server_healthcheck",
-      help: "The last result of each check: 1 passed, 0 failed.",
+      help: "Latest result of each /livez and /readyz check: 1 if it passed, 0 if it failed.",
       labelNames: ["type", "name"],
     },
     () =>
@@ -149,7 +163,7 @@ function registerHealth(registry: MetricsRegistry): HealthObserver {
   );
   const checks = registry.counter({
     name: "etcd_server_healthchecks_total",
-    help: "Results of the checks of /livez and /readyz.",
+    help: "Number of /livez and /readyz checks, by result.",
     labelNames: ["type", "name", "status"],
   });
   return {

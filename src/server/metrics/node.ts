@@ -1,3 +1,5 @@
+/** Registers the metrics that are read from the node, the store and the watch hub at scrape time. */
+
 import type { MetricsRegistry, Pull } from "../../lib/metrics/registry.ts";
 import type { OperationCounts } from "../mvcc/index.ts";
 import type { NodeStats, ServerNode } from "../node/index.ts";
@@ -5,8 +7,8 @@ import { clusterVersionText } from "../state/index.ts";
 import type { WatchMetrics } from "../watch/index.ts";
 
 /**
- * What the scrape asks. Each function returns numbers that are counted anyway, so the hot path pays nothing. The
- * families of a source that is not given are not exposed: a metric that nothing counts would only say 0.
+ * The sources that a scrape reads. They return numbers that are maintained anyway, so the hot path pays
+ * nothing. The metrics of an omitted source are not exposed, rather than reported as 0.
  */
 export interface MetricsSources {
   readonly node: ServerNode;
@@ -16,7 +18,7 @@ export interface MetricsSources {
 }
 
 export interface ReportedVersions {
-  /** The etcd API level of this server, "X.Y.Z". */
+  /** The etcd API version that this server implements, as "X.Y.Z". */
   readonly server: string;
   /** The version of MetaStore itself. */
   readonly product: string;
@@ -27,10 +29,7 @@ const alarmNames = new Map([
   [2, "CORRUPT"],
 ]);
 
-/**
- * Registers everything that is pulled from the running node (etcd names, etcd http.md section 5). Long: one row for each
- * metric.
- */
+/** Registers all metrics that are read from the running node. Long: it has one entry per metric. */
 export function registerNodeMetrics(
   registry: MetricsRegistry,
   sources: MetricsSources,
@@ -40,42 +39,44 @@ export function registerNodeMetrics(
   const gauge = (name: string, help: string, pull: Pull, labelNames: readonly string[] = []): void =>
     registry.pulledGauge({ name, help, labelNames }, pull);
 
-  gauge("etcd_server_has_leader", "1 when this member knows a leader.", () => flag(node.leaderId !== 0n));
-  gauge("etcd_server_is_leader", "1 when this member is the leader.", () =>
+  gauge("etcd_server_has_leader", "1 if this member knows a leader, otherwise 0.", () =>
+    flag(node.leaderId !== 0n),
+  );
+  gauge("etcd_server_is_leader", "1 if this member is the leader, otherwise 0.", () =>
     flag(node.leaderId !== 0n && node.leaderId === node.memberId),
   );
-  gauge("etcd_server_is_learner", "1 when this member is a learner.", () => flag(node.isLearner));
+  gauge("etcd_server_is_learner", "1 if this member is a learner, otherwise 0.", () => flag(node.isLearner));
   gauge(
     "etcd_server_proposals_committed_total",
-    "Index of the last committed log entry.",
+    "Index of the last Raft log entry that this member knows to be committed.",
     () => node.raftIndex,
   );
   gauge(
     "etcd_server_proposals_applied_total",
-    "Index of the last applied log entry.",
+    "Index of the last Raft log entry that this member has applied.",
     () => node.appliedIndex,
   );
   gauge(
     "etcd_debugging_auth_revision",
-    "Revision of the users and roles.",
+    "Current revision of the authentication store (users, roles and permissions).",
     () => node.authorizer.users.revision,
   );
-  gauge("etcd_server_quota_backend_bytes", "Storage quota in bytes.", () => node.quotaBytes);
+  gauge("etcd_server_quota_backend_bytes", "Effective storage quota, in bytes.", () => node.quotaBytes);
   gauge(
     "etcd_server_id",
-    "Member id in hexadecimal, as a label.",
+    "Always 1. The label is this member's id in hexadecimal.",
     () => [{ labels: { server_id: hexId(node.memberId) }, value: 1 }],
     ["server_id"],
   );
   gauge(
     "etcd_server_version",
-    "The etcd API level of this server, as a label.",
+    "Always 1. The label is the etcd API version that this member implements.",
     () => [{ labels: { server_version: versions.server }, value: 1 }],
     ["server_version"],
   );
   gauge(
     "etcd_cluster_version",
-    "The cluster version, as a label.",
+    "Always 1. The label is the cluster version.",
     () => {
       const [major, minor] = clusterVersionText(node.clusterVersion).split(".");
       return [{ labels: { cluster_version: `${major}.${minor}` }, value: 1 }];
@@ -84,13 +85,13 @@ export function registerNodeMetrics(
   );
   gauge(
     "metastore_build_info",
-    "The version of MetaStore, as a label.",
+    "Always 1. The label is the MetaStore version.",
     () => [{ labels: { version: versions.product }, value: 1 }],
     ["version"],
   );
   gauge(
     "etcd_debugging_server_alarms",
-    "1 for each alarm that is active.",
+    "1 for each active alarm, by member and alarm type.",
     () =>
       node.alarms().map(({ memberId, alarm }) => ({
         labels: { server_id: hexId(memberId), alarm_type: alarmNames.get(alarm) ?? "UNKNOWN" },
@@ -107,51 +108,55 @@ function registerStoreMetrics(registry: MetricsRegistry, { node, watch }: Metric
     registry.pulledGauge({ name, help }, pull);
   gauge(
     "etcd_debugging_mvcc_current_revision",
-    "Revision of the last change.",
+    "Current revision of the key-value store.",
     () => node.kv.currentRevision,
   );
   gauge(
     "etcd_debugging_mvcc_compact_revision",
-    "Revision of the last compaction; -1 when there was none.",
+    "Revision of the latest compaction, or -1 if the store has never been compacted.",
     () => node.kv.compactRevision,
   );
-  gauge("etcd_debugging_mvcc_keys_total", "Live keys.", () => node.kv.stats().liveKeys);
+  gauge(
+    "etcd_debugging_mvcc_keys_total",
+    "Number of keys at the current revision.",
+    () => node.kv.stats().liveKeys,
+  );
   gauge(
     "metastore_mvcc_records",
-    "Records held: live keys and the history that is not compacted.",
+    "Number of stored key versions, including history that has not been compacted.",
     () => node.kv.stats().records,
   );
   gauge(
     "etcd_mvcc_db_total_size_in_bytes",
-    "Bytes that the records take: on disk those of the files, in memory those of all records held.",
+    "Total size of the store, in bytes: the database files with RocksDB, or all records with the memory engine.",
     () => node.kv.storedBytes(),
   );
   gauge(
     "etcd_mvcc_db_total_size_in_use_in_bytes",
-    "Bytes of the records that a finished compaction would keep.",
+    "Size of the records that remain after any running compaction has finished, in bytes.",
     () => node.kv.stats().sizeInUseBytes,
   );
   gauge(
     "metastore_quota_used_ratio",
-    "Share of the storage quota that is used; warned of from 0.8 on.",
+    "Fraction of the storage quota that is in use. The member logs a warning from 0.8.",
     () => node.quotaUsedRatio,
   );
-  gauge("metastore_leases", "Leases that live.", () => node.leaseCount);
+  gauge("metastore_leases", "Number of active leases.", () => node.leaseCount);
   if (watch === undefined) return;
-  gauge("etcd_debugging_mvcc_watcher_total", "Watchers.", () => watch().watchers);
-  gauge("etcd_debugging_mvcc_watch_stream_total", "Watch streams.", () => watch().streams);
+  gauge("etcd_debugging_mvcc_watcher_total", "Number of active watchers.", () => watch().watchers);
+  gauge("etcd_debugging_mvcc_watch_stream_total", "Number of open watch streams.", () => watch().streams);
   gauge(
     "etcd_debugging_mvcc_slow_watcher_total",
-    "Watchers whose stream takes no more for now.",
+    "Number of watchers that are paused because their stream is not accepting more events.",
     () => watch().slow,
   );
   gauge(
     "etcd_debugging_mvcc_pending_events_total",
-    "Events read from history and not sent yet.",
+    "Number of events that have been read from history but not yet sent to watchers.",
     () => watch().pendingEvents,
   );
   registry.pulledCounter(
-    { name: "etcd_debugging_mvcc_events_total", help: "Events sent to watchers." },
+    { name: "etcd_debugging_mvcc_events_total", help: "Number of events sent to watchers." },
     () => watch().eventsTotal,
   );
 }
@@ -160,55 +165,90 @@ function registerCounters(registry: MetricsRegistry, { counters, operations }: M
   const counter = (name: string, help: string, pull: () => number): void =>
     registry.pulledCounter({ name, help }, pull);
   if (counters !== undefined) {
-    registerWorkUnderWay(registry, counters);
+    registerInFlightGauges(registry, counters);
     counter(
       "etcd_server_learner_promote_successes",
-      "Learners that this member made voters as the leader.",
+      "Number of learners that this member promoted while it was the leader.",
       () => counters().learnersPromoted,
     );
-    counter("etcd_server_proposals_failed_total", "Proposals that failed.", () => counters().proposalsFailed);
+    counter(
+      "etcd_server_proposals_failed_total",
+      "Number of proposals that failed.",
+      () => counters().proposalsFailed,
+    );
     counter(
       "etcd_server_read_indexes_failed_total",
-      "Read index rounds that failed.",
+      "Number of ReadIndex requests, which confirm linearizable reads, that failed.",
       () => counters().readIndexesFailed,
     );
     counter(
       "etcd_server_slow_read_indexes_total",
-      "Read index rounds that were slow.",
+      "Number of ReadIndex requests, which confirm linearizable reads, that were slow.",
       () => counters().readIndexesSlow,
     );
     counter(
       "etcd_server_leader_changes_seen_total",
-      "Changes of leader seen.",
+      "Number of leader changes that this member has observed.",
       () => counters().leaderChanges,
     );
     counter(
       "etcd_server_slow_apply_total",
-      "Commands that were slow to apply.",
+      "Number of commands that took longer than --warning-apply-duration to apply.",
       () => counters().slowApplies,
     );
-    counter("etcd_debugging_lease_granted_total", "Leases granted.", () => counters().leasesGranted);
-    counter("etcd_debugging_lease_renewed_total", "Renewals of leases.", () => counters().leasesRenewed);
-    counter("etcd_debugging_lease_revoked_total", "Leases revoked.", () => counters().leasesRevoked);
+    counter(
+      "etcd_debugging_lease_granted_total",
+      "Number of leases granted.",
+      () => counters().leasesGranted,
+    );
+    counter(
+      "etcd_debugging_lease_renewed_total",
+      "Number of lease renewals.",
+      () => counters().leasesRenewed,
+    );
+    counter(
+      "etcd_debugging_lease_revoked_total",
+      "Number of leases revoked.",
+      () => counters().leasesRevoked,
+    );
     counter(
       "etcd_debugging_server_lease_expired_total",
-      "Leases that expired.",
+      "Number of leases that expired.",
       () => counters().leasesExpired,
     );
   }
   if (operations !== undefined) {
-    counter("etcd_mvcc_range_total", "Range operations executed.", () => operations().ranges);
-    counter("etcd_mvcc_put_total", "Put operations executed.", () => operations().puts);
-    counter("etcd_mvcc_delete_total", "Delete operations executed.", () => operations().deletes);
-    counter("etcd_mvcc_txn_total", "Transactions of more than one operation.", () => operations().txns);
+    counter(
+      "etcd_mvcc_range_total",
+      "Number of range operations that this member has executed.",
+      () => operations().ranges,
+    );
+    counter(
+      "etcd_mvcc_put_total",
+      "Number of put operations that this member has executed.",
+      () => operations().puts,
+    );
+    counter(
+      "etcd_mvcc_delete_total",
+      "Number of delete operations that this member has executed.",
+      () => operations().deletes,
+    );
+    counter(
+      "etcd_mvcc_txn_total",
+      "Number of transactions with more than one operation that this member has executed.",
+      () => operations().txns,
+    );
     registry.pulledGauge(
-      { name: "etcd_debugging_mvcc_total_put_size_in_bytes", help: "Bytes of keys and values of all puts." },
+      {
+        name: "etcd_debugging_mvcc_total_put_size_in_bytes",
+        help: "Total size of the keys and values of all puts, in bytes.",
+      },
       () => operations().putBytes,
     );
   }
 }
 
-function registerWorkUnderWay(
+function registerInFlightGauges(
   registry: MetricsRegistry,
   counters: NonNullable<MetricsSources["counters"]>,
 ): void {
@@ -216,14 +256,16 @@ function registerWorkUnderWay(
     registry.pulledGauge({ name, help }, pull);
   gauge(
     "etcd_server_proposals_pending",
-    "Proposals waiting for their answer.",
+    "Number of this member's proposals that are waiting for a result.",
     () => counters().proposalsPending,
   );
-  gauge("etcd_disk_defrag_inflight", "1 while a defragmentation runs.", () =>
+  gauge("etcd_disk_defrag_inflight", "1 while a defragmentation is running, otherwise 0.", () =>
     flag(counters().isDefragmenting),
   );
-  gauge("etcd_server_snapshot_apply_in_progress_total", "1 while a snapshot of the leader is applied.", () =>
-    flag(counters().isInstallingSnapshot),
+  gauge(
+    "etcd_server_snapshot_apply_in_progress_total",
+    "1 while this member is installing a snapshot from the leader, otherwise 0.",
+    () => flag(counters().isInstallingSnapshot),
   );
 }
 

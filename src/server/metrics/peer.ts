@@ -1,3 +1,5 @@
+/** Registers the metrics of peer traffic: bytes, failures, round-trip times and snapshot transfers. */
+
 import {
   type CounterCell,
   exponentialBuckets,
@@ -6,7 +8,7 @@ import {
 } from "../../lib/metrics/registry.ts";
 import type { PeerObserver } from "../peer/index.ts";
 
-/** What is counted of one peer: cells kept where the hot path finds them with one lookup. */
+/** The time series of one peer, grouped so that the hot path needs a single lookup. */
 interface PeerCells {
   readonly id: string;
   readonly sentBytes: CounterCell;
@@ -28,8 +30,8 @@ interface SnapshotCells {
 }
 
 /**
- * etcd_network_*_peers, etcd_network_peer_* and etcd_network_snapshot_* (etcd http.md section 5). The series of a
- * peer begin with 0 when it becomes a peer. Call once for a registry.
+ * Registers the peer metrics and returns the observer that updates them. A peer's series start at 0 when the
+ * peer becomes known. Call once per registry.
  */
 export function registerPeerMetrics(registry: MetricsRegistry, memberId: bigint): PeerObserver {
   const local = memberId.toString(16);
@@ -38,40 +40,43 @@ export function registerPeerMetrics(registry: MetricsRegistry, memberId: bigint)
   registerGauges(registry, local, peers);
   const heartbeatFailures = registry.counter({
     name: "etcd_server_heartbeat_send_failures_total",
-    help: "Heartbeats that this member dropped as the leader: the peer was not connected, or took no more.",
+    help: "Number of heartbeats that this member dropped as leader because a peer was disconnected or its connection was congested.",
   });
   return new PeerCounts(peers, cellsFor, heartbeatFailures.cell());
 }
 
-/** Registers what is counted as it happens; returns what makes the cells of one peer, by its id in hexadecimal. */
+/**
+ * Registers the counters and histograms. Returns a function that creates the series for a peer, given its
+ * hexadecimal id.
+ */
 function registerCells(registry: MetricsRegistry, local: string): (id: string) => PeerCells {
   const counter = (name: string, help: string, ...labelNames: string[]) =>
     registry.counter({ name, help, labelNames });
-  const sentBytes = counter("etcd_network_peer_sent_bytes_total", "Bytes sent to peers.", "To");
+  const sentBytes = counter("etcd_network_peer_sent_bytes_total", "Bytes sent to each peer.", "To");
   const receivedBytes = counter(
     "etcd_network_peer_received_bytes_total",
-    "Bytes received from peers.",
+    "Bytes received from each peer.",
     "From",
   );
   const sendFailures = counter(
     "etcd_network_peer_sent_failures_total",
-    "Messages and snapshots that could not be sent to peers.",
+    "Number of messages and snapshots that could not be sent to each peer.",
     "To",
   );
   const receiveFailures = counter(
     "etcd_network_peer_received_failures_total",
-    "Streams and snapshots of peers that were refused for what came on them.",
+    "Number of streams and snapshots from each peer that were rejected because of their contents.",
     "From",
   );
   const disconnections = counter(
     "etcd_network_disconnected_peers_total",
-    "Connections to peers that were lost.",
+    "Number of times the connection to each peer was lost.",
     "Local",
     "Remote",
   );
   const roundTrips = registry.histogram({
     name: "etcd_network_peer_round_trip_time_seconds",
-    help: "Time from a ping to its answer, in seconds.",
+    help: "Round-trip time of pings to each peer, in seconds.",
     labelNames: ["To"],
     buckets: exponentialBuckets(0.0001, 2, 16),
   });
@@ -100,17 +105,17 @@ function registerSnapshotCells(
   const labelNames = [label];
   const successes = registry.counter({
     name: `${name}_success`,
-    help: `Snapshots: ${direction} succeeded.`,
+    help: `Number of snapshots ${direction === "send" ? "sent to" : "received from"} each peer successfully.`,
     labelNames,
   });
   const failures = registry.counter({
     name: `${name}_failures`,
-    help: `Snapshots: ${direction} failed.`,
+    help: `Number of failed snapshot transfers ${direction === "send" ? "to" : "from"} each peer.`,
     labelNames,
   });
   const seconds = registry.histogram({
     name: `${name}_total_duration_seconds`,
-    help: `Time to ${direction} one snapshot, in seconds.`,
+    help: `Time to ${direction} a snapshot successfully, in seconds.`,
     labelNames,
     buckets: exponentialBuckets(0.1, 2, 10),
   });
@@ -125,7 +130,7 @@ function registerSnapshotCells(
   };
 }
 
-/** What the peers are now: asked when somebody scrapes. */
+/** Registers the gauges for the current state of each peer, which are computed at scrape time. */
 function registerGauges(
   registry: MetricsRegistry,
   local: string,
@@ -141,24 +146,27 @@ function registerGauges(
       Array.from(peers.values(), (cells) => ({ labels: labels(cells.id), value: value(cells) })),
     );
   const between = (id: string) => ({ Local: local, Remote: id });
-  gauge("etcd_network_known_peers", "1 for each member that is to be reached.", between, ({ isKnown }) =>
-    isKnown ? 1 : 0,
+  gauge(
+    "etcd_network_known_peers",
+    "1 for each peer that this member is configured to reach, and 0 for a former peer.",
+    between,
+    ({ isKnown }) => (isKnown ? 1 : 0),
   );
   gauge(
     "etcd_network_active_peers",
-    "1 for each peer with an unbroken connection.",
+    "1 if this member is connected to the peer, otherwise 0.",
     between,
     ({ isActive }) => (isActive ? 1 : 0),
   );
   gauge(
     "etcd_network_snapshot_send_inflights_total",
-    "Snapshots that are being sent.",
+    "Number of snapshots currently being sent to each peer.",
     (id) => ({ To: id }),
     ({ snapshots }) => snapshots.send.inFlight,
   );
   gauge(
     "etcd_network_snapshot_receive_inflights_total",
-    "Snapshots that are being received.",
+    "Number of snapshots currently being received from each peer.",
     (id) => ({ From: id }),
     ({ snapshots }) => snapshots.receive.inFlight,
   );

@@ -1,10 +1,14 @@
+/**
+ * Registers the latency histograms and related counters of the WAL, apply, snapshots, compaction and leases.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import { exponentialBuckets, type HistogramCell, type MetricsRegistry } from "../../lib/metrics/registry.ts";
 import type { StoreObserver } from "../mvcc/index.ts";
 import type { NodeObserver } from "../node/index.ts";
 import type { WalSync } from "../storage/index.ts";
 
-/** The moments that the server reports as they happen; Durations in milliseconds. */
+/** Callbacks through which the server's components report events. Durations are in milliseconds. */
 export interface TimingHooks extends NodeObserver, StoreObserver {
   walSynced(sync: WalSync): void;
   databaseWritten(durationMs: number): void;
@@ -12,7 +16,10 @@ export interface TimingHooks extends NodeObserver, StoreObserver {
 
 type CommandKind = Parameters<NodeObserver["applied"]>[0];
 
-/** Values of the label `op` of etcd_server_apply_duration_seconds; the lease clock's two are ours. */
+/**
+ * Values of the `op` label of etcd_server_apply_duration_seconds. LeaseTick and LeaseFloat are specific to
+ * MetaStore's lease clock.
+ */
 const operationNames: Readonly<Record<CommandKind, string>> = {
   put: "Put",
   deleteRange: "DeleteRange",
@@ -29,8 +36,8 @@ const operationNames: Readonly<Record<CommandKind, string>> = {
 };
 
 /**
- * Registers the histograms of disk, apply, compaction and leases with etcd's names and buckets. Long: one row for each
- * metric, then who fills it.
+ * Registers the timing metrics, with etcd's names and buckets, and returns the hooks that feed them. Long: it
+ * has one entry per metric, followed by the hooks.
  */
 export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "wallMs">): TimingHooks {
   const histogram = (
@@ -44,33 +51,33 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
 
   const fsync = histogram(
     "etcd_disk_wal_fsync_duration_seconds",
-    "Time from handing a batch of the log to the disk until it is durable, in seconds.",
+    "Time from submitting a WAL batch to the disk until it is durable, in seconds.",
     0.001,
     2,
     14,
   );
   const write = histogram(
     "etcd_disk_wal_write_duration_seconds",
-    "Time of one write to the log, in seconds: that of its sync, for both are one call here.",
+    "Duration of a WAL write, in seconds. Equal to the fsync duration, because writing and syncing are one operation.",
     0.001,
     2,
     14,
   );
   const entriesPerSync = histogram(
     "metastore_wal_entries_per_sync",
-    "Log entries that one sync of the log made durable (group commit).",
+    "Number of log entries that each WAL sync made durable (group commit size).",
     1,
     2,
     13,
   );
   const walBytes = { value: 0 };
   registry.pulledGauge(
-    { name: "etcd_disk_wal_write_bytes_total", help: "Bytes written to the log." },
+    { name: "etcd_disk_wal_write_bytes_total", help: "Bytes written to the WAL." },
     () => walBytes.value,
   );
   const apply = registry.histogram({
     name: "etcd_server_apply_duration_seconds",
-    help: "Time to apply one command to the state, in seconds.",
+    help: "Time to apply one command to the state machine, in seconds.",
     labelNames: ["version", "op", "success"],
     buckets: exponentialBuckets(0.0001, 2, 20),
   });
@@ -79,34 +86,34 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
       kind,
       {
         succeeded: apply.cell({ version: "v3", op, success: "true" }),
-        refused: apply.cell({ version: "v3", op, success: "false" }),
+        failed: apply.cell({ version: "v3", op, success: "false" }),
       },
     ]),
   );
   const load = histogram(
     "metastore_apply_load_duration_seconds",
-    "Time to read from the disk what a batch of commands touches, before it is applied, in seconds.",
+    "Time to prefetch the records for a batch of commands from disk before applying it, in seconds.",
     0.0001,
     2,
     18,
   );
   const snapTotal = histogram(
     "etcd_debugging_snap_save_total_duration_seconds",
-    "Time to save a state snapshot, in seconds.",
+    "Time to save a snapshot of the state machine, in seconds.",
     0.001,
     2,
     14,
   );
   const compactionPause = histogram(
     "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-    "Time that one bite of a compaction kept the event loop, in milliseconds.",
+    "Time for which one compaction batch blocked the event loop, in milliseconds.",
     1,
     2,
     13,
   );
   const compactionTotal = histogram(
     "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-    "Time that a whole compaction took, in milliseconds.",
+    "Total duration of a compaction, in milliseconds.",
     100,
     2,
     14,
@@ -114,41 +121,41 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
   const compactionKeys = registry
     .counter({
       name: "etcd_debugging_mvcc_db_compaction_keys_total",
-      help: "Records that compactions removed.",
+      help: "Number of key versions removed by compaction.",
     })
     .cell();
   const compactionLast = { value: 0 };
   registry.pulledGauge(
     {
       name: "etcd_debugging_mvcc_db_compaction_last",
-      help: "Unix time of the last finished compaction, in seconds; 0 before the first.",
+      help: "Unix time at which the latest compaction finished, in seconds, or 0 if none has since startup.",
     },
     () => compactionLast.value,
   );
   const hashRevision = histogram(
     "etcd_mvcc_hash_rev_duration_seconds",
-    "Time to hash the store at a revision, in seconds.",
+    "Time to compute the hash of the store at a revision, in seconds.",
     0.01,
     2,
     15,
   );
   const commit = histogram(
     "etcd_disk_backend_commit_duration_seconds",
-    "Time of one write to the database under the records, in seconds; where they are in memory there is none.",
+    "Duration of a write to RocksDB, in seconds. Not observed with the memory engine.",
     0.001,
     2,
     14,
   );
   const defragment = histogram(
     "etcd_disk_backend_defrag_duration_seconds",
-    "Time that Defragment took, in seconds.",
+    "Duration of a defragmentation, in seconds.",
     0.1,
     2,
     13,
   );
   const leaseTtl = histogram(
     "etcd_debugging_lease_ttl_total",
-    "TTLs of granted leases, in seconds.",
+    "Distribution of the TTLs of granted leases, in seconds.",
     1,
     2,
     24,
@@ -158,13 +165,13 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
     walSynced({ entries, bytes, durationMs }) {
       fsync.observe(durationMs / 1e3);
       write.observe(durationMs / 1e3);
-      // Marks and hard states sync without entries; they would blur what group commit does.
+      // Skip syncs of only a snapshot record or hard state, which would distort the group commit size.
       if (entries > 0) entriesPerSync.observe(entries);
       walBytes.value += bytes;
     },
     applied(kind, succeeded, durationMs) {
       const cells = applyCells.get(kind);
-      (succeeded ? cells?.succeeded : cells?.refused)?.observe(durationMs / 1e3);
+      (succeeded ? cells?.succeeded : cells?.failed)?.observe(durationMs / 1e3);
     },
     loaded: (durationMs) => load.observe(durationMs / 1e3),
     snapshotSaved: (durationMs) => snapTotal.observe(durationMs / 1e3),

@@ -1,16 +1,21 @@
+/**
+ * Registers the metrics of gRPC client traffic, with the names and labels that etcd exposes through
+ * go-grpc-prometheus.
+ */
+
 import type { GrpcCode } from "../../lib/errors.ts";
 import type { HistogramCell, Labels, MetricsRegistry, Sample } from "../../lib/metrics/registry.ts";
 import { exponentialBuckets } from "../../lib/metrics/registry.ts";
 import type { CallContext, MethodHandler, TransportObserver } from "../api/index.ts";
 import { ClientVersionCounts } from "./client-version-counts.ts";
 
-/** One RPC that the server knows: its path ("/etcdserverpb.KV/Range") and how it streams. */
+/** A gRPC method: its path, such as "/etcdserverpb.KV/Range", and its streaming kind. */
 export interface ObservedMethod {
   readonly path: string;
   readonly kind: MethodHandler["kind"];
 }
 
-/** Status names as go-grpc-prometheus writes them, by code. */
+/** Status names in the spelling of go-grpc-prometheus, indexed by code. */
 const codeNames = [
   "OK",
   "Canceled",
@@ -47,9 +52,9 @@ interface MethodCounts {
 }
 
 /**
- * grpc_server_* and etcd_network_client_grpc_* (etcd http.md section 5). Every known method and code is exposed
- * with 0 from the start. Paths that no row names share one counter, so that a hostile client cannot grow the
- * number of series.
+ * Counts gRPC requests, messages and bytes. Every known method and status code is exposed with the value 0
+ * from startup. Unknown methods share one counter, so that a malicious client cannot create unlimited time
+ * series.
  */
 export class TransportMetrics implements TransportObserver {
   readonly #methods = new Map<string, MethodCounts>();
@@ -57,19 +62,19 @@ export class TransportMetrics implements TransportObserver {
   #sentBytes = 0;
   #unknownStarted = 0;
 
-  /** `isExtensive`: also grpc_server_handling_seconds (flag --metrics=extensive). */
+  /** With `isExtensive` (--metrics=extensive), also registers the grpc_server_handling_seconds histogram. */
   constructor(registry: MetricsRegistry, methods: Iterable<ObservedMethod>, isExtensive: boolean) {
     const handling = isExtensive
       ? registry.histogram({
           name: "grpc_server_handling_seconds",
-          help: "Time that calls took on the server, from their first byte to their status, in seconds.",
+          help: "Duration of gRPC requests from their first byte to their status, in seconds. Exposed only with --metrics=extensive.",
           labelNames,
           buckets: exponentialBuckets(0.001, 2, 15),
         })
       : undefined;
     const requests = registry.counter({
       name: "etcd_server_client_requests_total",
-      help: "Calls of gRPC clients, by the version that their client library says it is.",
+      help: "Number of gRPC requests, by the API version that the client reports.",
       labelNames: ["type", "client_api_version"],
     });
     const ofVersion = (type: string) =>
@@ -92,23 +97,23 @@ export class TransportMetrics implements TransportObserver {
     this.#expose(registry);
   }
 
-  /** What is asked when somebody scrapes. */
+  /** Registers the counters that are read at scrape time. */
   #expose(registry: MetricsRegistry): void {
     const perMethod = (name: string, help: string, value: (counts: MethodCounts) => number): void =>
       registry.pulledCounter({ name, help, labelNames }, () =>
         Array.from(this.#methods.values(), (counts) => ({ labels: counts.labels, value: value(counts) })),
       );
-    perMethod("grpc_server_started_total", "Calls that were started.", (counts) => counts.started);
+    perMethod("grpc_server_started_total", "Number of gRPC requests started.", (counts) => counts.started);
     perMethod(
       "grpc_server_msg_received_total",
-      "Messages received from clients.",
+      "Number of gRPC messages received from clients.",
       ({ received }) => received,
     );
-    perMethod("grpc_server_msg_sent_total", "Messages sent to clients.", ({ sent }) => sent);
+    perMethod("grpc_server_msg_sent_total", "Number of gRPC messages sent to clients.", ({ sent }) => sent);
     registry.pulledCounter(
       {
         name: "grpc_server_handled_total",
-        help: "Calls that ended, by their status.",
+        help: "Number of gRPC requests completed, by status code.",
         labelNames: [...labelNames, "grpc_code"],
       },
       () => this.#handledSamples(),
@@ -116,16 +121,19 @@ export class TransportMetrics implements TransportObserver {
     registry.pulledCounter(
       {
         name: "etcd_network_client_grpc_received_bytes_total",
-        help: "Bytes of messages received from gRPC clients.",
+        help: "Bytes of gRPC messages received from clients.",
       },
       () => this.#receivedBytes,
     );
     registry.pulledCounter(
-      { name: "etcd_network_client_grpc_sent_bytes_total", help: "Bytes of messages sent to gRPC clients." },
+      { name: "etcd_network_client_grpc_sent_bytes_total", help: "Bytes of gRPC messages sent to clients." },
       () => this.#sentBytes,
     );
     registry.pulledCounter(
-      { name: "metastore_grpc_unknown_methods_total", help: "Calls of methods that the API does not have." },
+      {
+        name: "metastore_grpc_unknown_methods_total",
+        help: "Number of gRPC requests for methods that do not exist.",
+      },
       () => this.#unknownStarted,
     );
   }

@@ -1,23 +1,25 @@
+/** Starts a member's periodic maintenance: automatic compaction, quota monitoring and corruption checks. */
+
 import { isDiskFull } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { MemberStorage, StartContext } from "../bootstrap/index.ts";
 import { AutoCompactor, CorruptionCheck, type MemberNode, QuotaMonitor } from "../node/index.ts";
-import { QuotaMark } from "./quota-marker.ts";
+import { QuotaMarker } from "./quota-marker.ts";
 
-export interface Housekeeping {
+export interface BackgroundTasks {
   stop(): Promise<void>;
 }
 
-/** Compacts, defragments and compares members by itself if the flags say so, and looks after the quota. */
-export async function startHousekeeping(
+/** Defragments the store if the flags request it, then starts the periodic tasks. */
+export async function startBackgroundTasks(
   { config, clock, fs, log }: StartContext,
   node: MemberNode,
   { paths }: Pick<MemberStorage, "paths">,
-): Promise<Housekeeping> {
+): Promise<BackgroundTasks> {
   const { autoCompaction, startDefragBytesMin } = config;
   if (startDefragBytesMin !== undefined) await defragmentAtStart(node, startDefragBytesMin, log);
   const quotaLog = log.forModule("quota");
-  const memory = await QuotaMark.open(fs, paths.quotaMarker, quotaLog);
+  const memory = await QuotaMarker.open(fs, paths.quotaMarker, quotaLog);
   const compactor =
     autoCompaction.kind === "off"
       ? undefined
@@ -26,13 +28,13 @@ export async function startHousekeeping(
     ...{ clock, log: quotaLog, memory },
     isClearing: config.isQuotaAlarmClearing,
   });
-  const comparison = new CorruptionCheck(node, clock, log.forModule("corruption"));
-  comparison.start(config.corruptionChecks);
+  const corruptionCheck = new CorruptionCheck(node, clock, log.forModule("corruption"));
+  corruptionCheck.start(config.corruptionChecks);
   compactor?.start();
   quota.start();
   return {
     stop: async () => {
-      comparison.stop();
+      corruptionCheck.stop();
       compactor?.stop();
       quota.stop();
       await memory.close();

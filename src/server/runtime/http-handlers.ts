@@ -1,3 +1,5 @@
+/** Builds the HTTP/1.1 endpoints of a member: health checks, metrics, the JSON gateway and the key API. */
+
 import { hostname } from "node:os";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
@@ -18,20 +20,20 @@ import {
 import type { Config, ListenAddress } from "../config/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
 
-/** What HTTP serves on a port: what etcd has beside gRPC, the plain key API, or the metrics alone. */
+/** What a port serves over HTTP: etcd's HTTP endpoints, the key API, or only metrics and health checks. */
 export type HttpSurface = "client" | "keys" | "metrics";
 
-export interface HttpDoorsOptions {
+export interface HttpHandlersOptions {
   readonly operations: Operations;
-  /** What gRPC serves, for the JSON gateway beside it. */
+  /** The gRPC method handlers, which the JSON gateway also calls. */
   readonly methods: MethodTable;
   readonly config: Config;
-  /** Of --audit-log. */
+  /** Undefined unless --audit-log is set. */
   readonly auditLog: AuditSink | undefined;
   readonly metrics: ServerMetrics;
   readonly tls: TlsSource | undefined;
-  /** That all connections of clients share. */
-  readonly room: ConnectionLimiter;
+  /** The connection limit that all client listeners share. */
+  readonly connectionLimiter: ConnectionLimiter;
   readonly streamLimit: StreamLimit;
   readonly clock: Clock;
   readonly log: Logger;
@@ -39,28 +41,34 @@ export interface HttpDoorsOptions {
 
 const LOAD_DELAY_MS = 500;
 
-/** The HTTP endpoints of a member. Express is loaded late: it takes a quarter of what a start does. */
-export class HttpDoors {
-  readonly #options: HttpDoorsOptions;
-  readonly #metricsRoom: ConnectionLimiter;
+/**
+ * Creates the HTTP endpoints of a member. Express is loaded lazily because it accounts for a quarter of the
+ * startup time.
+ */
+export class HttpHandlers {
+  readonly #options: HttpHandlersOptions;
+  readonly #metricsLimiter: ConnectionLimiter;
   readonly #loads: (() => Promise<void>)[] = [];
   #loading: Timer | undefined;
 
-  constructor(options: HttpDoorsOptions) {
+  constructor(options: HttpHandlersOptions) {
     this.#options = options;
     const countMax = metricsConnectionsMax(descriptorsMax());
-    this.#metricsRoom = new ConnectionLimiter(countMax, options.clock, options.log, "any");
+    this.#metricsLimiter = new ConnectionLimiter(countMax, options.clock, options.log, "any");
   }
 
-  /** `at`: undefined for the port of gRPC, which hands its HTTP/1.1 connections over. */
+  /**
+   * Creates an endpoint. `at` is undefined for the endpoint that receives HTTP/1.1 connections from the gRPC
+   * port.
+   */
   open(surface: HttpSurface, at: ListenAddress | undefined): HttpServer {
-    const { config, tls, room, clock, log } = this.#options;
-    const late = lazyListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface)));
-    this.#loads.push(late.load);
+    const { config, tls, connectionLimiter, clock, log } = this.#options;
+    const lazy = lazyListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface)));
+    this.#loads.push(lazy.load);
     return new HttpServer({
-      connectionLimiter: surface === "metrics" ? this.#metricsRoom : room,
+      connectionLimiter: surface === "metrics" ? this.#metricsLimiter : connectionLimiter,
       streamLimit: surface === "metrics" ? undefined : this.#options.streamLimit,
-      listener: late.listener,
+      listener: lazy.listener,
       address:
         at === undefined
           ? undefined
@@ -68,7 +76,7 @@ export class HttpDoors {
             ? { host: at.host, port: at.port }
             : { path: at.path },
       tls: at?.isTls ? tls : undefined,
-      // The gateway's JSON may be larger than what is stored.
+      // A gateway request in JSON can be larger than the same request in protobuf.
       bodyBytesMax:
         surface === "client"
           ? jsonBytesMax(this.#messageBytesMax)
@@ -77,17 +85,22 @@ export class HttpDoors {
     });
   }
 
-  /** After what waits for this member to be ready; a request over HTTP that comes before does it itself. */
+  /**
+   * Loads Express after a short delay, so that the first gRPC requests are not held up. An earlier HTTP
+   * request triggers the load itself.
+   */
   loadSoon(): void {
     const { clock, log } = this.#options;
     this.#loading = clock.after(LOAD_DELAY_MS, () => {
       for (const load of this.#loads) {
-        load().catch((error: unknown) => log.error("HTTP cannot be served", { error }));
+        load().catch((error: unknown) =>
+          log.error("failed to load the HTTP handlers; HTTP requests cannot be served", { error }),
+        );
       }
     });
   }
 
-  /** The endpoints are their owner's to close. */
+  /** Cancels the delayed load. The caller closes the endpoints. */
   close(): void {
     this.#loading?.cancel();
   }

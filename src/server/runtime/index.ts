@@ -1,6 +1,6 @@
-/** Starts the listeners and background tasks that run around a started node. */
+/** Starts the listeners and background tasks of a running member. See DESIGN.md. */
 
-export { type Housekeeping, startHousekeeping } from "./background-tasks.ts";
+export { type BackgroundTasks, startBackgroundTasks } from "./background-tasks.ts";
 export {
   type EarlyPorts,
   type Listeners,

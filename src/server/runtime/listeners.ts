@@ -1,3 +1,5 @@
+/** Opens the client and metrics listeners and connects them to the node through the API layer. */
+
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
@@ -29,13 +31,16 @@ import type { ServerMetrics } from "../metrics/index.ts";
 import type { ServerNode } from "../node/index.ts";
 import { readAuthentication } from "../secrets/index.ts";
 import type { Tracing } from "../tracing/index.ts";
-import { HttpDoors, type HttpDoorsOptions, type HttpSurface } from "./http-handlers.ts";
+import { HttpHandlers, type HttpHandlersOptions, type HttpSurface } from "./http-handlers.ts";
 
-/** Where a running server answers: HOST:PORT, or [IPv6]:PORT, with the ports in use, or the URL of a unix socket. */
+/**
+ * The addresses that a running member listens on: HOST:PORT or [IPv6]:PORT with the actual port, or a Unix
+ * socket URL.
+ */
 export interface ServerAddresses {
-  /** gRPC, with HTTP beside it on the same port. */
+  /** Addresses of the etcd API (gRPC, and by default also HTTP). */
   readonly client: readonly string[];
-  /** The plain key API (--port). */
+  /** Address of the HTTP key API (--port). */
   readonly keys: string | undefined;
   readonly metrics: readonly string[];
 }
@@ -44,7 +49,10 @@ export interface Listeners {
   readonly addresses: ServerAddresses;
   /** The ports in use, in the order of Config.clientListeners. */
   readonly clientPorts: readonly number[];
-  /** Takes nothing new, lets what runs end within `graceMs`, and what is written then until `writesAnswered`. */
+  /**
+   * Stops accepting requests and gives those in flight `graceMs` to finish. Pending writes get until
+   * `writesAnswered` resolves.
+   */
   close(graceMs: number, writesAnswered?: WaitForPendingWrites): Promise<void>;
 }
 
@@ -62,24 +70,31 @@ export interface ListenersOptions {
   readonly log: Logger;
 }
 
-/** In the order of Config.clientListeners; undefined where one is not open yet. */
+/**
+ * The ports that were bound at the beginning of startup, in the order of Config.clientListeners. Undefined
+ * where none was bound.
+ */
 export type EarlyPorts = readonly (StartupListener | undefined)[];
 
-/** Opens the TCP ports of gRPC, at which clients wait for openListeners. */
+/**
+ * Binds the gRPC TCP ports, so that clients that connect during startup wait until openListeners serves them.
+ */
 export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Logger): Promise<EarlyPorts> {
-  const room = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
+  const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   return Promise.all(
-    clientListeners.map((at) => (at.path === undefined ? StartupListener.open(at, room, clock) : undefined)),
+    clientListeners.map((at) =>
+      at.path === undefined ? StartupListener.open(at, connectionLimiter, clock) : undefined,
+    ),
   );
 }
 
-/** Opens every listener of the configuration; when one cannot be opened, closes the others and rejects. */
+/** Opens all configured listeners. If one fails, closes the others and rejects. */
 export async function openListeners(options: ListenersOptions): Promise<Listeners> {
   const { node, config, metrics, tls, tracer, fs, clock, log } = options;
   const { electionTimeoutMs, txnOpsMax } = config;
   const authentication = await readAuthentication(fs, config.authentication);
   const operations = new Operations(node, { electionTimeoutMs, txnOpsMax, authentication, clock, log });
-  const room = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
+  const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
   const auditLog = openAuditLog(options);
   const methods = createMethodTable(operations, {
@@ -87,19 +102,31 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     requestBytesMax: config.requestSizeBytesMax,
     spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
-  const shared = { operations, methods, config, metrics, auditLog, tls, room, streamLimit, clock, log };
-  const doors = new HttpDoors(shared);
-  const beside = config.clientHttpListeners.length === 0 ? doors.open("client", undefined) : undefined;
-  const transport = createTransport(shared, beside, options.earlyPorts ?? []);
-  const separate = separateDoors(config).map(({ at, surface }) => ({
+  const shared = {
+    operations,
+    methods,
+    config,
+    metrics,
+    auditLog,
+    tls,
+    room: connectionLimiter,
+    streamLimit,
+    clock,
+    log,
+  };
+  const httpHandlers = new HttpHandlers(shared);
+  const sharedHttp =
+    config.clientHttpListeners.length === 0 ? httpHandlers.open("client", undefined) : undefined;
+  const transport = createTransport(shared, sharedHttp, options.earlyPorts ?? []);
+  const separate = separateHttpListeners(config).map(({ at, surface }) => ({
     ...{ at, surface, port: at.port },
-    endpoint: doors.open(surface, at),
+    endpoint: httpHandlers.open(surface, at),
   }));
   const close = async (graceMs: number, writesAnswered?: WaitForPendingWrites): Promise<void> => {
-    doors.close();
+    httpHandlers.close();
     await Promise.all([
       transport.close(graceMs, writesAnswered),
-      beside?.close(graceMs, writesAnswered),
+      sharedHttp?.close(graceMs, writesAnswered),
       ...separate.map((each) => each.endpoint.close(graceMs, writesAnswered)),
     ]);
     operations.credentials.close();
@@ -114,9 +141,9 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     await close(0);
     throw error;
   }
-  doors.loadSoon();
+  httpHandlers.loadSoon();
   for (const [i, at] of config.clientListeners.entries()) {
-    const address = shown(at, transport.ports[i] ?? at.port);
+    const address = formatAddress(at, transport.ports[i] ?? at.port);
     log.info(`serving client traffic ${at.isTls ? "with" : "without"} TLS`, { address });
   }
   return {
@@ -131,12 +158,12 @@ function addressesInUse(
   clientPorts: readonly number[],
   separate: readonly { readonly at: ListenAddress; readonly surface: HttpSurface; readonly port: number }[],
 ): ServerAddresses {
-  const shownOf = (surface: HttpSurface): string[] =>
-    separate.filter((each) => each.surface === surface).map((each) => shown(each.at, each.port));
+  const addressesFor = (surface: HttpSurface): string[] =>
+    separate.filter((each) => each.surface === surface).map((each) => formatAddress(each.at, each.port));
   return {
-    client: clientListeners.map((at, i) => shown(at, clientPorts[i] ?? at.port)),
-    keys: shownOf("keys")[0],
-    metrics: shownOf("metrics"),
+    client: clientListeners.map((at, i) => formatAddress(at, clientPorts[i] ?? at.port)),
+    keys: addressesFor("keys")[0],
+    metrics: addressesFor("metrics"),
   };
 }
 
@@ -148,10 +175,13 @@ function openAuditLog({ config, metrics, clock, log }: ListenersOptions): AuditL
   return auditLog;
 }
 
-/** gRPC. `beside`: serves the connections on its port that speak HTTP/1.1; undefined: they are closed. */
+/**
+ * Creates the gRPC transport. `sharedHttp` serves HTTP/1.1 connections on the gRPC port; without it they are
+ * closed.
+ */
 function createTransport(
-  { methods, config, metrics, tls, room, streamLimit, clock, log }: HttpDoorsOptions,
-  beside: HttpServer | undefined,
+  { methods, config, metrics, tls, connectionLimiter, streamLimit, clock, log }: HttpHandlersOptions,
+  sharedHttp: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
   return createGrpcServer(methods, {
@@ -161,33 +191,35 @@ function createTransport(
     concurrentStreamsMax: config.concurrentStreamsMax,
     keepalive: config.keepalive,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
-    onHttp1: beside === undefined ? undefined : (socket) => beside.serve(socket),
+    onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
     observer: withSlowRequestLog(metrics.transport, {
       slowMs: config.slowRequestMs,
       isUnary: (path) => methods.get(path)?.kind === "unary",
       ...{ clock, log },
     }),
-    ...{ connectionLimiter: room, streamLimit, clock, log },
+    ...{ connectionLimiter: connectionLimiter, streamLimit, clock, log },
   });
 }
 
-/** Where gRPC listens. */
+/** Returns the listen addresses of the gRPC transport. */
 function addressesOf(
   { clientListeners }: Config,
   tls: TlsSource | undefined,
   earlyPorts: EarlyPorts,
 ): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
   const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, acceptsPlaintext }, i) => ({
-    ...{ host, port, path, isPlainToo: acceptsPlaintext },
+    ...{ host, port, path, acceptsPlaintext: acceptsPlaintext },
     tls: isTls ? tls : undefined,
     early: earlyPorts[i],
   }));
-  if (first === undefined) throw new Error("a server has a client listener");
+  if (first === undefined) throw new Error("at least one client listener is required");
   return { ...first, alsoListen };
 }
 
-/** What has a port of its own beside gRPC's. */
-function separateDoors(config: Config): { readonly at: ListenAddress; readonly surface: HttpSurface }[] {
+/** Returns the HTTP listeners that have their own ports. */
+function separateHttpListeners(
+  config: Config,
+): { readonly at: ListenAddress; readonly surface: HttpSurface }[] {
   return [
     ...config.clientHttpListeners.map((at) => ({ at, surface: "client" as const })),
     ...(config.keyApiListener === undefined ? [] : [{ at: config.keyApiListener, surface: "keys" as const }]),
@@ -195,7 +227,7 @@ function separateDoors(config: Config): { readonly at: ListenAddress; readonly s
   ];
 }
 
-function shown(at: ListenAddress, port: number): string {
+function formatAddress(at: ListenAddress, port: number): string {
   if (at.path !== undefined) return at.url;
   return `${at.host.includes(":") ? `[${at.host}]` : at.host}:${port}`;
 }

@@ -2,11 +2,12 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 
 /**
- * A file that is there while the storage quota counts as full. The repair is a restart with a larger quota, after which
- * nothing else tells an alarm that the quota has raised from one that somebody wants.
+ * A marker file that exists while the storage quota is exceeded. After a restart with a larger quota, it is
+ * the only way to distinguish a NOSPACE alarm that the quota raised from one that an operator raised on
+ * purpose.
  */
-export class QuotaMark {
-  /** As it was found. */
+export class QuotaMarker {
+  /** Whether the file existed at startup. */
   readonly wasSet: boolean;
   readonly #fs: Fs;
   readonly #path: string;
@@ -20,18 +21,18 @@ export class QuotaMark {
     this.wasSet = wasSet;
   }
 
-  static async open(fs: Fs, path: string, log: Logger): Promise<QuotaMark> {
-    return new QuotaMark(fs, path, log, (await fs.stat(path)) !== undefined);
+  static async open(fs: Fs, path: string, log: Logger): Promise<QuotaMarker> {
+    return new QuotaMarker(fs, path, log, (await fs.stat(path)) !== undefined);
   }
 
-  /** In the background, in the order of the calls: a mark that cannot be kept harms nobody. */
+  /** Creates or removes the file in the background, in call order. A failure is harmless and only logged. */
   set(isFull: boolean): void {
     this.#done = this.#done
       .then(() => this.#set(isFull))
-      .catch((error: unknown) => this.#log.warn("could not note that the quota is full", { error }));
+      .catch((error: unknown) => this.#log.warn("could not update the quota marker file", { error }));
   }
 
-  /** When all that was set is on disk. */
+  /** Waits for pending updates. */
   async close(): Promise<void> {
     await this.#done;
   }

@@ -4,7 +4,10 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { AuthenticationSettings } from "../api/index.ts";
 import type { AuthenticationConfig } from "../config/index.ts";
 
-/** The keys that --auth-token=jwt,... names. Throws UsageError when one cannot be read. */
+/**
+ * Reads the key files named in --auth-token=jwt,... and returns the complete authentication settings. Throws
+ * UsageError if a file is unreadable.
+ */
 export async function readAuthentication(
   fs: Fs,
   { jwt, ...rest }: AuthenticationConfig,
@@ -22,6 +25,9 @@ async function readKey(fs: Fs, path: string | undefined): Promise<Buffer | undef
     return await readWhole(fs, path);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw new UsageError(`--auth-token: ${reason}`, "Name files that this user may read.");
+    throw new UsageError(
+      `--auth-token: ${reason}`,
+      "Check that the pub-key and priv-key files exist and that this user can read them.",
+    );
   }
 }

@@ -1,3 +1,5 @@
+/** Loads a member's client and peer certificates, generating self-signed ones if the flags request it. */
+
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -5,25 +7,28 @@ import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress, TlsConfig } from "../config/index.ts";
 import { selfSignedPair } from "./self-signed.ts";
-import { WatchedTls } from "./tls-reloader.ts";
+import { TlsReloader } from "./tls-reloader.ts";
 
-/** Where all listeners and dialers of a member get their certificates. Undefined: there are none. */
+/**
+ * The sources of TLS certificates for a member's listeners and outgoing connections. A side without a
+ * certificate is undefined.
+ */
 export interface MemberTls {
   readonly client: TlsSource | undefined;
   readonly peer: TlsSource | undefined;
-  /** Takes new ones from now on, when the files change. */
+  /** Starts reloading the certificates when their files change. */
   watch(): void;
   close(): void;
 }
 
-/** Throws UsageError, naming the flag, for files that cannot be used. */
+/** Loads the certificates of both sides. Throws UsageError, naming the flag, if a file is unusable. */
 export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: Logger): Promise<MemberTls> {
   const open = async (
     side: "client" | "peer",
     tls: TlsConfig | undefined,
     listeners: readonly ListenAddress[],
     advertised: readonly string[],
-  ): Promise<WatchedTls | undefined> => {
+  ): Promise<TlsReloader | undefined> => {
     if (tls === undefined) return undefined;
     const selfSigned = {
       flag: side === "client" ? "--auto-tls" : "--peer-auto-tls",
@@ -32,7 +37,7 @@ export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: L
       years: config.selfSignedYears,
     };
     const pair = tls.files.pair ?? (await selfSignedPair({ ...selfSigned, fs, clock, log }));
-    return await WatchedTls.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log });
+    return await TlsReloader.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log });
   };
   const { clientListeners, clientHttpListeners, keyApiListener, advertiseClientUrls, peers } = config;
   const clientSide = [

@@ -1,3 +1,5 @@
+/** Generates and stores the self-signed certificates of --auto-tls and --peer-auto-tls. */
+
 import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
@@ -9,13 +11,13 @@ import type { PairFiles } from "../config/index.ts";
 
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
-/** What is left to a certificate that a start still takes. */
-const LEFT_MS_MIN = 30 * DAY_MS;
+/** Minimum remaining validity for a stored certificate to be reused at startup. */
+const VALIDITY_LEFT_MS_MIN = 30 * DAY_MS;
 
 export interface SelfSignedOptions {
-  /** The flag that asks for it, for messages. */
+  /** The flag that requested the certificate, for messages. */
   readonly flag: string;
-  /** Where the files are, as etcd has them: DATA-DIR/fixtures/client or peer. */
+  /** Directory of the files: DATA-DIR/fixtures/client or DATA-DIR/fixtures/peer, as in etcd. */
   readonly folder: string;
   readonly hosts: readonly string[];
   readonly years: number;
@@ -24,7 +26,10 @@ export interface SelfSignedOptions {
   readonly log: Logger;
 }
 
-/** The self-signed certificate in `folder`; makes one where there is none, or little of its time is left. Rejects with the errors of Fs. */
+/**
+ * Returns the self-signed certificate in `folder`, generating a new one if it is missing or expires within 30
+ * days. File system errors propagate.
+ */
 export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFiles> {
   const { flag, folder, hosts, years, fs, clock, log } = options;
   const pair = {
@@ -32,19 +37,22 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFi
     key: { flag, path: join(folder, "key.pem") },
   };
   const startWallMs = clock.wallMs();
-  if (await isGoodAt(startWallMs + LEFT_MS_MIN, fs, pair)) return pair;
+  if (await isValidAt(startWallMs + VALIDITY_LEFT_MS_MIN, fs, pair)) return pair;
   const endWallMs = startWallMs + years * YEAR_MS;
-  const made = await generateCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
+  const generated = await generateCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
   await fs.createDirectory(folder);
-  await replace(fs, pair.key.path, made.key);
-  await replace(fs, pair.cert.path, made.cert);
-  log.warn("made a self-signed certificate: traffic is encrypted, but nobody can tell with whom he speaks", {
-    ...{ flag, path: pair.cert.path, until: new Date(endWallMs).toISOString() },
-  });
+  await replace(fs, pair.key.path, generated.key);
+  await replace(fs, pair.cert.path, generated.cert);
+  log.warn(
+    "generated a self-signed certificate: traffic is encrypted, but this member's identity cannot be verified",
+    {
+      ...{ flag, path: pair.cert.path, until: new Date(endWallMs).toISOString() },
+    },
+  );
   return pair;
 }
 
-async function isGoodAt(wallMs: number, fs: Fs, { cert, key }: PairFiles): Promise<boolean> {
+async function isValidAt(wallMs: number, fs: Fs, { cert, key }: PairFiles): Promise<boolean> {
   if ((await fs.stat(cert.path)) === undefined || (await fs.stat(key.path)) === undefined) return false;
   return Date.parse(new X509Certificate(await readWhole(fs, cert.path)).validTo) > wallMs;
 }

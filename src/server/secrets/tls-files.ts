@@ -1,3 +1,8 @@
+/**
+ * Reads and validates certificate, key, CA and CRL files. The two steps are separate so that the reloader can
+ * compare contents before it parses them.
+ */
+
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContextOptions } from "node:tls";
 import { UsageError } from "../../lib/errors.ts";
@@ -6,15 +11,15 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import { type KeyPair, readRevocationList, type TlsMaterial } from "../../tls/index.ts";
 import type { NamedFile, PairFiles, TlsFiles } from "../config/index.ts";
 
-const pemHint = "Name PEM files of a certificate and of its own key, without a passphrase.";
+const pemHint = "Use a PEM certificate and its matching PEM private key, without a passphrase.";
 
-/** The files of one side, where a self-signed pair has been made already. */
+/** The TLS files of the client or peer side, after any self-signed certificate has been generated. */
 export type GivenTlsFiles = TlsFiles & { readonly pair: PairFiles };
 
-/** What is in each file, by its path; a text says why it cannot be read. */
+/** File contents by path. A string is the error message for a file that could not be read. */
 export type TlsContents = ReadonlyMap<string, Buffer | string>;
 
-/** Never rejects. */
+/** Reads all files. Never rejects; read errors are recorded in the result. */
 export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsContents> {
   const { pair, diallingPair, ca, crl } = files;
   const all = [pair.cert, pair.key, diallingPair?.cert, diallingPair?.key, ca, crl];
@@ -30,8 +35,8 @@ export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsCon
 }
 
 /**
- * What the files say, checked. Throws UsageError, naming the flag, when one could not be read, holds something else, or a key is not
- * its certificate's.
+ * Parses and validates the contents. Throws UsageError, naming the flag, if a file is unreadable or invalid,
+ * or if a key does not match its certificate.
  */
 export async function tlsMaterialOf(files: GivenTlsFiles, contents: TlsContents): Promise<TlsMaterial> {
   const { pair, diallingPair, ca, crl } = files;
@@ -46,18 +51,24 @@ export async function tlsMaterialOf(files: GivenTlsFiles, contents: TlsContents)
 function pairOf({ cert: certFile, key: keyFile }: PairFiles, contents: TlsContents): KeyPair {
   const cert = certificatesOf(certFile, contents);
   const key = bytesOf(keyFile, contents);
-  refuseUnusable({ key }, `${keyFile.flag}: ${keyFile.path} holds no private key`);
-  // OpenSSL itself takes a pair of different kinds, and fails at the first handshake.
+  assertUsable({ key }, `${keyFile.flag}: ${keyFile.path} does not contain a valid private key`);
+  // OpenSSL accepts a key and a certificate of different types, and would fail only at the first handshake.
   if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
-    throw new UsageError(`${keyFile.flag}: ${keyFile.path} is not the key of ${certFile.path}`, pemHint);
+    throw new UsageError(
+      `${keyFile.flag}: ${keyFile.path} does not match the certificate ${certFile.path}`,
+      pemHint,
+    );
   }
   return { cert, key };
 }
 
-/** An authority that cannot be parsed would be passed over in silence, and every client refused. */
+/**
+ * Returns the file's contents after checking that they parse. Node silently ignores an invalid CA file and
+ * then rejects every client.
+ */
 function certificatesOf(file: NamedFile, contents: TlsContents): Buffer {
   const cert = bytesOf(file, contents);
-  refuseUnusable({ cert }, `${file.flag}: ${file.path} holds no certificate`);
+  assertUsable({ cert }, `${file.flag}: ${file.path} does not contain a valid certificate`);
   return cert;
 }
 
@@ -67,8 +78,8 @@ async function revokedOf(file: NamedFile, contents: TlsContents): Promise<Readon
     return await readRevocationList(list);
   } catch {
     throw new UsageError(
-      `${file.flag}: ${file.path} holds no list of revoked certificates`,
-      "Name a list in PEM or DER, as openssl ca -gencrl makes it.",
+      `${file.flag}: ${file.path} does not contain a valid certificate revocation list`,
+      "Use a CRL in PEM or DER format, such as the output of openssl ca -gencrl.",
     );
   }
 }
@@ -76,10 +87,10 @@ async function revokedOf(file: NamedFile, contents: TlsContents): Promise<Readon
 function bytesOf({ flag, path }: NamedFile, contents: TlsContents): Buffer {
   const content = contents.get(path);
   if (content instanceof Buffer) return content;
-  throw new UsageError(`${flag}: ${content}`, "Name a file that this user may read.");
+  throw new UsageError(`${flag}: ${content}`, "Check that the file exists and that this user can read it.");
 }
 
-function refuseUnusable(options: SecureContextOptions, message: string): void {
+function assertUsable(options: SecureContextOptions, message: string): void {
   try {
     createSecureContext(options);
   } catch (error) {

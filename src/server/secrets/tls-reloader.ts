@@ -1,3 +1,5 @@
+/** Reloads TLS files when they change, so that certificates can be rotated without a restart. */
+
 import { X509Certificate } from "node:crypto";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -10,12 +12,12 @@ import {
 } from "../../tls/index.ts";
 import { type GivenTlsFiles, loadTlsFiles, type TlsContents, tlsMaterialOf } from "./tls-files.ts";
 
-const LOOK_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 const DAY_MS = 86_400_000;
-/** The log speaks of a certificate's end so long before. */
-const NOTICE_MS = 30 * DAY_MS;
+/** How long before a certificate expires the warnings start. */
+const EXPIRY_WARNING_MS = 30 * DAY_MS;
 
-export interface WatchedTlsOptions {
+export interface TlsReloaderOptions {
   readonly files: GivenTlsFiles;
   readonly rules: TlsRules;
   readonly fs: Fs;
@@ -24,32 +26,33 @@ export interface WatchedTlsOptions {
 }
 
 /**
- * Certificates, keys, authorities and lists of revoked ones from files, taken anew within two seconds after these have changed. Files
- * that do not belong together, as while they are being replaced, change nothing: what was there before stays.
+ * Provides the current certificate, key, CA and CRL, and reloads them within about two seconds of a change.
+ * If the files are invalid or do not match, for example halfway through a rotation, the previous ones stay in
+ * use.
  */
-export class WatchedTls implements TlsSource {
-  readonly #options: WatchedTlsOptions;
+export class TlsReloader implements TlsSource {
+  readonly #options: TlsReloaderOptions;
   #material: TlsMaterial;
-  /** What was taken, or refused, last. */
-  #judged: TlsContents;
-  /** What the last look has found. */
-  #seen: TlsContents;
+  /** The contents that were last loaded or rejected. */
+  #lastProcessed: TlsContents;
+  /** The contents at the previous poll. */
+  #lastPolled: TlsContents;
   #next: Timer | undefined;
-  /** When the log is to speak of the end next. */
-  #noticeWallMs: number;
+  /** Wall-clock time of the next expiry warning. */
+  #nextWarningWallMs: number;
 
-  private constructor(options: WatchedTlsOptions, contents: TlsContents, material: TlsMaterial) {
+  private constructor(options: TlsReloaderOptions, contents: TlsContents, material: TlsMaterial) {
     this.#options = options;
     this.#material = material;
-    this.#judged = contents;
-    this.#seen = contents;
-    this.#noticeWallMs = this.#endWallMs - NOTICE_MS;
+    this.#lastProcessed = contents;
+    this.#lastPolled = contents;
+    this.#nextWarningWallMs = this.#expiryWallMs - EXPIRY_WARNING_MS;
   }
 
-  /** Throws UsageError, naming the flag, for files that cannot be used. */
-  static async open(options: WatchedTlsOptions): Promise<WatchedTls> {
+  /** Loads the files. Throws UsageError, naming the flag, if one is unusable. */
+  static async open(options: TlsReloaderOptions): Promise<TlsReloader> {
     const contents = await loadTlsFiles(options.fs, options.files);
-    return new WatchedTls(options, contents, await tlsMaterialOf(options.files, contents));
+    return new TlsReloader(options, contents, await tlsMaterialOf(options.files, contents));
   }
 
   get rules(): TlsRules {
@@ -60,12 +63,12 @@ export class WatchedTls implements TlsSource {
     return this.#material;
   }
 
-  /** Looks at the files from now on. */
+  /** Starts polling the files. */
   watch(): void {
-    this.#next = this.#options.clock.after(LOOK_MS, () => {
-      const looked = this.#next;
-      void this.#look().then(() => {
-        if (this.#next === looked) this.watch();
+    this.#next = this.#options.clock.after(POLL_INTERVAL_MS, () => {
+      const timer = this.#next;
+      void this.#poll().then(() => {
+        if (this.#next === timer) this.watch();
       });
     });
   }
@@ -75,39 +78,42 @@ export class WatchedTls implements TlsSource {
     this.#next = undefined;
   }
 
-  get #endWallMs(): number {
+  get #expiryWallMs(): number {
     return Date.parse(new X509Certificate(this.#material.cert).validTo);
   }
 
-  /** Once a day from then on: nobody can connect after that. */
-  #warnOfEnd(): void {
+  /**
+   * Logs a warning once a day, starting 30 days before the certificate expires. Clients and peers reject an
+   * expired certificate.
+   */
+  #warnIfExpiring(): void {
     const { files, clock, log } = this.#options;
     const nowMs = clock.wallMs();
-    if (nowMs < this.#noticeWallMs) return;
-    this.#noticeWallMs = nowMs + DAY_MS;
-    log.warn("a certificate ends soon, or has ended: replace its files, no restart is needed", {
+    if (nowMs < this.#nextWarningWallMs) return;
+    this.#nextWarningWallMs = nowMs + DAY_MS;
+    log.warn("TLS certificate expires soon or has expired; replace its files (no restart is needed)", {
       file: files.pair.cert.path,
-      until: new Date(this.#endWallMs).toISOString(),
+      until: new Date(this.#expiryWallMs).toISOString(),
     });
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { fs, files, clock, log } = this.#options;
-    this.#warnOfEnd();
+    this.#warnIfExpiring();
     const contents = await loadTlsFiles(fs, files);
-    // Somebody may be writing them: they count once two looks have found the same.
-    const isSettled = isSame(contents, this.#seen);
-    this.#seen = contents;
-    if (!isSettled || isSame(contents, this.#judged)) return;
-    this.#judged = contents;
+    // The files may be half written, so wait until two consecutive polls find the same contents.
+    const isSettled = isSame(contents, this.#lastPolled);
+    this.#lastPolled = contents;
+    if (!isSettled || isSame(contents, this.#lastProcessed)) return;
+    this.#lastProcessed = contents;
     const paths = [...contents.keys()].join(",");
     const previous = this.#material;
     try {
       this.#material = await tlsMaterialOf(files, contents);
-      this.#noticeWallMs = this.#endWallMs - NOTICE_MS;
-      log.info("took new certificates for new connections", { files: paths });
+      this.#nextWarningWallMs = this.#expiryWallMs - EXPIRY_WARNING_MS;
+      log.info("reloaded the TLS certificates; new connections use them", { files: paths });
     } catch (error) {
-      log.warn("the files of certificates have changed and cannot be used; going on with those of before", {
+      log.warn("failed to reload the changed TLS files; keeping the previous certificates", {
         ...{ files: paths, error },
       });
     }

@@ -1,3 +1,8 @@
+/**
+ * Exports an OpenTelemetry span for each gRPC request (--enable-distributed-tracing). The OpenTelemetry
+ * packages are optional and are loaded only if tracing is enabled.
+ */
+
 import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -8,7 +13,10 @@ import type { TracingConfig } from "../config/index.ts";
 
 type Api = typeof import("@opentelemetry/api");
 
-/** What `npm install` is to bring beside MetaStore: few trace a store, and these modules would be half of it. */
+/**
+ * The packages that must be installed for tracing. They are not dependencies because few users need them and
+ * they would double the installed size.
+ */
 export const tracingPackages = {
   "@opentelemetry/api": "1.9.0",
   "@opentelemetry/resources": "2.12.1",
@@ -17,9 +25,12 @@ export const tracingPackages = {
 } as const;
 
 export interface Tracing {
-  /** Observes the calls of a path: each is a span, within the trace that its caller names. */
+  /**
+   * Returns an observer for one gRPC method. It records a span per request, as part of the caller's trace if
+   * there is one.
+   */
   readonly tracer: (path: string) => CallObserver;
-  /** Sends what has not been sent. */
+  /** Flushes pending spans and stops the exporter. */
   close(): Promise<void>;
 }
 
@@ -27,18 +38,18 @@ const SERVER = 1;
 const ERROR = 2;
 const SAMPLED = 1;
 const CLOSE_TIMEOUT_MS = 2_000;
-/** A collector that is away is told of this seldom. */
-const TROUBLE_MS = 60_000;
-/** Where the member is at fault, not who has asked; as OpenTelemetry counts them. */
-const faults: ReadonlySet<GrpcCode> = new Set([
+/** Minimum interval between warnings about export failures. */
+const WARNING_INTERVAL_MS = 60_000;
+/** The status codes that OpenTelemetry's conventions count as server errors rather than client errors. */
+const serverErrorCodes: ReadonlySet<GrpcCode> = new Set([
   ...[grpcCode.unknown, grpcCode.deadlineExceeded, grpcCode.unimplemented],
   ...[grpcCode.internal, grpcCode.unavailable, grpcCode.dataLoss],
 ]);
 
-/** Throws UsageError where the modules are not installed. */
+/** Starts the exporter. Throws UsageError if the OpenTelemetry packages are not installed. */
 export async function openTracing(config: TracingConfig, clock: Clock, log: Logger): Promise<Tracing> {
   const { address, serviceName, instanceId, samplesPerMillion } = config;
-  const load = <T>(name: keyof typeof tracingPackages): Promise<T> => loadOrRefuse<T>(name);
+  const load = <T>(name: keyof typeof tracingPackages): Promise<T> => importOptional<T>(name);
   const api = await load<Api>("@opentelemetry/api");
   const { resourceFromAttributes } =
     await load<typeof import("@opentelemetry/resources")>("@opentelemetry/resources");
@@ -54,42 +65,47 @@ export async function openTracing(config: TracingConfig, clock: Clock, log: Logg
     sampler: new sdk.ParentBasedSampler({ root: new sdk.TraceIdRatioBasedSampler(samplesPerMillion / 1e6) }),
     spanProcessors: [new sdk.BatchSpanProcessor(new OTLPTraceExporter({ url: `http://${address}` }))],
   });
-  const tell = troubleTeller(clock, log);
-  hearOf(api, tell);
+  const report = createFailureReporter(clock, log);
+  forwardDiagnostics(api, report);
   const tracer = provider.getTracer("metastore");
   return {
     tracer: (path) => observerOf(api, tracer, path),
     close: async () => {
-      const late = createDeferred<void>();
-      // A collector that is away keeps nobody from stopping.
+      const timedOut = createDeferred<void>();
+      // An unreachable collector must not block shutdown.
       const timer = clock.after(CLOSE_TIMEOUT_MS, () => {
-        tell("it does not answer");
-        late.resolve();
+        report("the collector did not respond");
+        timedOut.resolve();
       });
-      await Promise.race([provider.shutdown().catch((error: Error) => tell(error.message)), late.promise]);
+      await Promise.race([
+        provider.shutdown().catch((error: Error) => report(error.message)),
+        timedOut.promise,
+      ]);
       timer.cancel();
     },
   };
 }
 
-function troubleTeller(clock: Clock, log: Logger): (reason: string) => void {
-  let toldAtMs = Number.NEGATIVE_INFINITY;
+function createFailureReporter(clock: Clock, log: Logger): (reason: string) => void {
+  let reportedAtMs = Number.NEGATIVE_INFINITY;
   return (reason) => {
-    if (clock.nowMs() - toldAtMs < TROUBLE_MS) return;
-    toldAtMs = clock.nowMs();
-    log.warn("traces are lost: the collector does not take them", { reason: messageOf(reason) });
+    if (clock.nowMs() - reportedAtMs < WARNING_INTERVAL_MS) return;
+    reportedAtMs = clock.nowMs();
+    log.warn("failed to export traces to the collector; spans are being dropped", {
+      reason: messageOf(reason),
+    });
   };
 }
 
-/** The modules tell some errors as JSON, with the stack. */
+/** Extracts the message from an error that the SDK has serialized as JSON with its stack. */
 function messageOf(reason: string): string {
   return /"message":"((?:[^"\\]|\\.)*)"/.exec(reason)?.[1] ?? reason;
 }
 
-/** What the modules complain of while they run. */
-function hearOf({ diag, DiagLogLevel }: Api, tell: (reason: string) => void): void {
+/** Routes the SDK's warnings and errors to `report`. */
+function forwardDiagnostics({ diag, DiagLogLevel }: Api, report: (reason: string) => void): void {
   const silent = (): void => {};
-  const logger = { error: tell, warn: tell, info: silent, debug: silent, verbose: silent };
+  const logger = { error: report, warn: report, info: silent, debug: silent, verbose: silent };
   diag.setLogger(logger, { logLevel: DiagLogLevel.WARN, suppressOverrideMessage: true });
 }
 
@@ -101,13 +117,16 @@ function observerOf(api: Api, tracer: Tracer, path: string): CallObserver {
     const span: Span = tracer.startSpan(path.slice(1), { kind: SERVER, attributes }, parent);
     return (code) => {
       span.setAttribute("rpc.grpc.status_code", code);
-      if (faults.has(code)) span.setStatus({ code: ERROR, message: codeNameOf(code) });
+      if (serverErrorCodes.has(code)) span.setStatus({ code: ERROR, message: codeNameOf(code) });
       span.end();
     };
   };
 }
 
-/** By the header of W3C's Trace Context. */
+/**
+ * Returns the parent context from a W3C Trace Context `traceparent` header, or the root context if the header
+ * is missing or malformed.
+ */
 function parentOf({ trace, ROOT_CONTEXT }: Api, header = ""): Context {
   const [, traceId, spanId, flags] =
     /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/.exec(header) ?? [];
@@ -116,14 +135,14 @@ function parentOf({ trace, ROOT_CONTEXT }: Api, header = ""): Context {
   return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags, isRemote: true });
 }
 
-async function loadOrRefuse<T>(name: keyof typeof tracingPackages): Promise<T> {
+async function importOptional<T>(name: keyof typeof tracingPackages): Promise<T> {
   try {
     return (await import(name as string)) as T;
   } catch (error) {
     const all = Object.entries(tracingPackages).map(([each, version]) => `${each}@${version}`);
     throw new UsageError(
       `--enable-distributed-tracing needs the module ${name}, which cannot be loaded: ${(error as Error).message.split("\n")[0]}`,
-      `Install it beside MetaStore: npm install ${all.join(" ")}`,
+      `Install the tracing packages next to MetaStore: npm install ${all.join(" ")}`,
     );
   }
 }

@@ -61,7 +61,7 @@ class Listener {
     this.#options = options;
     this.#sinks = sinks;
     const secure = address.tls === undefined ? undefined : this.#createTls(address.tls);
-    this.#secure = address.isPlainToo === true ? secure : undefined;
+    this.#secure = address.acceptsPlaintext === true ? secure : undefined;
     this.#server = secure === undefined || this.#secure !== undefined ? this.#createTcp() : secure;
     this.#server.on("connection", (socket: Socket) => this.#track(socket));
     options.connectionLimiter?.attach(this.#server);

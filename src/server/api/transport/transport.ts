@@ -133,7 +133,7 @@ export interface ListenAddress {
   readonly path?: string | undefined;
   readonly tls: TlsSource | undefined;
   /** Whether a TLS port also accepts plaintext connections. */
-  readonly isPlainToo?: boolean | undefined;
+  readonly acceptsPlaintext?: boolean | undefined;
   /** The listener that has held the port open during startup, if any. */
   readonly startupListener?: StartupListener | undefined;
 }

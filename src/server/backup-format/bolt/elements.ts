@@ -1,15 +1,17 @@
+/** Decodes the elements of bbolt leaf and branch pages, checking every offset against the page's bounds. */
+
 import { DecodeError } from "../../../lib/errors.ts";
 import { bucketElement, elementBytes, pageHeaderBytes, readId, readPageHeader } from "./layout.ts";
 
-/** What a leaf holds, as views of its bytes. */
+/** A key and value in a leaf page. Both are views of the page's buffer. */
 export interface BoltPair {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** The value is a bucket. */
+  /** Whether the value is a nested bucket. */
   readonly isBucket: boolean;
 }
 
-/** The elements of a leaf, all its pages given. Throws DecodeError. */
+/** Returns the pairs of a leaf. `page` must include its overflow pages. Throws DecodeError. */
 export function pairsOf(page: Buffer): BoltPair[] {
   const pairs: BoltPair[] = [];
   for (const at of elementsOf(page)) {
@@ -18,15 +20,15 @@ export function pairsOf(page: Buffer): BoltPair[] {
     const end = valueAt + page.readUInt32LE(at + 12);
     const isBucket = (page.readUInt32LE(at) & bucketElement) !== 0;
     pairs.push({
-      key: cut(page, keyAt, valueAt),
-      value: page.subarray(valueAt, inside(page, end)),
+      key: keyBetween(page, keyAt, valueAt),
+      value: page.subarray(valueAt, checkedEnd(page, end)),
       isBucket,
     });
   }
   return pairs;
 }
 
-/** The pages that a branch names. Throws DecodeError. */
+/** Returns the ids of a branch's child pages. Throws DecodeError. */
 export function childrenOf(page: Buffer): number[] {
   return elementsOf(page).map((at) => readId(page, at + 8));
 }
@@ -34,17 +36,17 @@ export function childrenOf(page: Buffer): number[] {
 function elementsOf(page: Buffer): number[] {
   const { id, count } = readPageHeader(page);
   if (pageHeaderBytes + count * elementBytes > page.length) {
-    throw new DecodeError(`page ${id} claims ${count} elements`);
+    throw new DecodeError(`page ${id} is too small for its ${count} elements`);
   }
   return Array.from({ length: count }, (_, i) => pageHeaderBytes + i * elementBytes);
 }
 
-function cut(page: Buffer, start: number, end: number): Buffer {
+function keyBetween(page: Buffer, start: number, end: number): Buffer {
   if (start === end) throw new DecodeError(`page ${readId(page, 0)} has an element without a key`);
-  return page.subarray(start, inside(page, end));
+  return page.subarray(start, checkedEnd(page, end));
 }
 
-function inside(page: Buffer, end: number): number {
+function checkedEnd(page: Buffer, end: number): number {
   if (end <= page.length) return end;
-  throw new DecodeError(`an element of page ${readId(page, 0)} goes beyond it`);
+  throw new DecodeError(`an element of page ${readId(page, 0)} extends beyond the page`);
 }

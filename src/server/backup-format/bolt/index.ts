@@ -1,4 +1,4 @@
-/** Database files of bbolt, written and read from their first page to their last. */
+/** Reads and writes the file format of bbolt, the embedded database that etcd uses. */
 export type { BoltPair } from "./elements.ts";
 export { isBolt, metaPageBytes } from "./layout.ts";
 export type { BoltEntry } from "./page-run.ts";

@@ -78,7 +78,7 @@ function tlsOf(settings: Settings, endpoints: readonly string[]): DiscoveryTls |
     caFile: file("discovery-cacert"),
     certFile: file("discovery-cert"),
     keyFile: file("discovery-key"),
-    isAnyCertificateTaken: settings.boolean("discovery-insecure-skip-tls-verify"),
+    insecureSkipVerify: settings.boolean("discovery-insecure-skip-tls-verify"),
   };
   const isSecure =
     !settings.boolean("discovery-insecure-transport") ||

@@ -8,7 +8,7 @@ import { readWhole } from "../../../../src/lib/fs/file-operations.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { takeOver } from "../../../../src/server/backup/index.ts";
+import { importEtcdDirectory } from "../../../../src/server/backup/index.ts";
 import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
@@ -87,7 +87,8 @@ describe("A data directory that etcdutl has restored", function () {
 
   /** As a server begins. */
   async function open(fs: SimFs) {
-    if (await DataDir.holdsEtcd(fs, path)) await takeOver({ fs, log: silentLogger, path, engine: "memory" });
+    if (await DataDir.holdsEtcd(fs, path))
+      await importEtcdDirectory({ fs, log: silentLogger, path, engine: "memory" });
     const state = createState();
     const storage = await openMemberStorage({
       ...{ fs, path, engine: "memory", clock: new SimClock(), log: silentLogger, segmentBytes: 16_384 },
@@ -165,7 +166,7 @@ describe("A data directory that etcdutl has restored", function () {
     const files = filesOf(restore());
     for (const sizeBytes of [0, 8]) {
       const fs = await diskWith({ ...files, "member/wal/0.tmp": Buffer.alloc(sizeBytes) });
-      await takeOver({ fs, log: silentLogger, path, engine: "memory" });
+      await importEtcdDirectory({ fs, log: silentLogger, path, engine: "memory" });
       assert.equal(await DataDir.holdsEtcd(fs, path), false);
     }
   });
@@ -235,7 +236,7 @@ describe("A data directory that etcdutl has restored", function () {
         () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
       );
       const options = { fs: new NodeFs(), log: silentLogger, path: dataDir, engine: "memory" } as const;
-      await assert.rejects(takeOver(options), saying(/an etcd runs on it/));
+      await assert.rejects(importEtcdDirectory(options), saying(/an etcd runs on it/));
     } finally {
       await etcd.kill();
     }

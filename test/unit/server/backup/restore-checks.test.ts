@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { refuseOtherMembers } from "../../../../src/server/backup/restore-checks.ts";
+import { assertRestoredMembers } from "../../../../src/server/backup/restore-checks.ts";
 import type { InitialMember } from "../../../../src/server/config/sections/members.ts";
 
 const url = (host: number): string => `http://10.0.0.${host}:2380`;
@@ -17,7 +17,7 @@ const restored = (...hosts: number[]): Member[] =>
 function check(own: number, named: readonly number[], memberId: bigint, hosts: readonly number[]): void {
   const members: InitialMember[] = named.map((host) => ({ name: `n${host}`, peerUrls: [url(host)] }));
   const self = members[named.indexOf(own)]!;
-  refuseOtherMembers({ self, members, state: "new", token: "t" }, memberId, restored(...hosts));
+  assertRestoredMembers({ self, members, state: "new", token: "t" }, memberId, restored(...hosts));
 }
 
 describe("A restored member that starts for the first time", () => {
@@ -25,7 +25,7 @@ describe("A restored member that starts for the first time", () => {
     check(2, [3, 2, 1], 2n, [1, 2, 3]);
     const members = [{ name: "n1", peerUrls: ["HTTP://10.0.0.1:2380"] }];
     members.push({ name: "n2", peerUrls: [url(2)] });
-    refuseOtherMembers({ self: members[0]!, members, state: "new", token: "" }, 1n, restored(1, 2));
+    assertRestoredMembers({ self: members[0]!, members, state: "new", token: "" }, 1n, restored(1, 2));
   });
 
   it("starts with any flags when it is alone in both", () => {

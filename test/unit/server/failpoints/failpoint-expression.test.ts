@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { Term } from "../../../../src/server/failpoints/failpoint-expression.ts";
+import { FailpointExpression } from "../../../../src/server/failpoints/failpoint-expression.ts";
 
 const prng = createPrng(1);
 const take = (text: string, times = 1): unknown[] => {
-  const term = new Term(text);
-  return Array.from({ length: times }, () => term.take(prng));
+  const term = new FailpointExpression(text);
+  return Array.from({ length: times }, () => term.evaluate(prng));
 };
 
 describe("The term of a failpoint", () => {
@@ -40,6 +40,6 @@ describe("The term of a failpoint", () => {
       'return("a)',
       "%panic",
     ])
-      assert.throws(() => new Term(text), Error, text);
+      assert.throws(() => new FailpointExpression(text), Error, text);
   });
 });

@@ -5,22 +5,22 @@ import { createFailpoints } from "./fake-failpoints.ts";
 describe("Failpoints", () => {
   it("are in nobody's way until they are set, and when they are removed", () => {
     const { failpoints } = createFailpoints();
-    for (const name of failpointNames) assert.equal(failpoints.pass(name), undefined);
+    for (const name of failpointNames) assert.equal(failpoints.trigger(name), undefined);
     failpoints.set("raftBeforeSave", 'return("no")');
-    assert.throws(() => failpoints.pass("raftBeforeSave"), /^Error: no$/);
+    assert.throws(() => failpoints.trigger("raftBeforeSave"), /^Error: no$/);
     assert.deepEqual(
       failpoints.list().filter(([, text]) => text !== ""),
       [["raftBeforeSave", 'return("no")']],
     );
     failpoints.remove("raftBeforeSave");
-    assert.equal(failpoints.pass("raftBeforeSave"), undefined);
+    assert.equal(failpoints.trigger("raftBeforeSave"), undefined);
   });
 
   it("hold up who passes, and crash at once", async () => {
     const { failpoints, clock, crashes } = createFailpoints();
     failpoints.setAll('raftAfterSave=sleep("3s");defragBeforeCopy=panic;');
     let isThrough = false;
-    const passing = failpoints.pass("raftAfterSave")!.then(() => {
+    const passing = failpoints.trigger("raftAfterSave")!.then(() => {
       isThrough = true;
     });
     clock.advance(2_999);
@@ -29,7 +29,7 @@ describe("Failpoints", () => {
     clock.advance(1);
     await passing;
     assert.equal(crashes(), 0);
-    void failpoints.pass("defragBeforeCopy");
+    void failpoints.trigger("defragBeforeCopy");
     assert.equal(crashes(), 1);
   });
 

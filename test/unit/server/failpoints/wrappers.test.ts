@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { FailingParts } from "../../../../src/server/failpoints/wrappers.ts";
+import { FailpointHooks } from "../../../../src/server/failpoints/wrappers.ts";
 import type { NodeOptions } from "../../../../src/server/node/index.ts";
 import { emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
 import { createFailpoints } from "./fake-failpoints.ts";
@@ -12,7 +12,7 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 function setUp() {
   const { failpoints, clock, crashes, blocks } = createFailpoints();
   const events: string[] = [];
-  const parts = new FailingParts(failpoints, undefined);
+  const parts = new FailpointHooks(failpoints, undefined);
   const log: NodeOptions["wal"] = {
     append: (_, done) => {
       events.push("written");

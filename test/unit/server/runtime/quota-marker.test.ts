@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { QuotaMark } from "../../../../src/server/runtime/quota-marker.ts";
+import { QuotaMarker } from "../../../../src/server/runtime/quota-marker.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const path = "/quota-full";
@@ -8,26 +8,26 @@ const path = "/quota-full";
 describe("The mark of a full quota", () => {
   it("is found by the next start as it was last set", async () => {
     const fs = new SimFs({ seed: 1 });
-    const first = await QuotaMark.open(fs, path, silentLogger);
+    const first = await QuotaMarker.open(fs, path, silentLogger);
     assert.equal(first.wasSet, false);
     for (const isFull of [true, true, false, true]) first.set(isFull);
     await first.close();
-    const second = await QuotaMark.open(fs, path, silentLogger);
+    const second = await QuotaMarker.open(fs, path, silentLogger);
     assert.equal(second.wasSet, true);
     second.set(false);
     await second.close();
-    assert.equal((await QuotaMark.open(fs, path, silentLogger)).wasSet, false);
+    assert.equal((await QuotaMarker.open(fs, path, silentLogger)).wasSet, false);
   });
 
   it("harms nobody when it cannot be written", async () => {
     const fs = new SimFs({ seed: 1 });
     const warnings: string[] = [];
-    const mark = await QuotaMark.open(fs, path, { ...silentLogger, warn: (text) => warnings.push(text) });
+    const mark = await QuotaMarker.open(fs, path, { ...silentLogger, warn: (text) => warnings.push(text) });
     fs.failNext("ENOSPC");
     mark.set(true);
     mark.set(true);
     await mark.close();
     assert.equal(warnings.length, 1);
-    assert.equal((await QuotaMark.open(fs, path, silentLogger)).wasSet, true);
+    assert.equal((await QuotaMarker.open(fs, path, silentLogger)).wasSet, true);
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate as turnEnd } from "node:timers/promises";
-import { WatchedTls } from "../../../../src/server/secrets/tls-reloader.ts";
+import { TlsReloader } from "../../../../src/server/secrets/tls-reloader.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
@@ -16,7 +16,7 @@ describe("Certificates that are replaced while a member runs", () => {
   let fs: SimFs;
   let clock: SimClock;
   let log: RecordingLog;
-  let tls: WatchedTls;
+  let tls: TlsReloader;
 
   const place = ({ cert, key }: Partial<CertifiedKey>): void => {
     if (cert !== undefined) fs.place("/cert", Buffer.from(cert));
@@ -36,7 +36,7 @@ describe("Certificates that are replaced while a member runs", () => {
   beforeEach(async () => {
     [fs, clock, log] = [new SimFs({ seed: 1 }), new SimClock(), new RecordingLog()];
     place(await certificate("old"));
-    tls = await WatchedTls.open({ files, rules, fs, clock, log });
+    tls = await TlsReloader.open({ files, rules, fs, clock, log });
     tls.watch();
   });
   afterEach(() => tls.close());

@@ -20,9 +20,9 @@ describe("The listener of a TLS port", () => {
     material: { cert, key: tlsFile("localhost.key.pem") },
   };
 
-  for (const isPlainToo of [false, true]) {
-    it(`closes an abandoned handshake when it stops accepting${isPlainToo ? ", on a port that also serves plain text" : ""}`, async () => {
-      const listeners = new Listeners({ ...transportOptions, tls, isPlainToo }, () => {});
+  for (const acceptsPlaintext of [false, true]) {
+    it(`closes an abandoned handshake when it stops accepting${acceptsPlaintext ? ", on a port that also serves plain text" : ""}`, async () => {
+      const listeners = new Listeners({ ...transportOptions, tls, acceptsPlaintext }, () => {});
       const client = await abandonHandshake(await listeners.listen());
       listeners.stopAccepting();
       // A destroyed socket closes in the next iteration of the event loop, long before the handshake would time out.

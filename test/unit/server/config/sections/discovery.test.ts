@@ -21,7 +21,7 @@ describe("The flags of discovery", () => {
       caFile: "ca.pem",
       certFile: undefined,
       keyFile: undefined,
-      isAnyCertificateTaken: false,
+      insecureSkipVerify: false,
     });
   });
 
