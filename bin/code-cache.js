@@ -21,8 +21,8 @@ const vm = require("node:vm");
  */
 exports.loadProgram = function loadProgram(path, kind) {
   const source = readFileSync(path, "latin1");
-  const places = placesOf(path, source, kind);
-  const cachedData = places.map(read).find((found) => found !== undefined);
+  const cachePaths = cachePathsOf(path, source, kind);
+  const cachedData = cachePaths.map(read).find((found) => found !== undefined);
   const script = new vm.Script(source, { filename: path, cachedData });
   const module = { exports: {} };
   const importModule = (name) =>
@@ -30,7 +30,7 @@ exports.loadProgram = function loadProgram(path, kind) {
   script.runInThisContext()(module.exports, require, module, path, dirname(path), importModule);
   // Write the cache at exit, when V8 has compiled all the functions that the command used.
   if (cachedData === undefined || script.cachedDataRejected) {
-    process.once("exit", () => places.some((place) => write(place, script.createCachedData())));
+    process.once("exit", () => cachePaths.some((cachePath) => write(cachePath, script.createCachedData())));
   }
   return module.exports;
 };
@@ -39,23 +39,26 @@ exports.loadProgram = function loadProgram(path, kind) {
  * Returns the candidate cache files: next to the program, then in the user's cache directory in case the
  * package is not writable.
  */
-function placesOf(path, source, kind) {
+function cachePathsOf(path, source, kind) {
   // The program starts with a hash of its content (see scripts/program.js).
   const name = `${source.slice(2, 18)}-${kind}-${process.version}-${process.arch}`;
   const { XDG_CACHE_HOME, HOME, LOCALAPPDATA } = process.env;
   // A user in a container may have no home directory.
-  const ofUser = XDG_CACHE_HOME || (HOME ? join(HOME, ".cache") : LOCALAPPDATA);
-  return [join(dirname(path), "cache", name), ...(ofUser ? [join(ofUser, "metastore-kv", name)] : [])];
+  const userCacheDirectory = XDG_CACHE_HOME || (HOME ? join(HOME, ".cache") : LOCALAPPDATA);
+  return [
+    join(dirname(path), "cache", name),
+    ...(userCacheDirectory ? [join(userCacheDirectory, "metastore-kv", name)] : []),
+  ];
 }
 
 /**
  * Reads a cache file. V8 executes its content, so the file must belong to the current user or to the owner of
  * the program.
  */
-function read(place) {
+function read(cachePath) {
   let file;
   try {
-    file = openSync(place);
+    file = openSync(cachePath);
     const { uid } = fstatSync(file);
     return uid === process.geteuid?.() || uid === statSync(__filename).uid ? readFileSync(file) : undefined;
   } catch {
@@ -69,16 +72,16 @@ function read(place) {
  * Writes a cache file atomically, because other processes may be starting. Returns false if it cannot be
  * written there.
  */
-function write(place, data) {
-  const draft = `${place}.${process.pid}`;
+function write(cachePath, data) {
+  const tempPath = `${cachePath}.${process.pid}`;
   try {
-    makeFolder(dirname(dirname(place)));
-    makeFolder(dirname(place));
-    writeFileSync(draft, data);
-    renameSync(draft, place);
+    createDirectory(dirname(dirname(cachePath)));
+    createDirectory(dirname(cachePath));
+    writeFileSync(tempPath, data);
+    renameSync(tempPath, cachePath);
     return true;
   } catch {
-    remove(draft);
+    remove(tempPath);
     return false;
   }
 }
@@ -87,7 +90,7 @@ function write(place, data) {
  * Creates one directory, but not its parents, so a missing home directory is not created. Node's `recursive`
  * option also loops forever on a file system that rejects mkdir with ENOENT.
  */
-function makeFolder(path) {
+function createDirectory(path) {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch {
@@ -99,9 +102,9 @@ function makeFolder(path) {
  * Removes a temporary file. Otherwise every start on a full disk would leave one behind and use up any freed
  * space.
  */
-function remove(draft) {
+function remove(tempPath) {
   try {
-    unlinkSync(draft);
+    unlinkSync(tempPath);
   } catch {
     // The file was never created.
   }

@@ -4,7 +4,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const intro = `@@INTRO@@`;
+const intro = `# Command-line reference
+
+This page is generated from the \`--help\` text of the commands. Do not edit it; run \`npm run build && node scripts/cli-reference.js\`.`;
 
 /** Returns the content of docs/reference/cli.md for the package built in `root`. */
 export function cliReference(root) {
