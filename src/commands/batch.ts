@@ -10,17 +10,17 @@ import {
 } from "../cli/index.ts";
 
 export default class Batch extends BaseCommand {
-  static override summary = "Run commands from stdin, one on each line, in one process.";
+  static override summary = "Run commands from stdin, one per line, in a single process.";
   static override description =
-    `Each line is what follows \`metastore\` on a command line, with the same output. Words are split at blanks; quotes keep them together, and between double quotes \\n, \\t, \\" and \\\\ are known. Empty lines and those that begin with # are passed over.
+    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
 
-The first command that fails ends it, with that command's exit code. So does, even with --keep-going, a line that is written wrongly or wants to read stdin (exit code 2). Servers are named once, in METASTORE_ENDPOINTS, and the format of all by --output here.`;
+The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going (exit code 2). Set the servers for all commands with METASTORE_ENDPOINTS, and their output format with --output.`;
   static override examples = [
     "printf 'put a 1\\nput b 2\\n' | <%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --keep-going < commands.txt",
   ];
   static override flags = {
-    "keep-going": Flags.boolean({ char: "k", description: "Run the rest after a command that failed" }),
+    "keep-going": Flags.boolean({ char: "k", description: "Continue after a command fails." }),
   };
 
   #line: Promise<number> | undefined;
@@ -30,29 +30,31 @@ The first command that fails ends it, with that command's exit code. So does, ev
     const { flags } = await this.parse(Batch);
     const out = this.outputFor(flags);
     const { runLine } = this.config as PackageConfig;
-    // Each command takes it from there, unless its line has a flag of its own.
+    // Every command reads its format from this variable, unless its line has an output flag.
     process.env["METASTORE_OUTPUT"] = out.format;
     let firstFailure = 0;
     let number = 0;
     for await (const line of linesOfStdin()) {
       number++;
       if (/^[ \t]*(#|$)/.test(line)) continue;
-      // Not even with --keep-going: where a quote is open the next line is the rest of a value, and no command.
+      // A syntax error is fatal even with --keep-going: after an unterminated quote, the next line may be the
+      // rest of a value.
       const words = withLineNumber(number, () => splitWords(line));
       this.#line = runLine(words);
       const code = await this.#line;
       if (this.#isOver) break;
       if (code === 0) continue;
-      // Who reads JSON from stderr gets the command's own error, and nothing else.
-      if (!out.isJson) out.notice(`line ${number} ended with exit code ${code}`);
+      // With JSON output, stderr must contain only the command's own JSON error.
+      if (!out.isJson) out.notice(`line ${number} failed with exit code ${code}`);
       firstFailure ||= code;
-      // What a wrong line was meant to read may stand behind it: the lines of a transaction are commands too.
+      // Always stop after a usage error. The next lines may be input meant for that command, such as the
+      // operations of a transaction.
       if (!flags["keep-going"] || code === exitCode.usage) break;
     }
     if (firstFailure !== 0) throw new ExitWith(firstFailure);
   }
 
-  /** The command of a line ends by the signal that ends this one, and tidies up too. */
+  /** Waits for the current line's command, which receives the same signal and runs its own cleanup. */
   protected override async dispose(): Promise<void> {
     this.#isOver = true;
     await this.#line;

@@ -2,9 +2,9 @@ import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, parseWholeNumber } from "../cli/index.ts";
 
 export default class Compact extends ConnectedCommand {
-  static override summary = "Forget the history before a revision.";
+  static override summary = "Discard the key history before a revision.";
   static override description =
-    "Reads and watches of older revisions fail from then on (exit code 8). What is there now stays.";
+    "Afterwards, reads and watches at older revisions fail with exit code 8. Current values are not affected.";
   static override hiddenAliases = ["compaction"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> 1200",
@@ -14,11 +14,13 @@ export default class Compact extends ConnectedCommand {
     revision: Args.string({
       required: true,
       ignoreStdin: true,
-      description: "The oldest revision that stays readable; now: the latest one",
+      description: 'Oldest revision to keep, or "now" for the current revision.',
     }),
   };
   static override flags = {
-    physical: Flags.boolean({ description: "Wait until the space is given back on the answering member" }),
+    physical: Flags.boolean({
+      description: "Wait until the contacted member has removed the old revisions from its storage.",
+    }),
   };
 
   protected override async execute(): Promise<void> {
@@ -26,7 +28,7 @@ export default class Compact extends ConnectedCommand {
     const out = this.outputFor(flags);
     const given = args.revision === "now" ? undefined : parseWholeNumber(args.revision, "REVISION");
     const { client } = await this.connect(flags);
-    // Any read tells the latest revision.
+    // The header of any read contains the current revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;
     const header = await client.kv.compact(revision, { physical: flags.physical });
     if (out.isJson) await out.json({ revision: header.revision, compacted: revision });

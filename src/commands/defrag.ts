@@ -2,9 +2,9 @@ import { ConnectedCommand, ExitWith, exitCode, formatDuration } from "../cli/ind
 import type { MetaStoreError } from "../client/index.ts";
 
 export default class Defrag extends ConnectedCommand {
-  static override summary = "Give the space that compaction freed back to the disk.";
+  static override summary = "Return the disk space freed by compaction to the file system.";
   static override description =
-    "Each of the --endpoints does it, one after the other, and may answer slowly meanwhile; give a large --storage rocksdb time with --timeout. A member with --storage memory has nothing to give back. It does not lower what counts against the quota: delete and compact for that. With --storage rocksdb it is rejected unless the free disk space exceeds the size of the database by 96 MiB.";
+    "Defragments each of the --endpoints in turn. A member may respond slowly in the meantime. For a large --storage rocksdb database, increase --timeout. A member with --storage memory has no space to return. Defragmenting does not reduce quota usage; delete keys and compact for that. With --storage rocksdb, the request is rejected unless the free disk space exceeds the database size by 96 MiB.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379 --timeout 5m",
@@ -20,7 +20,7 @@ export default class Defrag extends ConnectedCommand {
       try {
         await client.maintenance.defragment({ endpointIndex });
       } catch (error) {
-        // With one endpoint its failure is that of the command.
+        // With a single endpoint, report its error as the command's error.
         if (client.endpoints.length === 1 || this.isOver) throw error;
         failures += 1;
         out.notice(`${endpoint}: ${(error as MetaStoreError).message}`);
@@ -28,7 +28,7 @@ export default class Defrag extends ConnectedCommand {
       }
       const tookMs = Math.round(performance.now() - startedMs);
       if (out.isJson) await out.json({ endpoint, tookMs });
-      else await out.line(`${endpoint} has given back what was free, in ${formatDuration(tookMs)}`);
+      else await out.line(`defragmented ${endpoint} in ${formatDuration(tookMs)}`);
     }
     if (failures > 0) {
       throw new ExitWith(failures === client.endpoints.length ? exitCode.unavailable : exitCode.partial);

@@ -18,9 +18,9 @@ import { limits } from "../lib/limits.ts";
 export default class Del extends ConnectedCommand {
   static override summary = "Delete keys.";
   static override description =
-    `Several keys are several keys, never a range; they go in one transaction (one per ${limits.txnOpsMax} keys). A range is only what --prefix, --from-key or --range-end say.
+    `Each argument is a separate key, never the end of a range. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key or --range-end.
 
-Prints the number of keys deleted. A key that is not there is no error, unless --must-exist says so. Deleting every key of the store needs --yes.`;
+Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. Deleting all keys requires --yes.`;
   static override hiddenAliases = ["delete", "rm"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color",
@@ -33,22 +33,23 @@ Prints the number of keys deleted. A key that is not there is no error, unless -
       required: true,
       multiple: true,
       ignoreStdin: true,
-      description: "The keys; use -- before one that starts with a dash",
+      description: "Keys to delete. Put -- before a key that starts with a dash.",
     }),
   };
   static override flags = {
     ...targetFlags,
     "range-end": Flags.string({
-      description: "Delete the keys from KEY up to, not including, this one",
+      description: "Delete the keys from KEY up to, but not including, this key.",
       helpValue: "<key>",
       exclusive: ["prefix", "from-key"],
     }),
-    prev: Flags.boolean({ description: "Print the pairs that were deleted", aliases: ["prev-kv"] }),
+    prev: Flags.boolean({ description: "Print the deleted keys and values.", aliases: ["prev-kv"] }),
     "must-exist": Flags.boolean({
-      description: "Exit code 3 when a key is not there, or nothing in the range; the others are deleted",
+      description:
+        "Exit with code 3 if a key does not exist or the range is empty. Existing keys are still deleted.",
     }),
-    "dry-run": Flags.boolean({ description: "Delete nothing, print what would go" }),
-    yes: Flags.boolean({ char: "y", description: "Confirm that every key of the store may go" }),
+    "dry-run": Flags.boolean({ description: "Print what would be deleted, without deleting anything." }),
+    yes: Flags.boolean({ char: "y", description: "Confirm deleting all keys in the store." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -57,10 +58,10 @@ Prints the number of keys deleted. A key that is not there is no error, unless -
     const keys = [...new Set(args.keys as unknown as string[])];
     const isRange = flags.prefix || flags["from-key"] || flags["range-end"] !== undefined;
     if (isRange && keys.length > 1) {
-      throw new UsageError("a range has one KEY", "leave out the other keys, or the range");
+      throw new UsageError("a range takes exactly one KEY", "omit the other keys, or omit the range flag");
     }
     if (isRange && keys[0] === "" && flags["range-end"] === undefined && !flags.yes && !flags["dry-run"]) {
-      throw new UsageError("this would delete every key of the store", "add --yes if that is meant");
+      throw new UsageError("this would delete every key in the store", "add --yes to confirm");
     }
     const connected = await this.connect(flags);
     const targets = keys.map((key) => toTarget(connected.library, key, flags["range-end"], flags));
@@ -91,7 +92,7 @@ Prints the number of keys deleted. A key that is not there is no error, unless -
 function notFound(keys: readonly string[], isRange: boolean, missing: number): CommandError {
   const key = JSON.stringify(keys[0]);
   let message = `key ${key} does not exist`;
-  if (isRange) message = `there is no key in the range of ${key}`;
+  if (isRange) message = `no keys in the range starting at ${key}`;
   else if (keys.length > 1) message = `${missing} of ${keys.length} keys did not exist`;
   return new CommandError("NOT_FOUND", exitCode.notFound, message);
 }
@@ -114,7 +115,7 @@ async function remove(
       .do(...operations)
       .commit()
       .catch((error: MetaStoreError) => {
-        throw deleted === 0 ? error : afterOthers(error, deleted);
+        throw deleted === 0 ? error : partialDeleteError(error, deleted);
       });
     header = result.header;
     for (const response of result.responses) {
@@ -126,12 +127,15 @@ async function remove(
   return { header: header!, deleted, previous: pairs };
 }
 
-/** The transactions before this one stand: the store did change, whatever became of this one. */
-function afterOthers(error: MetaStoreError, deleted: number): ExplainedError {
-  const more = error.outcome === "unknown" ? ", and perhaps more" : "";
+/**
+ * Wraps the error of a transaction that failed after earlier ones had deleted keys, so that the report says
+ * that the store has changed.
+ */
+function partialDeleteError(error: MetaStoreError, deleted: number): ExplainedError {
+  const more = error.outcome === "unknown" ? ", possibly more" : "";
   return new ExplainedError(error, {
     ...{ outcome: "unknown", retryable: false },
-    why: `deleted before this failed: ${countText(deleted, "key")}${more}`,
+    why: `deleted before the failure: ${countText(deleted, "key")}${more}`,
   });
 }
 

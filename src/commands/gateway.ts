@@ -7,11 +7,11 @@ import { UsageError } from "../lib/errors.ts";
 
 export default class Gateway extends BaseCommand {
   static override readonly isService = true;
-  static override summary = "Hand connections on to the members of a cluster, from one address.";
+  static override summary = "Run a TCP proxy for the cluster.";
   static override description =
-    `For programs that can be given one address only. Each connection goes to one of the endpoints, in turn; one that does not answer comes last for a while. Nothing is looked into: certificates and users are the members'.
+    `Gives a single address to clients that cannot use several endpoints. Connections are forwarded to the endpoints in round-robin order, and an endpoint that fails is tried last for --retry-delay. Traffic is not inspected: the members handle TLS and authentication.
 
-The word start may stand behind it, as in etcd.`;
+For compatibility with etcd, "gateway start" is also accepted.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --endpoints n1:2379,n2:2379,n3:2379",
     "<%= config.bin %> <%= command.id %> --endpoints n1:2379,n2:2379 --listen-addr 127.0.0.1:2379",
@@ -19,23 +19,23 @@ The word start may stand behind it, as in etcd.`;
   static override args = {
     start: Args.string({
       ignoreStdin: true,
-      description: "The word that etcd has here",
+      description: "Optional and ignored; accepted for compatibility with etcd.",
       options: ["start"],
     }),
   };
   static override flags = {
     endpoints: Flags.string({
-      description: "Members to hand connections on to",
+      description: "Comma-separated addresses of the members to forward connections to.",
       helpValue: "<host:port>,...",
       default: "127.0.0.1:2379",
     }),
     "listen-addr": Flags.string({
-      description: "Where to listen",
+      description: "Address to listen on.",
       helpValue: "<host:port>",
       default: "127.0.0.1:23790",
     }),
     "retry-delay": Flags.string({
-      description: "How long a member that does not answer comes last",
+      description: "How long a member that failed is tried last.",
       helpValue: "<duration>",
       default: "1m",
     }),
@@ -50,7 +50,7 @@ The word start may stand behind it, as in etcd.`;
     const gateway = new TcpGateway({
       targets: endpoints.map(({ name }) => targetOf(name)),
       retryMs: parseDuration(flags["retry-delay"]),
-      onUnavailable: (target, reason) => out.notice(`${nameOf(target)} is left out for a while: ${reason}`),
+      onUnavailable: (target, reason) => out.notice(`${nameOf(target)} is marked as unavailable: ${reason}`),
     });
     const { host, port } = parseListenAddress(flags["listen-addr"]);
     await assertNoSelfEndpoint(endpoints, { host, port });

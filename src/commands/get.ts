@@ -21,11 +21,11 @@ const sortKeys = ["key", "version", "create", "mod", "value"] as const;
 type SortKey = (typeof sortKeys)[number];
 
 export default class Get extends ConnectedCommand {
-  static override summary = "Read a key, or a range of keys.";
+  static override summary = "Read a key or a range of keys.";
   static override description =
-    `One key prints its value: in a pipe the bytes as they are and nothing else, on a terminal with control characters written out, unless --raw says otherwise. A range prints a line KEY<TAB>VALUE for each key, with tab, newline, backslash and control characters escaped as in C.
+    `For a single key, prints the value. In a pipe, the output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints one KEY<TAB>VALUE line per key, with tabs, newlines, backslashes and control characters escaped as in C.
 
-A key that does not exist ends with exit code 3; a range without keys is no error.`;
+Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color",
     "<%= config.bin %> <%= command.id %> /config/ --prefix",
@@ -37,33 +37,33 @@ A key that does not exist ends with exit code 3; a range without keys is no erro
     key: keyArg,
     rangeEnd: Args.string({
       ignoreStdin: true,
-      description: "Read the keys from KEY up to, not including, this one",
+      description: "Read the keys from KEY up to, but not including, this key.",
     }),
   };
   static override flags = {
     ...targetFlags,
-    rev: wholeNumberFlag("Read the store as it was at this revision", "<revision>"),
-    limit: wholeNumberFlag("Keys at most; 0 is all", "<keys>"),
+    rev: wholeNumberFlag("Read the keys as they were at this revision.", "<revision>"),
+    limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
     keys: Flags.boolean({
-      description: "Keys without values",
+      description: "Print only the keys, without values.",
       aliases: ["keys-only"],
       exclusive: ["count", "raw"],
     }),
     count: Flags.boolean({
-      description: "Only the number of keys in the range",
+      description: "Print only the number of keys.",
       aliases: ["count-only"],
       exclusive: ["raw"],
     }),
     raw: Flags.boolean({
-      description: "Only the bytes of the value, also what a terminal obeys",
+      description: "Print the raw value without escaping control characters.",
       aliases: ["print-value-only"],
     }),
     sort: Flags.string({
-      description: "Order of a range: key, version, create, mod or value, with :desc for descending",
+      description: "Sort by key, version, create, mod or value. Append :desc for descending order.",
       helpValue: "<by>",
     }),
     serializable: Flags.boolean({
-      description: "Answer from the asked member's own state, which may be behind",
+      description: "Read from the contacted member's local state, which may be stale.",
     }),
   };
 
@@ -73,9 +73,10 @@ A key that does not exist ends with exit code 3; a range without keys is no erro
     const { args, flags } = await this.parse(Get);
     const out = this.outputFor(flags);
     const isRange = args.rangeEnd !== undefined || flags.prefix || flags["from-key"];
-    if (flags.raw && isRange) throw new UsageError("--raw prints one value", "give exactly one key");
+    if (flags.raw && isRange)
+      throw new UsageError("--raw cannot be used with a range", "specify a single key");
     if (args.key === "" && !isRange) {
-      throw new UsageError("the key is empty", 'add --prefix to mean every key: get "" --prefix');
+      throw new UsageError("the key is empty", 'to read all keys, use get "" --prefix');
     }
     const sort = flags.sort === undefined ? undefined : toSort(flags.sort);
     const { client, library } = await this.connect(flags);
@@ -113,7 +114,7 @@ function toSort(text: string): NonNullable<RangeOptions["sort"]> {
   if (!isKnown || rest.length > 0 || (order !== "asc" && order !== "desc")) {
     throw new UsageError(
       `invalid --sort ${JSON.stringify(text)}`,
-      `one of ${sortKeys.join(", ")}, with :asc or :desc`,
+      `use one of ${sortKeys.join(", ")}, optionally followed by :asc or :desc`,
     );
   }
   return { by: name as SortKey, order: order === "asc" ? "ascend" : "descend" };

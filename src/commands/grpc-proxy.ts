@@ -13,13 +13,13 @@ import { limits } from "../lib/limits.ts";
 
 export default class GrpcProxyCommand extends ConnectedCommand {
   static override readonly isService = true;
-  static override summary = "Hand gRPC calls on to the members of a cluster, from one address.";
+  static override summary = "Run a gRPC proxy for the cluster.";
   static override description =
-    `For programs that can be given one address only, and to have TLS end there. Each client goes to one of the --endpoints, and to the next when that is lost or silent; clients that ask for the members are told of the proxy. GET /health says whether a member can be read. The proxy accepts at most ${limits.proxyConnectionsMax} connections, or about half of its file descriptor limit if that is lower.
+    `Gives a single address to clients that cannot use several endpoints, and can terminate TLS. Each client is forwarded to one of the --endpoints, and moves to the next if that member fails or stops responding. Clients that request the member list get the proxy's address. GET /health reports whether the cluster can serve a read. The proxy accepts at most ${limits.proxyConnectionsMax} connections, or about half of its file descriptor limit if that is lower.
 
-A certificate of the proxy's own (--cert) must have no common name: every caller would be that user. Users sign in with their passwords, as always.
+The proxy's own client certificate (--cert) must not have a common name, because every client would be authenticated as that user. Clients authenticate with their passwords as usual.
 
-The word start may stand behind it, as in etcd. Namespaces, the resolver's prefix and leasing are not there.`;
+For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --namespace, --resolver-prefix and leasing are not supported.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --endpoints n1:2379,n2:2379,n3:2379",
     "<%= config.bin %> <%= command.id %> --endpoints n1:2379 --listen-addr 0.0.0.0:2379 --advertise-client-url proxy.example:2379",
@@ -27,40 +27,46 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
   static override args = {
     start: Args.string({
       ignoreStdin: true,
-      description: "The word that etcd has here",
+      description: "Optional and ignored; accepted for compatibility with etcd.",
       options: ["start"],
     }),
   };
   static override flags = {
     ...ignoredFlags,
     "listen-addr": Flags.string({
-      description: "Where to listen",
+      description: "Address to listen on.",
       helpValue: "<host:port>",
       default: "127.0.0.1:23790",
     }),
     "advertise-client-url": Flags.string({
       description:
-        "Where clients reach it; the --listen-addr unless set, and empty to tell them of the members",
+        "Address returned to clients that request the member list. If empty, they get the real members. Default: --listen-addr.",
       helpValue: "<host:port>",
     }),
     "endpoints-auto-sync-interval": Flags.string({
-      description: "How often to ask the cluster for its members; 0s: never",
+      description: "How often to refresh the endpoints from the member list (0s disables).",
       helpValue: "<duration>",
       default: "0s",
     }),
-    "cert-file": Flags.string({ description: "Certificate to show clients, in PEM", helpValue: "<file>" }),
-    "key-file": Flags.string({ description: "Its key", helpValue: "<file>" }),
+    "cert-file": Flags.string({
+      description: "PEM file with the certificate that the proxy presents to clients.",
+      helpValue: "<file>",
+    }),
+    "key-file": Flags.string({
+      description: "PEM file with the private key for --cert-file.",
+      helpValue: "<file>",
+    }),
     "trusted-ca-file": Flags.string({
-      description: "Clients must have a certificate of these authorities",
+      description: "PEM file with CA certificates. Clients must present a certificate signed by one of them.",
       helpValue: "<file>",
     }),
     "tls-min-version": Flags.string({
-      description: "Oldest TLS that clients may speak",
+      description: "Minimum TLS version accepted from clients.",
       options: Object.keys(tlsVersions),
       default: "TLS1.2",
     }),
     "tls-max-version": Flags.string({
-      description: "Newest TLS that clients may speak",
+      description: "Maximum TLS version accepted from clients.",
       options: Object.keys(tlsVersions),
       default: "TLS1.3",
     }),
@@ -70,7 +76,7 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
     const { flags } = await this.parse(GrpcProxyCommand, dropUnsupportedFlags(this.argv));
     const out = this.outputFor(flags);
     const ignored = ignoredFlagsIn(flags);
-    if (ignored.length > 0) out.notice(`these do nothing here: --${ignored.join(", --")}`);
+    if (ignored.length > 0) out.notice(`ignoring flags that have no effect: --${ignored.join(", --")}`);
     const tls = await tlsOf(flags);
     const syncMs = parseDuration(flags["endpoints-auto-sync-interval"]);
     const { library, options } = await this.connect(flags);
@@ -93,20 +99,20 @@ The word start may stand behind it, as in etcd. Namespaces, the resolver's prefi
     out.notice(`started gRPC proxy on ${host}:${listening}`);
     void notifySystemdReady((text) => out.notice(text));
     const sync = async (): Promise<void> => {
-      const news = await members.refreshEndpoints((endpoint) =>
+      const updated = await members.refreshEndpoints((endpoint) =>
         isSelfEndpoint(endpoint, { host, port: listening }),
       );
-      if (news === undefined) return;
-      upstream.setEndpoints(news);
-      out.notice(`the members are at ${news.map(({ name }) => name).join()}`);
+      if (updated === undefined) return;
+      upstream.setEndpoints(updated);
+      out.notice(`updated the endpoints: ${updated.map(({ name }) => name).join()}`);
     };
-    const failed = (error: Error): void => out.notice(`the members are not known: ${error.message}`);
+    const failed = (error: Error): void => out.notice(`cannot refresh the endpoints: ${error.message}`);
     const timer = syncMs === 0 ? undefined : new SystemClock().every(syncMs, () => void sync().catch(failed));
     const users = { proxy, upstream, members };
-    const renewal = startCertificateReload(flags, [tls, options.tls], users, (text) => out.notice(text));
+    const reloadTimer = startCertificateReload(flags, [tls, options.tls], users, (text) => out.notice(text));
     await stopped;
     timer?.cancel();
-    clearInterval(renewal);
+    clearInterval(reloadTimer);
     proxy.close();
     members.close();
   }

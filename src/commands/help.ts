@@ -2,7 +2,7 @@ import { Args, Config } from "@oclif/core";
 import { BaseCommand, commandNotFound, exitCodeMeanings, showHelp } from "../cli/index.ts";
 
 export default class HelpCommand extends BaseCommand {
-  static override summary = "Show the help of a command, or the table of exit codes.";
+  static override summary = "Show help for a command, or list the exit codes.";
   static override examples = [
     "<%= config.bin %> <%= command.id %> put",
     "<%= config.bin %> <%= command.id %> lease grant",
@@ -12,7 +12,7 @@ export default class HelpCommand extends BaseCommand {
     topic: Args.string({
       ignoreStdin: true,
       multiple: true,
-      description: "A command, a topic, or exit-codes",
+      description: "A command, a command group such as lease, or exit-codes.",
     }),
   };
 

@@ -24,8 +24,8 @@ import {
 
 const membersMax = 9;
 const intervalMs = 1_000;
-const patienceMs = 600;
-const silenceMs = 2_000;
+const sampleWaitMs = 600;
+const requestTimeoutMs = 2_000;
 const graceMs = 10_000;
 
 export default class Playground extends BaseCommand {
@@ -68,25 +68,25 @@ On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit.
     }
     const stopped = stopRequested();
     const startedMs = performance.now();
-    const journal = new Journal(out, flags.tui);
+    const printer = new EventPrinter(out, flags.tui);
     out.notice(`starting ${countText(flags.members, "member")} ...`);
     const cluster = await LocalCluster.create({
       members: flags.members,
       firstPort: flags.port,
       program: { execPath: process.execPath, args: [...process.execArgv, process.argv[1]!] },
-      onEnd: (name, end, isAsked) => journal.ended(name, end, isAsked),
+      onEnd: (name, end, isExpected) => printer.ended(name, end, isExpected),
     });
     let observer: ClusterObserver | undefined;
     try {
       if ((await Promise.race([started(cluster), stopped])) !== "started") return;
       observer = await observe(cluster);
       const model = await observeLeader(observer, stopped);
-      await introduce(cluster, model, out, { startedMs, isShort: flags.tui });
+      await printIntroduction(cluster, model, out, { startedMs, isShort: flags.tui });
       if (flags.tui) await showScreen(cluster, observer, !flags["no-color"]);
-      else await Promise.race([stopped, journal.follow(observer, model), takeCommands(cluster, out)]);
+      else await Promise.race([stopped, printer.follow(observer, model), readCommands(cluster, out)]);
     } finally {
       observer?.close();
-      journal.close();
+      printer.close();
       out.notice("stopping ...");
       await cluster.stop();
     }
@@ -115,7 +115,13 @@ async function started(cluster: LocalCluster): Promise<"started"> {
 
 async function observe({ endpoints }: LocalCluster): Promise<ClusterObserver> {
   const library = await import("../client/index.ts");
-  return new ClusterObserver({ library, connect: { endpoints }, patienceMs, timeoutMs: silenceMs, graceMs });
+  return new ClusterObserver({
+    library,
+    connect: { endpoints },
+    patienceMs: sampleWaitMs,
+    timeoutMs: requestTimeoutMs,
+    graceMs,
+  });
 }
 
 /** Samples until there is a leader; the model with it, or without one when told to stop. */
@@ -131,7 +137,7 @@ async function observeLeader(observer: ClusterObserver, stopped: Promise<undefin
 }
 
 /** How to reach the cluster, and what to try. */
-async function introduce(
+async function printIntroduction(
   cluster: LocalCluster,
   model: ClusterModel,
   out: Output,
@@ -183,7 +189,7 @@ async function introduce(
 }
 
 /** What happens, a line each. */
-class Journal {
+class EventPrinter {
   readonly #out: Output;
   readonly #isSilent: boolean;
   #isOver = false;
@@ -193,8 +199,8 @@ class Journal {
     this.#isSilent = isSilent;
   }
 
-  ended(name: string, end: ProcessEnd, isAsked: boolean): void {
-    if (isAsked || this.#isSilent || this.#isOver) return;
+  ended(name: string, end: ProcessEnd, isExpected: boolean): void {
+    if (isExpected || this.#isSilent || this.#isOver) return;
     this.#out.notice(
       `the process of ${name} has ended: ${typeof end === "number" ? `exit code ${end}` : end}`,
     );
@@ -208,12 +214,12 @@ class Journal {
       });
       const next = advance(model, await observer.sample());
       const known = model.events[0];
-      const news = next.events
+      const newEvents = next.events
         .slice(0, known === undefined ? undefined : next.events.indexOf(known))
         .reverse();
       model = next;
       if (this.#isOver) return;
-      for (const event of news) {
+      for (const event of newEvents) {
         await (this.#out.isJson
           ? this.#out.bytes(
               `${JSON.stringify({ type: "event", time: new Date(event.wallMs).toISOString(), member: event.member ?? null, text: event.text })}\n`,
@@ -229,7 +235,7 @@ class Journal {
 }
 
 /** Obeys the lines typed at a terminal; resolves at "quit". */
-async function takeCommands(cluster: LocalCluster, out: Output): Promise<void> {
+async function readCommands(cluster: LocalCluster, out: Output): Promise<void> {
   if (!process.stdin.isTTY) return new Promise(() => {});
   const lines = createInterface({ input: process.stdin });
   const closed = once(lines, "close");
@@ -238,7 +244,7 @@ async function takeCommands(cluster: LocalCluster, out: Output): Promise<void> {
     if (verb === "") return;
     if (verb === "quit" || verb === "exit" || verb === "q") lines.close();
     else {
-      obey(cluster, verb, name).then(
+      runCommand(cluster, verb, name).then(
         (done) => out.notice(done),
         (error: Error) => out.notice(`failed: ${error.message}`),
       );
@@ -247,7 +253,7 @@ async function takeCommands(cluster: LocalCluster, out: Output): Promise<void> {
   await closed;
 }
 
-async function obey(cluster: LocalCluster, verb: string, name: string): Promise<string> {
+async function runCommand(cluster: LocalCluster, verb: string, name: string): Promise<string> {
   const member = cluster.member(name);
   if (member === undefined) {
     const names = cluster.members.map((known) => known.name).join(", ");
@@ -255,9 +261,9 @@ async function obey(cluster: LocalCluster, verb: string, name: string): Promise<
   }
   switch (verb) {
     case "kill":
-      return killed(cluster, member);
+      return killMember(cluster, member);
     case "start":
-      return startAgain(member);
+      return restartMember(member);
     case "pause":
       member.pause();
       return `${name} is ${member.state}`;
@@ -269,23 +275,23 @@ async function obey(cluster: LocalCluster, verb: string, name: string): Promise<
   }
 }
 
-async function killed(cluster: LocalCluster, member: MemberProcess): Promise<string> {
+async function killMember(cluster: LocalCluster, member: MemberProcess): Promise<string> {
   if (member.state === "ended") return `${member.name} is not running`;
   await cluster.kill(member);
   return `${member.name} was killed`;
 }
 
-async function startAgain(member: MemberProcess): Promise<string> {
+async function restartMember(member: MemberProcess): Promise<string> {
   if (member.state !== "ended") return `${member.name} is ${member.state} already`;
   await member.start();
   return `${member.name} has started, pid ${member.pid}`;
 }
 
-async function disturb(cluster: LocalCluster, action: Disturbance, name: string): Promise<string> {
+async function injectFault(cluster: LocalCluster, action: Disturbance, name: string): Promise<string> {
   const member = cluster.member(name);
   if (member === undefined) return `${name} is not of this playground`;
   if (action === "killOrStart")
-    return member.state === "ended" ? startAgain(member) : killed(cluster, member);
+    return member.state === "ended" ? restartMember(member) : killMember(cluster, member);
   if (member.state === "paused") member.resume();
   else member.pause();
   return `${name} is ${member.state}`;
@@ -304,6 +310,6 @@ async function showScreen(
     intervalMs,
     sample: () => observer.sample(),
     moveLeader: (memberId) => observer.moveLeader(memberId),
-    disturb: (action, name) => disturb(cluster, action, name),
+    disturb: (action, name) => injectFault(cluster, action, name),
   });
 }

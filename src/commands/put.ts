@@ -24,9 +24,9 @@ import { UsageError } from "../lib/errors.ts";
 export default class Put extends ConnectedCommand {
   static override summary = "Store a value under a key.";
   static override description =
-    `The value is stored byte for byte: what "-" reads from stdin or --file from a file is not trimmed.
+    `The value is stored exactly as given. Input from stdin ("-") or --file is not trimmed.
 
-Of --if-absent, --if-rev and --if-value one may be given; when it does not hold nothing is stored and the exit code is 6. --ttl grants a lease for this key alone, so that the key goes when its time is over.`;
+To make the write conditional, use one of --if-absent, --if-rev and --if-value. If the condition fails, nothing is stored and the exit code is 6. --ttl creates a lease for this key alone, so the key is deleted when the lease expires.`;
   static override hiddenAliases = ["set"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color blue",
@@ -38,40 +38,47 @@ Of --if-absent, --if-rev and --if-value one may be given; when it does not hold 
     key: keyArg,
     value: Args.string({
       ignoreStdin: true,
-      description: "The value as UTF-8 text; - reads stdin to its end",
+      description: "Value, as UTF-8 text. Use - to read it from stdin.",
     }),
   };
   static override flags = {
-    file: Flags.string({ description: "Read the value from a file; - is stdin", helpValue: "<file>" }),
+    file: Flags.string({ description: "Read the value from this file (- for stdin).", helpValue: "<file>" }),
     ttl: Flags.string({
-      description: "Delete the key after this time, in whole seconds: 30s, 5m",
+      description: "Delete the key after this time, such as 30s or 5m (whole seconds).",
       helpValue: "<duration>",
       exclusive: ["lease", "ignore-lease"],
     }),
     lease: Flags.string({
-      description: "Attach the key to this lease (hexadecimal id)",
+      description: "Attach the key to the lease with this hexadecimal id.",
       helpValue: "<id>",
       exclusive: ["ignore-lease"],
     }),
-    prev: Flags.boolean({ description: "Print the pair that was there before", aliases: ["prev-kv"] }),
+    prev: Flags.boolean({ description: "Print the previous key and value.", aliases: ["prev-kv"] }),
     "if-absent": Flags.boolean({
-      description: "Only if the key does not exist",
+      description: "Write only if the key does not exist.",
       exclusive: ["if-rev", "if-value"],
     }),
-    "if-rev": wholeNumberFlag("Only if the key was last changed at this revision; 0: never", "<revision>"),
+    "if-rev": wholeNumberFlag(
+      "Write only if the key was last modified at this revision (0: the key does not exist).",
+      "<revision>",
+    ),
     "if-value": Flags.string({
-      description: "Only if the key holds this value",
+      description: "Write only if the key currently has this value.",
       helpValue: "<text>",
       exclusive: ["if-rev"],
     }),
-    "ignore-value": Flags.boolean({ description: "Keep the value, change the lease; the key must exist" }),
-    "ignore-lease": Flags.boolean({ description: "Keep the lease, change the value; the key must exist" }),
+    "ignore-value": Flags.boolean({
+      description: "Keep the current value and change only the lease. The key must exist.",
+    }),
+    "ignore-lease": Flags.boolean({
+      description: "Keep the current lease and change only the value. The key must exist.",
+    }),
   };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Put);
     const out = this.outputFor(flags);
-    if (args.key === "") throw new UsageError("the key is empty", "give a key of at least one byte");
+    if (args.key === "") throw new UsageError("the key is empty", "specify a key of at least one byte");
     const value = await readValue(args.value, flags.file, flags["ignore-value"]);
     const ttl = flags.ttl === undefined ? undefined : toTtl(flags.ttl);
     const leaseFlag = flags.lease === undefined ? undefined : parseLeaseId(flags.lease);
@@ -93,10 +100,11 @@ Of --if-absent, --if-rev and --if-value one may be given; when it does not hold 
           ? await client.kv.put(args.key, value, options)
           : await this.#putIf(connected, args.key, value, options, condition);
     } catch (error) {
-      // A lease that was granted for this key has no use without it; if this fails too it runs out by itself. Where the key may have
-      // been stored it stays: it would take the key along, and what was there before is gone already.
-      const isUnsure = (error as MetaStoreError).outcome === "unknown";
-      if (granted !== undefined && !isUnsure) await client.lease.revoke(granted).catch(() => undefined);
+      // Revoke the lease that --ttl created; if that fails, it expires anyway. Keep it if the write may have
+      // been applied, because revoking it would delete the key, whose previous value is already gone.
+      const isOutcomeUnknown = (error as MetaStoreError).outcome === "unknown";
+      if (granted !== undefined && !isOutcomeUnknown)
+        await client.lease.revoke(granted).catch(() => undefined);
       throw withSize(error as MetaStoreError, value);
     }
     await print(out, args.key, lease, result, flags.prev);
@@ -124,13 +132,13 @@ Of --if-absent, --if-rev and --if-value one may be given; when it does not hold 
       exitCode.conditionFailed,
       current === undefined
         ? `nothing was stored: key ${JSON.stringify(key)} does not exist`
-        : `nothing was stored: key ${JSON.stringify(key)} exists, last changed at revision ${current.modRevision}`,
+        : `nothing was stored: key ${JSON.stringify(key)} exists and was last modified at revision ${current.modRevision}`,
       `metastore get ${shellWord(key)}`,
     );
   }
 }
 
-/** The server does not say how large what it refuses was. */
+/** Adds the value's size to a "request too large" error, because the server does not report it. */
 function withSize(error: MetaStoreError, value: Buffer | string): Error {
   if (error.name !== "MetaStoreError" || !isTooLarge(error)) return error;
   const message = `the value is too large: ${Buffer.byteLength(value)} bytes`;
@@ -144,9 +152,15 @@ async function readValue(
 ): Promise<Buffer | string> {
   const given = [text !== undefined, file !== undefined, ignoreValue].filter(Boolean).length;
   if (given > 1)
-    throw new UsageError("the value is given twice", "give one of VALUE, --file and --ignore-value");
+    throw new UsageError(
+      "the value is specified more than once",
+      "use only one of VALUE, --file and --ignore-value",
+    );
   if (given === 0)
-    throw new UsageError("no value given", "add the value, - to read it from stdin, or --file");
+    throw new UsageError(
+      "missing VALUE",
+      "pass the value as an argument, use - to read it from stdin, or use --file",
+    );
   if (ignoreValue) return "";
   if (file !== undefined) return readInput(file);
   return text === "-" ? readInput("-") : text!;
@@ -155,7 +169,7 @@ async function readValue(
 function toTtl(text: string): number {
   const ttlMs = parseDuration(text);
   if (ttlMs < 1_000 || ttlMs % 1_000 !== 0) {
-    throw new UsageError(`--ttl ${text} is not a whole number of seconds`, "give at least 1s");
+    throw new UsageError(`invalid --ttl ${text}`, "use a whole number of seconds, at least 1s");
   }
   return ttlMs / 1_000;
 }

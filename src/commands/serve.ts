@@ -12,13 +12,13 @@ import {
 } from "../server/index.ts";
 
 /**
- * The flags of the server's table. They reach its configuration as text, where the same checks hold for flags,
- * environment and file.
+ * oclif definitions of the server's flags. Values are passed to the server's configuration as text, so that
+ * flags, environment variables and the config file are validated in the same way.
  */
 const flags: Interfaces.FlagInput = Object.fromEntries(
   serveFlags.map((spec) => {
     const common = {
-      description: spec.default === "" ? spec.help : `${spec.help} Default ${spec.default}.`,
+      description: spec.default === "" ? spec.help : `${spec.help} Default: ${spec.default}.`,
       helpGroup: spec.group,
       hidden: spec.support !== "served",
     };
@@ -35,13 +35,13 @@ export default class Serve extends BaseCommand {
   static override readonly isService = true;
   static override summary = "Run a server.";
   static override description =
-    `Without flags it serves the etcd API on 127.0.0.1:2379 with its data in ./default.metastore. Every flag can also come from the environment as METASTORE_<FLAG>, etcd's flags as ETCD_<FLAG> too, and from --config-file.
+    `Without flags, serves the etcd API on 127.0.0.1:2379 and stores its data in ./default.metastore. Every flag can also be set in --config-file or as the environment variable METASTORE_<FLAG>. etcd's flags can also be set as ETCD_<FLAG>.
 
-Several members: start the same --cluster with another --id on each computer, or etcd's --initial-cluster and --name. A member that is added later is let in by \`member add\` first, and then started with --join.
+To form a cluster, start each member with the same --cluster and its own --id, or use etcd's --initial-cluster and --name. To add a member later, run \`member add\` first, then start it with --join.
 
-A link named etcd to this program serves without a command, with etcd's flags: units and scripts that start etcd start it.
+When run through a link named etcd, the program starts a server directly and accepts etcd's flags, so existing systemd units and scripts keep working.
 
-SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. Exit code 74 when the disk fails.`;
+SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests and finishes those in flight. Exits with code 74 on a disk failure.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --id=1 --cluster=http://127.0.0.1:9021 --port=9121 --grpc-addr=:2379",
@@ -51,7 +51,7 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
   ];
   static override flags = {
     ...flags,
-    version: Flags.boolean({ description: "Print the versions and end.", helpGroup: "MEMBER" }),
+    version: Flags.boolean({ description: "Print version information and exit.", helpGroup: "MEMBER" }),
   };
 
   protected override async execute(): Promise<void> {
@@ -68,29 +68,30 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
       isTerminal: process.stderr.isTTY === true,
     });
     disableMarkingTasks(process.execArgv);
-    // Log rotation must not end a member that has not opened its audit log yet.
+    // SIGHUP from log rotation must not kill a member that has not opened its audit log yet.
     if (config.auditOutputs.length > 0) process.on("SIGHUP", () => {});
     const stopping = new AbortController();
     const stop = stopRequested().then(() => stopping.abort());
-    const starting = startServer(config, stopping.signal, async (...asked) =>
-      // Only there the server needs a client.
-      (await import("../cli/cluster/discovery.ts")).findMembers(...asked),
+    const starting = startServer(config, stopping.signal, async (...args) =>
+      // Imported lazily, because discovery is the only part of the server that needs the client library.
+      (await import("../cli/cluster/discovery.ts")).findMembers(...args),
     );
-    // Without a quorum a member starts for as long as it takes; a signal ends that too.
+    // Start-up waits indefinitely for a quorum. A stop signal aborts the wait.
     const server = await starting.catch((error: unknown) => {
       if (stopping.signal.aborted) return undefined;
       throw error;
     });
     if (server === undefined) return;
-    // Only now: what is loaded on the way stays, and to mark it in between finds nothing to free.
+    // Limit heap growth only after start-up. The data loaded until then stays live, so earlier collections
+    // would free nothing.
     limitHeapGrowth(process.execArgv);
-    // Who asks for JSON gets nothing else; the log has the addresses too.
+    // With JSON logs, stderr must contain only JSON. The addresses are in the log too.
     if (given.flags["log-format"] !== "json") printAddresses(server);
-    const told = notifySystemdReady((text, level) => server.log[level](text));
+    const notified = notifySystemdReady((text, level) => server.log[level](text));
     const failure = await Promise.race([stop, server.fatal, uncaught()]);
     if (failure !== undefined) throw failure;
-    // Before the log is closed.
-    await told;
+    // The notification writes to the log, so wait for it before the log is closed.
+    await notified;
     await server.close();
   }
 
@@ -99,12 +100,15 @@ SIGTERM and Ctrl-C end it in order: no new calls, those under way are answered. 
   }
 }
 
-/** The first line is etcd's, which programs read to know whom they start. */
+/**
+ * Returns the output of --version. The first line is in etcd's format, because programs parse it to detect
+ * the etcd version.
+ */
 function versionText(ownVersion: string): string {
   return `etcd Version: ${ETCD_API_VERSION}\nMetaStore Version: ${ownVersion}\nNode Version: ${process.versions.node}`;
 }
 
-/** Where it listens, for people and for scripts that wait for the line; the log has the rest. */
+/** Prints the listen addresses, for users and for scripts that wait for this line. */
 function printAddresses({ addresses }: RunningServer): void {
   const lines = [`serving the etcd API on ${addresses.client.join(", ")}`];
   if (addresses.keys !== undefined) lines.push(`serving plain HTTP keys on ${addresses.keys}`);
@@ -112,7 +116,10 @@ function printAddresses({ addresses }: RunningServer): void {
   process.stderr.write(`${lines.join("\n")}\n`);
 }
 
-/** A defect: what it left half done is in nobody's hands, so the process ends, with exit code 70 for an assertion. */
+/**
+ * Resolves with the first uncaught exception. Such a bug may leave state half updated, so the process must
+ * exit (with code 70 for a failed assertion).
+ */
 function uncaught(): Promise<Error> {
   return new Promise((resolve) => {
     process.once("uncaughtException", (error) => {

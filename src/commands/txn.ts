@@ -25,10 +25,11 @@ const formatsByExtension = new Map<string, TxnFormat>([
 ]);
 
 export default class Txn extends ConnectedCommand {
-  static override summary = "Run a transaction: conditions, then one of two lists of operations.";
-  static override description = `Three ways to write it, told apart by the file's extension or its first line:
+  static override summary = "Run an atomic if/then/else transaction.";
+  static override description =
+    `A transaction can be written as text, YAML or JSON. The format is detected from the file extension or the first line.
 
-etcdctl's text: conditions, an empty line, operations if all hold, an empty line, operations otherwise.
+The text format is etcdctl's. It has three blocks separated by empty lines: the conditions, the operations to run if all conditions hold, and the operations to run otherwise.
 
   mod("/config/color") = "17"
 
@@ -36,26 +37,29 @@ etcdctl's text: conditions, an empty line, operations if all hold, an empty line
 
   get /config/color
 
-YAML or JSON: items are lines of that text, or mappings.
+In YAML or JSON, each item is either a line of the text format or a mapping.
 
   if:   [{key: /config/color, mod: 17}]
   then: [{put: {key: /config/color, value: green}}, "del /config/old --prefix"]
   else: [{get: {key: /config/color}}]
 
-Conditions compare version, create, mod, value or lease with = != < >. Operations are put, get, del (in mappings: delete) and, in mappings, txn.
+Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction.
 
-Exit code 6 when the conditions do not hold and there is nothing to do otherwise; 0 when the else operations ran.`;
+Exits with code 6 if the conditions fail and there are no else operations. If the else operations run, the exit code is 0.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> change-color.yaml",
     "<%= config.bin %> <%= command.id %> - < change-color.txt",
   ];
   static override args = {
-    file: Args.string({ ignoreStdin: true, description: "File with the transaction; - or nothing is stdin" }),
+    file: Args.string({
+      ignoreStdin: true,
+      description: "File that contains the transaction. Default: - (stdin).",
+    }),
   };
   static override flags = {
     format: Flags.option({
       options: ["text", "yaml", "json"] as const,
-      description: "How the transaction is written, when it cannot be told",
+      description: "Format of the transaction. Default: detected automatically.",
     })(),
   };
 
@@ -64,7 +68,7 @@ Exit code 6 when the conditions do not hold and there is nothing to do otherwise
     const out = this.outputFor(flags);
     const path = args.file ?? "-";
     if (path === "-" && process.stdin.isTTY) {
-      out.notice(withProgramName("Enter the transaction, as in metastore txn --help, and end with Ctrl-D:"));
+      out.notice(withProgramName("Enter the transaction (see metastore txn --help), then press Ctrl-D:"));
     }
     const source = readTxnText(await readInput(path));
     const spec = await parseTxn(source, flags.format ?? formatsByExtension.get(extname(path).toLowerCase()));
@@ -107,7 +111,7 @@ function toResponseRecord(response: OperationResult): JsonRecord {
   }
 }
 
-/** The branch, then for each operation an empty line and its result, as etcdctl does. */
+/** Prints SUCCESS or FAILURE, then an empty line and the result for each operation, as etcdctl does. */
 async function print(out: Output, result: TxnResult): Promise<void> {
   await out.line(result.succeeded ? "SUCCESS" : "FAILURE");
   for (const response of result.responses) {

@@ -1,13 +1,13 @@
 import { ConnectedCommand } from "../cli/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
 
-/** A server that is not there must not make `version` slow. */
+/** Maximum wait for the server, so that `version` stays fast if no server is running. */
 const serverTimeoutMsMax = 1_000;
 
 export default class Version extends ConnectedCommand {
-  static override summary = "Print the versions of this program and of the server.";
+  static override summary = "Print the client and server versions.";
   static override description =
-    "The server's version is that of the etcd API it serves. Without a server the exit code is 0 all the same.";
+    "The server version is the version of the etcd API that it serves. The exit code is 0 even if no server is reachable.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json",
@@ -32,7 +32,7 @@ export default class Version extends ConnectedCommand {
     await out.line(`metastore ${ownVersion}`);
     if (status instanceof Error) {
       const { causeText } = await import("../cli/errors/connection-diagnosis.ts");
-      out.notice(`no server answers at ${endpoint}: ${await causeText(status, connected)}`);
+      out.notice(`cannot get the server version from ${endpoint}: ${await causeText(status, connected)}`);
     } else await out.line(`server    ${status.version} (${endpoint})`);
   }
 }

@@ -15,15 +15,15 @@ import {
 import type { KeyTarget, Watcher, WatchOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 
-/** How often a watch with --until-rev asks how far it has come. */
+/** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;
 
 export default class Watch extends ConnectedCommand {
-  static override summary = "Print changes of a key or range as they happen.";
+  static override summary = "Print changes to a key or range as they happen.";
   static override description =
-    `Each change is a line TYPE<TAB>KEY<TAB>VALUE, or with -o jsonl (and -o json) a record. A lost connection is restored without missing or repeating a change. When the reader of a pipe goes, the watch ends with exit code 0; when history it needs has been compacted, with 8.
+    `Prints each change as a TYPE<TAB>KEY<TAB>VALUE line, or as a JSON record with -o json or -o jsonl. After a lost connection, the watch resumes without missing or repeating a change. Exits with code 0 when the reader of a pipe exits, and with code 8 if the history that it needs has been compacted.
 
---timeout limits only the time until the server has accepted the watch.`;
+--timeout applies only until the server has accepted the watch.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/ --prefix",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --initial -o jsonl | jq .",
@@ -34,25 +34,31 @@ export default class Watch extends ConnectedCommand {
     key: keyArg,
     rangeEnd: Args.string({
       ignoreStdin: true,
-      description: "Watch the keys from KEY up to, not including, this one",
+      description: "Watch the keys from KEY up to, but not including, this key.",
     }),
   };
   static override flags = {
     ...targetFlags,
-    rev: wholeNumberFlag("Begin with the changes of this revision", "<revision>"),
+    rev: wholeNumberFlag("Start with the changes at this revision.", "<revision>"),
     prev: Flags.boolean({
-      description: "Print the value that each change replaced or deleted",
+      description: "Also print the previous value with each change.",
       aliases: ["prev-kv"],
     }),
     initial: Flags.boolean({
-      description: "Print what is there first, then the changes after it",
+      description: "Print the current keys first, then the changes that follow.",
       exclusive: ["rev"],
     }),
-    events: Flags.string({ description: "Only these: put, delete, or put,delete", helpValue: "<kinds>" }),
-    once: Flags.boolean({ description: "End after the first change" }),
-    "until-rev": wholeNumberFlag("End when every change up to this revision is printed", "<revision>"),
+    events: Flags.string({
+      description: "Print only these event types: put, delete or put,delete.",
+      helpValue: "<kinds>",
+    }),
+    once: Flags.boolean({ description: "Exit after the first change." }),
+    "until-rev": wholeNumberFlag(
+      "Exit once all changes up to this revision have been printed.",
+      "<revision>",
+    ),
     control: Flags.boolean({
-      description: "Also print lines about the watch itself: sync, progress, reconnect",
+      description: "Also print status records for the watch: sync, progress and reconnect.",
     }),
   };
 
@@ -76,14 +82,14 @@ export default class Watch extends ConnectedCommand {
     const revision = await accepted(watcher, connected);
     const firstRevision = startRevision ?? revision + 1;
     if (isBeyond(firstRevision, untilRevision)) return;
-    out.remark(`watching from revision ${firstRevision} on; Ctrl-C ends it`);
+    out.remark(`watching from revision ${firstRevision}; press Ctrl-C to stop`);
     await (untilRevision === undefined
       ? printEvents(printer, watcher, flags.once)
       : printUntil(printer, watcher, untilRevision, flags.once));
   }
 }
 
-/** Whether a watch from `first` on has nothing to print up to `until`. */
+/** Returns whether the start revision is past --until-rev, so that there is nothing to print. */
 function isBeyond(first: number | undefined, until: number | undefined): boolean {
   return first !== undefined && until !== undefined && first > until;
 }
@@ -92,17 +98,14 @@ function toOnly(text: string): WatchOptions["only"] {
   const kinds = new Set(text.split(",").map((kind) => kind.trim()));
   for (const kind of kinds) {
     if (kind !== "put" && kind !== "delete") {
-      throw new UsageError(
-        `unknown kind of event ${JSON.stringify(kind)}`,
-        "put, delete, or both with a comma",
-      );
+      throw new UsageError(`unknown event type ${JSON.stringify(kind)}`, "use put, delete or put,delete");
     }
   }
   if (kinds.size === 2) return undefined;
   return kinds.has("put") ? "put" : "delete";
 }
 
-/** Prints the range and answers the revision after it, where the watch takes over. */
+/** Prints the current keys in the range and returns the next revision, at which the watch starts. */
 async function printInitial(
   { client }: Connected,
   target: KeyTarget,
@@ -115,7 +118,10 @@ async function printInitial(
   return header.revision + 1;
 }
 
-/** Waits until the server has the watch; a person is told at once when no server answers. */
+/**
+ * Waits until the server has created the watch. Fails early once there have been as many connection failures
+ * as endpoints.
+ */
 function accepted(watcher: Watcher, { client, timeoutMs }: Connected): Promise<number> {
   let failures = 0;
   return new Promise((resolve, reject) => {
@@ -147,7 +153,7 @@ function reportConnection(out: Output, printer: WatchPrinter, watcher: Watcher):
   });
   watcher.on("disconnected", (error) => {
     if (!isCreated) return;
-    if (!isLost) out.notice(`lost ${error.endpoint}: ${error.message}; reconnecting`);
+    if (!isLost) out.notice(`lost the connection to ${error.endpoint}: ${error.message}; reconnecting`);
     isLost = true;
     void printer.control({ type: "reconnect", endpoint: error.endpoint, reason: error.message });
   });
@@ -161,7 +167,9 @@ async function printEvents(printer: WatchPrinter, watcher: Watcher, isOnce: bool
   }
 }
 
-/** Ends by the first change beyond `revision`, or by the server saying that it has come so far. */
+/**
+ * Prints events until one is newer than `revision`, or until a progress notification reaches that revision.
+ */
 async function printUntil(
   printer: WatchPrinter,
   watcher: Watcher,

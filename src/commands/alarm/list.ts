@@ -1,9 +1,9 @@
 import { ConnectedCommand, printAlarms } from "../../cli/index.ts";
 
 export default class AlarmList extends ConnectedCommand {
-  static override summary = "List the alarms that are raised.";
+  static override summary = "List active alarms.";
   static override description =
-    "NOSPACE: a member's storage quota was full, and no member takes writes. CORRUPT: members differ. In a pipe a line ALARM<TAB>MEMBER each; nothing when none is raised.";
+    "NOSPACE means that a member exceeded its storage quota, and the whole cluster rejects writes. CORRUPT means that the members' data is inconsistent. In a pipe, prints one ALARM<TAB>MEMBER line per alarm, and nothing if there are no alarms.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json | jq -e '.alarms == []'",
@@ -15,6 +15,6 @@ export default class AlarmList extends ConnectedCommand {
     const { client } = await this.connect(flags);
     const alarms = await client.maintenance.alarms();
     await printAlarms(out, alarms);
-    if (alarms.length === 0) out.remark("no alarm is raised");
+    if (alarms.length === 0) out.remark("no active alarms");
   }
 }

@@ -1,9 +1,9 @@
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class AuthDisable extends ConnectedCommand {
-  static override summary = "Ask nobody for a user any more.";
+  static override summary = "Disable authentication.";
   static override description =
-    "Users, roles and permissions stay. Tokens that were given out are worth nothing, also when it is enabled again.";
+    "Users, roles and permissions are kept. Existing tokens become invalid, and stay invalid if authentication is enabled again.";
   static override examples = ["<%= config.bin %> <%= command.id %> --user root"];
 
   protected override async execute(): Promise<void> {
@@ -12,6 +12,6 @@ export default class AuthDisable extends ConnectedCommand {
     const { client } = await this.connect(flags);
     await client.auth.disable();
     if (out.isJson) await out.json({ enabled: false });
-    else await out.line("authentication is off");
+    else await out.line("authentication is disabled");
   }
 }

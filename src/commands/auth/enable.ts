@@ -1,9 +1,9 @@
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class AuthEnable extends ConnectedCommand {
-  static override summary = "Ask every caller for a user from now on.";
+  static override summary = "Enable authentication.";
   static override description =
-    "First there has to be a user root with the role root: metastore user add root, metastore user grant root root. What others may do is up to their roles.";
+    "A user named root with the root role must exist first: run metastore user add root:PASSWORD and metastore user grant root root. The permissions of other users come from their roles.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --user root --password-file root.txt",
@@ -15,6 +15,6 @@ export default class AuthEnable extends ConnectedCommand {
     const { client } = await this.connect(flags);
     await client.auth.enable();
     if (out.isJson) await out.json({ enabled: true });
-    else await out.line("authentication is on");
+    else await out.line("authentication is enabled");
   }
 }

@@ -1,7 +1,7 @@
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class AuthStatus extends ConnectedCommand {
-  static override summary = "Tell whether callers need a user.";
+  static override summary = "Show whether authentication is enabled.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json",
@@ -13,6 +13,6 @@ export default class AuthStatus extends ConnectedCommand {
     const { client } = await this.connect(flags);
     const { isEnabled, revision } = await client.auth.status();
     if (out.isJson) await out.json({ enabled: isEnabled, revision });
-    else await out.line(`authentication is ${isEnabled ? "on" : "off"}`);
+    else await out.line(`authentication is ${isEnabled ? "enabled" : "disabled"}`);
   }
 }

@@ -9,7 +9,7 @@ export default class CertInit extends BaseCommand {
 
 The client CA (ca.pem) signs NAME.pem, and the peer CA (peer-ca.pem) signs NAME-peer.pem, so that a client cannot act as a member. An existing CA is reused and never replaced. Keep ca.key and peer-ca.key away from the members, because they can sign further certificates.
 
-A member that runs takes new files by itself, so --overwrite is all that it takes to renew them.`;
+Running members reload their certificates automatically. To renew certificates, run this command again with --overwrite.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 admin",
     "<%= config.bin %> <%= command.id %> n4=n4.example,10.0.0.4 --dir certificates",
@@ -19,22 +19,26 @@ A member that runs takes new files by itself, so --overwrite is all that it take
     names: Args.string({
       required: true,
       ignoreStdin: true,
-      description: "NAME=HOST[,HOST] for a member, NAME for a client; one or more",
+      description: "One or more certificates to create: NAME=HOST[,HOST] for a member, NAME for a client.",
     }),
   };
   static override flags = {
-    dir: Flags.string({ description: "Where the files are", helpValue: "<dir>", default: "." }),
+    dir: Flags.string({
+      description: "Directory for the CAs and certificates.",
+      helpValue: "<dir>",
+      default: ".",
+    }),
     days: Flags.integer({
-      description: "How long the certificates are good for; ten years at most, as the authority is",
+      description: "Validity of the certificates in days, at most 3650. They never outlive their CA.",
       helpValue: "<count>",
       default: 730,
       min: 1,
       max: 3_650,
     }),
-    overwrite: Flags.boolean({ description: "Replace certificates that are there; never the authority" }),
+    overwrite: Flags.boolean({ description: "Replace existing certificates. A CA is never replaced." }),
   };
 
-  /** Interrupted, it ends when each key has its certificate. */
+  /** Lets the work finish after a signal, so that no key is left without its certificate. */
   protected override async dispose(): Promise<void> {
     await this.work?.catch(() => undefined);
   }
@@ -60,16 +64,16 @@ A member that runs takes new files by itself, so --overwrite is all that it take
       });
       return;
     }
-    const authorities = peerCa === undefined ? [authority] : [authority, peerCa];
-    const written = [...authorities.filter(({ isNew }) => isNew), ...made];
+    const cas = peerCa === undefined ? [authority] : [authority, peerCa];
+    const written = [...cas.filter(({ isNew }) => isNew), ...made];
     const rows = written.map((each) => [
       each.certPath,
       each.keyPath,
       each.hosts.join(",") || "-",
       dateOf(each),
     ]);
-    await out.table(["CERTIFICATE", "KEY", "HOSTS", "ENDS"], rows);
-    const keys = authorities.map(({ keyPath }) => keyPath).join(" and ");
+    await out.table(["CERTIFICATE", "KEY", "HOSTS", "EXPIRES"], rows);
+    const keys = cas.map(({ keyPath }) => keyPath).join(" and ");
     out.remark(`keep ${keys} away from the members: a CA key can sign further certificates`);
   }
 }

@@ -3,11 +3,11 @@ import { type Connected, ConnectedCommand, ExitWith, exitCode, type JsonRecord }
 import type { EndpointHealth } from "../../client/index.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
-  static override summary = "Tell whether each endpoint can serve the cluster.";
+  static override summary = "Check the health of each endpoint.";
   static override description =
-    `Healthy is an endpoint that serves a linearizable read, for which it needs a leader and a quorum, while no alarm is raised. A learner, which serves no such reads, is healthy while it follows a leader.
+    `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader.
 
-Exit code 9 when some endpoint is not healthy, 4 when none serves the read.`;
+Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can serve the read.`;
   static override hiddenAliases = ["endpoint:health", "health"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",
@@ -15,7 +15,8 @@ Exit code 9 when some endpoint is not healthy, 4 when none serves the read.`;
   ];
   static override flags = {
     cluster: Flags.boolean({
-      description: "Ask every member at the client URLs that it advertises, found through --endpoints",
+      description:
+        "Check every member of the cluster at its advertised client URL, instead of only the --endpoints.",
     }),
   };
 
@@ -23,10 +24,12 @@ Exit code 9 when some endpoint is not healthy, 4 when none serves the read.`;
     const { flags } = await this.parse(ClusterHealth);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    const asked = flags.cluster ? await askMembers(connected) : await connected.client.maintenance.healths();
+    const results = flags.cluster
+      ? await checkAllMembers(connected)
+      : await connected.client.maintenance.healths();
     if (this.isOver) return;
     const healths = await Promise.all(
-      asked.map(async (health) => ({ ...health, reason: await reasonOf(health, connected) })),
+      results.map(async (health) => ({ ...health, reason: await reasonOf(health, connected) })),
     );
     const isHealthy = healths.every((health) => health.isHealthy);
     if (out.format === "json") await out.json({ healthy: isHealthy, endpoints: healths.map(toRecord) });
@@ -41,7 +44,7 @@ Exit code 9 when some endpoint is not healthy, 4 when none serves the read.`;
           health.reason ?? "",
         ]),
       );
-    } else for (const health of healths) await out.line(sentence(health));
+    } else for (const health of healths) await out.line(healthLine(health));
     if (isHealthy) return;
     throw new ExitWith(
       healths.every((health) => health.error !== undefined && !isLearner(health))
@@ -51,14 +54,14 @@ Exit code 9 when some endpoint is not healthy, 4 when none serves the read.`;
   }
 }
 
-/** With why it is not healthy. */
+/** An endpoint's health, with the reason if it is unhealthy. */
 interface ExplainedHealth extends EndpointHealth {
   readonly reason: string | undefined;
 }
 
-async function askMembers({ client, library, options }: Connected): Promise<EndpointHealth[]> {
+async function checkAllMembers({ client, library, options }: Connected): Promise<EndpointHealth[]> {
   const { members } = await client.cluster.memberList({ serializable: true });
-  // A member that was added and never started is nowhere to be asked; it is no endpoint either.
+  // A member that has never started has no client URL, so it is not checked.
   const endpoints = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const all = library.connect({ ...options, endpoints });
   try {
@@ -90,7 +93,7 @@ function isLearner({ error }: EndpointHealth): boolean {
 async function reasonOf(health: EndpointHealth, connected: Connected): Promise<string | undefined> {
   const { isHealthy, error, alarms } = health;
   if (isHealthy) return undefined;
-  if (isLearner(health)) return "a learner that follows no leader";
+  if (isLearner(health)) return "learner has no leader";
   if (error !== undefined) {
     const { causeText } = await import("../../cli/errors/connection-diagnosis.ts");
     return await causeText(error, connected);
@@ -100,8 +103,8 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
   return `active alarms: ${[...new Set(names)].join(", ")}`;
 }
 
-/** As etcdctl words it, for those who search its output. */
-function sentence(health: ExplainedHealth): string {
+/** Formats the result in etcdctl's wording, because scripts search for it. */
+function healthLine(health: ExplainedHealth): string {
   const { endpoint, isHealthy } = health;
   if (isHealthy && isLearner(health)) return `${endpoint} is healthy: a learner that follows the leader`;
   return isHealthy

@@ -18,20 +18,26 @@ import {
 } from "../../tui/index.ts";
 
 const intervalMsMin = 200;
-/** How long one picture waits for the members, and how long one of them may be silent before it counts as lost. */
-const livePatienceMsMax = 600;
+/**
+ * Upper limits for the dashboard: how long one sample waits for the members, and how long a request to a
+ * member may take.
+ */
+const liveSampleWaitMsMax = 600;
 const liveTimeoutMsMax = 2_000;
-/** How long one counts as slow before it counts as lost: this computer may be the busy one. */
+/**
+ * How long a silent member is shown as slow to respond before it is shown as unreachable. The delay may be
+ * caused by this host.
+ */
 const liveGraceMs = 10_000;
 
 export default class ClusterStatus extends ConnectedCommand {
-  static override summary = "Show every member: role, health, log position and size.";
+  static override summary = "Show the role, health, log position and size of every member.";
   static override description =
-    `On a terminal a live screen, until q is pressed: members, throughput, latency, space, alarms and events, with ? for help. In a pipe, with --once or with an --output the members are printed once, with --watch again and again.
+    `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
 
-The members are found through --endpoints and asked one by one. LAG is how many log entries a member has yet to apply, behind the furthest of all. FSYNC P99 needs /metrics on the client address.
+Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. FSYNC P99 requires /metrics on the client address.
 
-Exit code 9 when some member is not healthy, 4 when none answers; 0 when the live screen is left with q.`;
+Exits with code 9 if some members are unhealthy, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
   static override hiddenAliases = ["endpoint:status", "status", "top"];
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
@@ -41,28 +47,32 @@ Exit code 9 when some member is not healthy, 4 when none answers; 0 when the liv
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379 --interval 500ms",
   ];
   static override flags = {
-    once: Flags.boolean({ description: "Print the members once and end", exclusive: ["watch", "tui"] }),
+    once: Flags.boolean({ description: "Print the members once and exit.", exclusive: ["watch", "tui"] }),
     watch: Flags.boolean({
-      description: "Print the members at every interval, until Ctrl-C",
+      description: "Print the members at every interval until interrupted.",
       exclusive: ["tui"],
     }),
-    tui: Flags.boolean({ description: "The live screen, or an error where it cannot be shown" }),
+    tui: Flags.boolean({ description: "Open the dashboard, or fail if there is no terminal." }),
     interval: Flags.string({
-      description: "Time between two looks at the cluster, at least 200ms",
+      description: "Polling interval, at least 200ms.",
       helpValue: "<duration>",
       default: "1s",
     }),
-    cluster: Flags.boolean({ hidden: true, description: "Accepted for etcdctl's sake: always so" }),
+    cluster: Flags.boolean({
+      hidden: true,
+      description: "Accepted for etcdctl compatibility; all members are always shown.",
+    }),
   };
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(ClusterStatus);
     const intervalMs = Math.min(parseDuration(flags.interval), TIMER_MS_MAX);
-    if (intervalMs < intervalMsMin) throw new UsageError("--interval is below 200ms", "give 200ms or more");
+    if (intervalMs < intervalMsMin)
+      throw new UsageError("--interval must be at least 200ms", "use an interval such as 200ms or 1s");
     const out = this.outputFor(flags);
     const isPossible = canShowScreen();
     if (flags.tui && !isPossible) {
-      throw new UsageError("the live screen needs a terminal for input and output", "use --once or --watch");
+      throw new UsageError("the dashboard requires a terminal for input and output", "use --once or --watch");
     }
     const isPlain = flags.once || flags.watch || flags.output !== undefined || out.format !== "table";
     const isLive = flags.tui || (isPossible && !isPlain);
@@ -79,7 +89,8 @@ Exit code 9 when some member is not healthy, 4 when none answers; 0 when the liv
 
 function canShowScreen(): boolean {
   const isDumb = process.env["TERM"] === "dumb";
-  // To ask process.stdin would open it: others read there, who could not go on when a signal has ended this.
+  // Accessing `process.stdin` would open it and make it non-blocking, which breaks other processes that read
+  // it if a signal kills this one.
   return isatty(0) && process.stdout.isTTY === true && !isDumb;
 }
 
@@ -92,11 +103,11 @@ function observe(
 
 async function showScreen(connected: Connected, intervalMs: number, isColored: boolean): Promise<void> {
   const timeoutMs = Math.min(connected.timeoutMs, liveTimeoutMsMax);
-  const patienceMs = Math.min(timeoutMs, livePatienceMsMax);
+  const patienceMs = Math.min(timeoutMs, liveSampleWaitMsMax);
   const observer = observe(connected, { patienceMs, timeoutMs, graceMs: liveGraceMs });
-  let refusal: Error | undefined;
-  void findRefusal(connected).then((error) => {
-    refusal = error;
+  let fatalError: Error | undefined;
+  void findFatalError(connected).then((error) => {
+    fatalError = error;
   });
   try {
     const end = await openLiveScreen({
@@ -107,21 +118,24 @@ async function showScreen(connected: Connected, intervalMs: number, isColored: b
       intervalMs,
       sample: async () => {
         const sample = await observer.sample();
-        if (refusal !== undefined) throw refusal;
+        if (fatalError !== undefined) throw fatalError;
         return sample;
       },
       moveLeader: (memberId) => observer.moveLeader(memberId),
     });
     if (end.kind === "interrupt") throw new ExitWith(exitCode.interrupted);
-    // Whoever sent the signal is to see that it was obeyed.
+    // Re-raise the signal so that the parent sees the process die from it.
     if (end.kind === "signal") process.kill(process.pid, end.signal);
   } finally {
     observer.close();
   }
 }
 
-/** A wrong password, certificate or port does not get right by waiting; a cluster that is not there may come. */
-async function findRefusal(connected: Connected): Promise<Error | undefined> {
+/**
+ * Returns an error that waiting cannot fix, such as a wrong password, certificate or port. Returns undefined
+ * if the cluster responds or is merely unreachable, because it may come up later.
+ */
+async function findFatalError(connected: Connected): Promise<Error | undefined> {
   try {
     await connected.client.cluster.memberList({ serializable: true });
     return undefined;
@@ -133,19 +147,19 @@ async function findRefusal(connected: Connected): Promise<Error | undefined> {
   }
 }
 
-/** Prints the members once, or every `intervalMs` for good. */
+/** Prints the members once, or repeatedly if `intervalMs` is set. */
 async function print(connected: Connected, out: Output, intervalMs: number | undefined): Promise<void> {
-  // With nobody to ask at all there is one error to report, and not a table of them.
+  // If no endpoint responds, report a single error instead of a table of failures.
   if (intervalMs === undefined) await connected.client.cluster.memberList({ serializable: true });
   const { timeoutMs } = connected;
   const observer = observe(connected, { patienceMs: timeoutMs, timeoutMs });
   try {
-    for (let past: ClusterModel | undefined; ; ) {
+    for (let previous: ClusterModel | undefined; ; ) {
       const startedMs = performance.now();
-      const model = advance(past, await observer.sample());
+      const model = advance(previous, await observer.sample());
       await printModel(model, out);
-      if (intervalMs === undefined) return judge(model);
-      past = model;
+      if (intervalMs === undefined) return exitIfUnhealthy(model);
+      previous = model;
       await pause(startedMs + intervalMs - performance.now());
     }
   } finally {
@@ -167,7 +181,7 @@ async function printModel(model: ClusterModel, out: Output): Promise<void> {
   if (model.members.length === 0 && model.failure !== undefined) out.notice(model.failure);
 }
 
-function judge(model: ClusterModel): void {
+function exitIfUnhealthy(model: ClusterModel): void {
   if (model.health === "unreachable") throw new ExitWith(exitCode.unavailable);
   if (!model.members.every(isHealthy)) throw new ExitWith(exitCode.partial);
 }

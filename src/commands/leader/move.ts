@@ -14,9 +14,9 @@ import {
 import type { Member } from "../../client/index.ts";
 
 export default class LeaderMove extends ConnectedCommand {
-  static override summary = "Hand leadership to another voter.";
+  static override summary = "Transfer leadership to another voting member.";
   static override description =
-    "The leader is found through --endpoints and asked to hand over, so any member may be named there. Writes wait a moment; none is lost.";
+    "The command finds the leader itself, so --endpoints can list any member. Writes are briefly delayed during the transfer, but none is lost.";
   static override hiddenAliases = ["move-leader"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> n2",
@@ -34,14 +34,17 @@ export default class LeaderMove extends ConnectedCommand {
     if (out.isJson) {
       await out.json({ from: toMemberRecord(found.leader), to: toMemberRecord(target) });
     } else if (target.id === found.leader.id) {
-      await out.line(`${memberLabel(target)} is the leader already`);
+      await out.line(`${memberLabel(target)} is already the leader`);
     } else {
       await out.line(`Leadership transferred from ${toHexId(found.leader.id)} to ${toHexId(target.id)}`);
     }
   }
 }
 
-/** Asks the leader behind an endpoint that was named, else where it says that clients find it. */
+/**
+ * Sends the transfer request to the leader, through one of the given endpoints if possible and otherwise
+ * through its advertised client URLs.
+ */
 async function move(
   { client, library, options }: Connected,
   found: FoundLeader,
@@ -53,14 +56,14 @@ async function move(
     throw new CommandError(
       "UNAVAILABLE",
       exitCode.unavailable,
-      `the leader ${memberLabel(leader)} has not told where clients reach it`,
-      "name its address in --endpoints",
+      `the leader ${memberLabel(leader)} has not advertised a client URL`,
+      "add its address to --endpoints",
     );
   }
-  const there = library.connect({ ...options, endpoints: leader.clientUrls });
+  const leaderClient = library.connect({ ...options, endpoints: leader.clientUrls });
   try {
-    await there.maintenance.moveLeader(target.id);
+    await leaderClient.maintenance.moveLeader(target.id);
   } finally {
-    there.close();
+    leaderClient.close();
   }
 }

@@ -1,8 +1,8 @@
 import { ConnectedCommand, findLeader, memberLabel, toHexId, toMemberRecord } from "../../cli/index.ts";
 
 export default class LeaderShow extends ConnectedCommand {
-  static override summary = "Show which member leads.";
-  static override description = "Exit code 4 when there is no leader.";
+  static override summary = "Show the current leader.";
+  static override description = "Exits with code 4 if there is no leader.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json | jq -r .leader.clientUrls[0]",

@@ -5,7 +5,7 @@ import { UsageError } from "../../lib/errors.ts";
 export default class LeaseGrant extends ConnectedCommand {
   static override summary = "Create a lease.";
   static override description =
-    "Keys put with --lease are deleted when the lease ends. The server raises a TTL that is too short for it and prints what it granted.";
+    "Keys written with put --lease are deleted when the lease expires or is revoked. The server raises a TTL below its minimum; the output shows the granted TTL.";
   static override examples = [
     "<%= config.bin %> <%= command.id %> 60",
     "<%= config.bin %> <%= command.id %> 5m -o json",
@@ -14,7 +14,7 @@ export default class LeaseGrant extends ConnectedCommand {
     ttl: Args.string({
       required: true,
       ignoreStdin: true,
-      description: "Seconds, or a duration such as 5m",
+      description: "Time to live, in seconds or as a duration such as 5m.",
     }),
   };
 
@@ -23,7 +23,7 @@ export default class LeaseGrant extends ConnectedCommand {
     const out = this.outputFor(flags);
     const ttlMs = parseDuration(args.ttl);
     if (ttlMs < 1_000 || ttlMs % 1_000 !== 0) {
-      throw new UsageError(`${args.ttl} is not a whole number of seconds`, "give at least 1s");
+      throw new UsageError(`invalid TTL ${args.ttl}`, "use a whole number of seconds, at least 1s");
     }
     const { client } = await this.connect(flags);
     const lease = await client.lease.grant(ttlMs / 1_000);

@@ -3,18 +3,18 @@ import { ConnectedCommand, type Output, parseLeaseId, toHexId } from "../../cli/
 import type { LeaseKeeper } from "../../client/index.ts";
 
 export default class LeaseKeepAlive extends ConnectedCommand {
-  static override summary = "Renew a lease until Ctrl-C, or once.";
+  static override summary = "Keep a lease alive until interrupted.";
   static override description =
-    "Renews every third of the TTL and prints a line each time. A lease that expires or is revoked ends with exit code 3.";
+    "Renews the lease three times per TTL and prints a line for each renewal. Exits with code 3 if the lease expires or is revoked.";
   static override examples = [
     "<%= config.bin %> <%= command.id %> 694d5765fc71500b",
     "<%= config.bin %> <%= command.id %> 694d5765fc71500b --once",
   ];
   static override args = {
-    id: Args.string({ required: true, ignoreStdin: true, description: "The lease's hexadecimal id" }),
+    id: Args.string({ required: true, ignoreStdin: true, description: "Lease id, in hexadecimal." }),
   };
   static override flags = {
-    once: Flags.boolean({ description: "Renew one time and end" }),
+    once: Flags.boolean({ description: "Renew the lease once and exit." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -22,26 +22,26 @@ export default class LeaseKeepAlive extends ConnectedCommand {
     const out = this.outputFor(flags);
     const id = parseLeaseId(args.id);
     const { client } = await this.connect(flags);
-    // Who has started it may be who needs the lease: both are to end together.
+    // The process that reads the output may be the lease's owner, so stop renewing when it exits.
     if (!flags.once) await this.exitWhenPipeCloses();
-    // The first renewal decides, within --timeout, whether there is a server and a lease.
+    // The first renewal checks, within --timeout, that a server is reachable and the lease exists.
     await printRenewal(out, id, await client.lease.keepAliveOnce(id));
     if (flags.once) return;
-    const keeper = client.lease.keepAlive(id);
-    keeper.on("disconnected", (error) =>
-      out.notice(`lost ${error.endpoint}: ${error.message}; reconnecting`),
+    const keepAlive = client.lease.keepAlive(id);
+    keepAlive.on("disconnected", (error) =>
+      out.notice(`lost the connection to ${error.endpoint}: ${error.message}; reconnecting`),
     );
-    await printUntilLost(out, keeper);
+    await printUntilLost(out, keepAlive);
   }
 }
 
-function printUntilLost(out: Output, keeper: LeaseKeeper): Promise<never> {
+function printUntilLost(out: Output, keepAlive: LeaseKeeper): Promise<never> {
   let isFirst = true;
   return new Promise((_, reject) => {
-    keeper.on("lost", reject);
-    keeper.on("renewed", (ttl) => {
-      // Starting to keep it renews it at once; that second was already printed.
-      if (!isFirst) printRenewal(out, keeper.id, ttl).catch(reject);
+    keepAlive.on("lost", reject);
+    keepAlive.on("renewed", (ttl) => {
+      // The keep-alive starts with an immediate renewal. Skip it, because a renewal was just printed.
+      if (!isFirst) printRenewal(out, keepAlive.id, ttl).catch(reject);
       isFirst = false;
     });
   });

@@ -1,7 +1,7 @@
 import { ConnectedCommand, countText, toHexId } from "../../cli/index.ts";
 
 export default class LeaseList extends ConnectedCommand {
-  static override summary = "List the leases.";
+  static override summary = "List all leases.";
   static override description = "Prints one id per line.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",

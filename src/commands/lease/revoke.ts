@@ -3,15 +3,16 @@ import { ConnectedCommand, parseLeaseId, toHexId } from "../../cli/index.ts";
 import type { MetaStoreError } from "../../client/index.ts";
 
 export default class LeaseRevoke extends ConnectedCommand {
-  static override summary = "End a lease now and delete its keys.";
-  static override description = "A lease that has ended already is no error, unless --must-exist says so.";
+  static override summary = "Revoke a lease and delete its keys.";
+  static override description =
+    "A lease that has already expired or been revoked is not an error unless --must-exist is set.";
   static override examples = ["<%= config.bin %> <%= command.id %> 694d5765fc71500b"];
   static override args = {
-    id: Args.string({ required: true, ignoreStdin: true, description: "The lease's hexadecimal id" }),
+    id: Args.string({ required: true, ignoreStdin: true, description: "Lease id, in hexadecimal." }),
   };
 
   static override flags = {
-    "must-exist": Flags.boolean({ description: "Exit code 3 when there is no such lease" }),
+    "must-exist": Flags.boolean({ description: "Exit with code 3 if the lease does not exist." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -30,6 +31,6 @@ export default class LeaseRevoke extends ConnectedCommand {
         revoked: isRevoked,
         ...(isRevoked ? { revision: header.revision } : {}),
       });
-    } else await out.line(`lease ${toHexId(id)} ${isRevoked ? "revoked" : "had ended already"}`);
+    } else await out.line(`lease ${toHexId(id)} ${isRevoked ? "revoked" : "already expired or revoked"}`);
   }
 }

@@ -10,15 +10,15 @@ import {
 } from "../../cli/index.ts";
 
 export default class LeaseShow extends ConnectedCommand {
-  static override summary = "Show what a lease has left, and its keys.";
-  static override description = "A lease that does not exist ends with exit code 3.";
+  static override summary = "Show a lease's remaining time and its keys.";
+  static override description = "Exits with code 3 if the lease does not exist.";
   static override hiddenAliases = ["lease:timetolive"];
   static override examples = ["<%= config.bin %> <%= command.id %> 694d5765fc71500b --keys"];
   static override args = {
-    id: Args.string({ required: true, ignoreStdin: true, description: "The lease's hexadecimal id" }),
+    id: Args.string({ required: true, ignoreStdin: true, description: "Lease id, in hexadecimal." }),
   };
   static override flags = {
-    keys: Flags.boolean({ description: "Print the keys attached to it" }),
+    keys: Flags.boolean({ description: "Also print the keys attached to the lease." }),
   };
 
   protected override async execute(): Promise<void> {

@@ -9,36 +9,41 @@ import {
 import { UsageError } from "../../lib/errors.ts";
 
 export default class MemberAdd extends ConnectedCommand {
-  static override summary = "Let a new member into the cluster.";
+  static override summary = "Add a member to the cluster.";
   static override description =
-    `Prints what to start it with: the variables that etcdctl prints, and the command line. Start it soon: a voter counts for the quorum from now on. With --learner it gets the data first and counts only once it is promoted; the safer way. Beside a single voter a new one always learns first, and gets its vote by itself: nothing stops if it cannot be reached.
+    `Prints how to start the new member, both as etcdctl's environment variables and as a command line. Start it promptly, because a voting member counts toward the quorum as soon as it is added. It is safer to use --learner: a learner receives the data first, and votes only after it is promoted.
 
-Add one member at a time, and only to a healthy cluster; an unsafe change is refused.`;
+The second member of a cluster always joins as a learner, so that the cluster stays available if it cannot be reached. Without --learner, it is promoted automatically.
+
+Add one member at a time, and only to a healthy cluster. Unsafe changes are rejected.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> n4 --peer-urls http://10.0.0.4:2380 --learner",
     "<%= config.bin %> <%= command.id %> n4 --peer-urls http://10.0.0.4:2380 -o json | jq -r .command",
   ];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The name that it will have" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "Name of the new member." }),
   };
   static override flags = {
     "peer-urls": Flags.string({
       required: true,
-      description: "Where the other members will find it, separated by commas",
+      description: "Comma-separated URLs at which the other members can reach the new member.",
       helpValue: "<http://host:port,...>",
     }),
-    learner: Flags.boolean({ description: "Without a vote until it is promoted" }),
+    learner: Flags.boolean({
+      description: "Add the member as a learner, which does not vote until it is promoted.",
+    }),
   };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(MemberAdd);
     const out = this.outputFor(flags);
-    if (args.name === "") throw new UsageError("the name is empty", "give the new member a name");
+    if (args.name === "")
+      throw new UsageError("the member name is empty", "specify a name for the new member");
     const peerUrls = parsePeerUrls(flags["peer-urls"]);
     const { client } = await this.connect(flags);
     const added = await client.cluster.memberAdd(peerUrls, { learner: flags.learner });
     const { environment, command, note } = joinInstructions(added, args.name);
-    // The list tells what it is for now.
+    // Prefer the entry in the member list, which shows whether the member is currently a learner.
     const member = added.members.find(({ id }) => id === added.member.id) ?? added.member;
     if (out.isJson) {
       await out.json({
@@ -55,7 +60,8 @@ Add one member at a time, and only to a healthy cluster; an unsafe change is ref
     await out.line(
       `Member ${toHexId(added.member.id)} added${manner} to cluster ${toHexId(added.header.clusterId)}`,
     );
-    if (isPendingVoter) await out.line("It is a learner until it has caught up, and then votes by itself.");
+    if (isPendingVoter)
+      await out.line("It joins as a learner and is promoted automatically once it has caught up.");
     const variables = Object.entries(environment).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
     await out.line(`\n${variables.join("\n")}\n\nStart it with:\n${command}`);
     if (note !== undefined) out.notice(note);

@@ -3,11 +3,11 @@ import { ConnectedCommand, countText, hasStarted, toHexId, toLine, toMemberRecor
 import type { Member } from "../../client/index.ts";
 
 export default class MemberList extends ConnectedCommand {
-  static override summary = "List the members.";
+  static override summary = "List the members of the cluster.";
   static override description =
-    `In a pipe one line per member, as etcdctl prints it: id, started or unstarted, name, peer URLs, client URLs, whether it is a learner.
+    `In a pipe, prints one line per member in etcdctl's format: id, started or unstarted, name, peer URLs, client URLs, and whether it is a learner.
 
-An unstarted member was added and has not served yet; it counts for the quorum unless it is a learner.`;
+An unstarted member has been added but has never run. It counts toward the quorum unless it is a learner.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o jsonl | jq -r 'select(.started|not).id'",
@@ -15,9 +15,14 @@ An unstarted member was added and has not served yet; it counts for the quorum u
   ];
   static override flags = {
     serializable: Flags.boolean({
-      description: "Answer from the asked member's own state, which needs no leader and may be old",
+      description:
+        "Read from the contacted member's local state, which works without a leader but may be stale.",
     }),
-    consistency: Flags.string({ hidden: true, options: ["l", "s"], description: "As in etcdctl" }),
+    consistency: Flags.string({
+      hidden: true,
+      options: ["l", "s"],
+      description: "Read consistency as in etcdctl: l (linearizable) or s (serializable).",
+    }),
   };
 
   protected override async execute(): Promise<void> {

@@ -1,9 +1,9 @@
 import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
 
 export default class MemberPromote extends MemberChangeCommand {
-  static override summary = "Make a learner a voter.";
+  static override summary = "Promote a learner to a voting member.";
   static override description =
-    "Refused until the learner has nearly caught up with the leader; cluster status shows how far it lags.";
+    "Fails until the learner has nearly caught up with the leader. Use cluster status to see its lag.";
   static override examples = ["<%= config.bin %> <%= command.id %> n4"];
   static override args = { member: memberArg };
 

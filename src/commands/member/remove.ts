@@ -1,9 +1,9 @@
 import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
 
 export default class MemberRemove extends MemberChangeCommand {
-  static override summary = "Remove a member for good.";
+  static override summary = "Permanently remove a member from the cluster.";
   static override description =
-    "Its server stops by itself, and its id never comes back: to bring the computer back, empty its data directory and add it as a new member. Refused when the rest could not form a quorum.";
+    "The removed member shuts down, and its id is never reused. To use the host again, empty its data directory and add it as a new member. The removal is rejected if the remaining members could not form a quorum.";
   static override examples = [
     "<%= config.bin %> <%= command.id %> n4",
     "<%= config.bin %> <%= command.id %> f47d65768e3e6222",

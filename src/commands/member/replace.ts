@@ -19,26 +19,29 @@ import type { Member, MemberList, MetaStoreClient, MetaStoreError } from "../../
 import { UsageError } from "../../lib/errors.ts";
 
 const retryMs = 500;
-/** After a change of leaders the others count as connected again only when some seconds have passed. */
-const addPatienceMs = 30_000;
+/**
+ * How long to retry adding the new member. After a leader change, members count as connected only after a few
+ * seconds.
+ */
+const addTimeoutMs = 30_000;
 
 export default class MemberReplace extends ConnectedCommand {
-  static override summary = "Put a new member in the place of one that is lost, or to go.";
+  static override summary = "Replace a failed or retiring member with a new one.";
   static override description =
-    `Removes OLD, adds the new one as a learner, prints the command that starts it, waits until it has caught up, and gives it its vote if OLD had one. Refused, before anything changes, when the others could not form a quorum.
+    `Removes MEMBER, adds the new member as a learner, and prints the command that starts it. If MEMBER was a voting member, then waits for the new member to catch up and promotes it. Fails without changing anything if the remaining members could not form a quorum.
 
-Start the new member, with an empty data directory, while this command waits. Interrupted, it goes on when it is run again.`;
+Start the new member with an empty data directory while this command is waiting. If the command is interrupted, run it again to resume.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> n3 --name n4 --peer-urls http://10.0.0.4:2380",
     "<%= config.bin %> <%= command.id %> f47d65768e3e6222 --name n3 --peer-urls http://10.0.0.3:2380",
   ];
   static override args = { member: memberArg };
   static override flags = {
-    name: Flags.string({ required: true, description: "The name that the new one will have" }),
+    name: Flags.string({ required: true, description: "Name of the new member." }),
     "peer-urls": Flags.string({
       required: true,
       description:
-        "Where the other members will find it, separated by commas; those of OLD may be used again",
+        "Comma-separated URLs at which the other members can reach the new member. The old member's URLs can be reused.",
       helpValue: "<http://host:port,...>",
     }),
   };
@@ -49,23 +52,23 @@ Start the new member, with an empty data directory, while this command waits. In
     const { args, flags } = await this.parse(MemberReplace);
     const out = this.outputFor(flags);
     const { name } = flags;
-    if (name === "") throw new UsageError("the name is empty", "give the new member a name");
+    if (name === "") throw new UsageError("the member name is empty", "specify a name for the new member");
     const peerUrls = parsePeerUrls(flags["peer-urls"]);
     const connected = await this.connect(flags);
     const list = await connected.client.cluster.memberList({ serializable: true });
-    const begun = findReplacement(list.members, args.member, peerUrls);
-    const old = begun === undefined ? findMember(list.members, args.member) : undefined;
+    const existingLearner = findReplacement(list.members, args.member, peerUrls);
+    const old = existingLearner === undefined ? findMember(list.members, args.member) : undefined;
     const { cluster } =
       old === undefined ? connected.client : await this.#remove(old, connected, list, { name, peerUrls });
     if (old !== undefined) {
       const rest = `metastore member add ${shellWord(name)} --peer-urls ${shellWord(peerUrls.join(","))} --learner`;
-      const news = `removed ${memberLabel(old)}; if this is interrupted run it again, and where ${args.member} is unknown then:`;
-      out.notice(withProgramName(`${news} ${rest}`));
+      const notice = `removed ${memberLabel(old)}; if interrupted, run this command again, and if it no longer finds ${args.member}, run:`;
+      out.notice(withProgramName(`${notice} ${rest}`));
     }
     const added =
-      begun === undefined
-        ? await until(() => cluster.memberAdd(peerUrls, { learner: true }), isUnsettled, addPatienceMs)
-        : { ...list, member: begun };
+      existingLearner === undefined
+        ? await retry(() => cluster.memberAdd(peerUrls, { learner: true }), isTransientAddError, addTimeoutMs)
+        : { ...list, member: existingLearner };
     const { command, note } = joinInstructions(added, name);
     const id = toHexId(added.member.id);
     const removed = old === undefined ? {} : { removed: toHexId(old.id) };
@@ -77,22 +80,27 @@ Start the new member, with an empty data directory, while this command waits. In
     }
     if (old?.isLearner) return;
     out.notice(
-      withProgramName(`waiting until ${name} has caught up; after Ctrl-C: metastore member promote ${id}`),
+      withProgramName(
+        `waiting for ${name} to catch up; if interrupted, finish with: metastore member promote ${id}`,
+      ),
     );
-    const promoted = await until(() => promote(cluster, added.member.id), isNotReady);
+    const promoted = await retry(() => promote(cluster, added.member.id), isTransientPromoteError);
     const now = promoted.members.find((member) => member.id === added.member.id) ?? added.member;
     if (out.isJson) await out.json({ promoted: toMemberRecord(now) });
     else await out.line(`Member ${id} promoted in cluster ${toHexId(promoted.header.clusterId)}`);
   }
 
-  /** Answers a client of the others: the one that goes answers no longer. */
+  /**
+   * Removes the old member and returns a client for the remaining members, because the old member stops
+   * serving.
+   */
   async #remove(
     old: Member,
     connected: Connected,
     { members }: Pick<MemberList, "members">,
     successor: Parameters<typeof assertReplaceable>[2],
   ): Promise<MetaStoreClient> {
-    const running = await runningOf(connected, members);
+    const running = await findRunningMembers(connected, members);
     assertReplaceable(members, old, successor, ({ id }) => running.has(id));
     running.delete(old.id);
     const { library, options } = connected;
@@ -107,13 +115,16 @@ Start the new member, with an empty data directory, while this command waits. In
   }
 }
 
-/** Where those members are reached that answer, by id: an operator may not reach them where they tell clients to come. */
-async function runningOf(
+/**
+ * Returns the endpoint of each member that responds, by member id. Both the given endpoints and the
+ * advertised client URLs are tried, because the latter may be unreachable from this host.
+ */
+async function findRunningMembers(
   { client, library, options }: Connected,
   members: readonly Member[],
 ): Promise<Map<bigint, string>> {
-  const told = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
-  const all = library.connect({ ...options, endpoints: [...client.endpoints, ...told] });
+  const advertised = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
+  const all = library.connect({ ...options, endpoints: [...client.endpoints, ...advertised] });
   try {
     const running = new Map<bigint, string>();
     for (const { endpoint, status } of await all.maintenance.statuses()) {
@@ -125,7 +136,10 @@ async function runningOf(
   }
 }
 
-/** The members, once it votes: where the answer to an earlier call was lost it may do so already. */
+/**
+ * Promotes the learner and returns the members. The member may already be a voter if the response to an
+ * earlier attempt was lost.
+ */
 async function promote(cluster: MetaStoreClient["cluster"], id: bigint): Promise<MemberList> {
   try {
     return await cluster.memberPromote(id);
@@ -135,29 +149,35 @@ async function promote(cluster: MetaStoreClient["cluster"], id: bigint): Promise
   }
 }
 
-/** Again while the cluster says that it will do, some time. */
-async function until<T>(
+/** Repeats `work` while it fails with a transient error, until the timeout. */
+async function retry<T>(
   work: () => Promise<T>,
-  isPassing: (error: MetaStoreError) => boolean,
-  patienceMs = Number.POSITIVE_INFINITY,
+  isTransient: (error: MetaStoreError) => boolean,
+  timeoutMs = Number.POSITIVE_INFINITY,
 ): Promise<T> {
-  const endMs = performance.now() + patienceMs;
+  const endMs = performance.now() + timeoutMs;
   for (;;) {
     try {
       return await work();
     } catch (error) {
-      if (!isPassing(error as MetaStoreError) || performance.now() > endMs) throw error;
+      if (!isTransient(error as MetaStoreError) || performance.now() > endMs) throw error;
       await sleep(retryMs);
     }
   }
 }
 
-/** Also where the member that is asked has yet to apply that the old learner is gone. */
-function isUnsettled({ etcdCode }: MetaStoreError): boolean {
+/**
+ * Returns whether adding the learner is worth retrying. "Too many learners" is transient if the contacted
+ * member has not yet applied the removal of the old learner.
+ */
+function isTransientAddError({ etcdCode }: MetaStoreError): boolean {
   return etcdCode === "unhealthy" || etcdCode === "learnerTooMany";
 }
 
-/** Also while the leader changes. */
-function isNotReady({ etcdCode, code }: MetaStoreError): boolean {
+/**
+ * Returns whether the promotion is worth retrying, because the learner is still catching up or the leader is
+ * changing.
+ */
+function isTransientPromoteError({ etcdCode, code }: MetaStoreError): boolean {
   return etcdCode === "learnerNotReady" || code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED";
 }

@@ -2,15 +2,15 @@ import { Flags } from "@oclif/core";
 import { MemberChangeCommand, memberArg, parsePeerUrls } from "../../cli/index.ts";
 
 export default class MemberUpdate extends MemberChangeCommand {
-  static override summary = "Give a member other peer URLs.";
+  static override summary = "Change a member's peer URLs.";
   static override description =
-    "Do it before the member moves: the others look for it at the new URLs from then on. Then restart it with --listen-peer-urls at its new place.";
+    "Run this before moving the member. The other members start using the new URLs immediately. Then restart the member with the new address in --listen-peer-urls.";
   static override examples = ["<%= config.bin %> <%= command.id %> n4 --peer-urls http://10.0.0.14:2380"];
   static override args = { member: memberArg };
   static override flags = {
     "peer-urls": Flags.string({
       required: true,
-      description: "Where the other members will find it from now on, separated by commas",
+      description: "Comma-separated new URLs at which the other members can reach the member.",
       helpValue: "<http://host:port,...>",
     }),
   };

@@ -3,10 +3,10 @@ import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class RoleAdd extends ConnectedCommand {
   static override summary = "Add a role.";
-  static override description = "It lets nobody do anything until metastore role grant says what.";
+  static override description = "A new role has no permissions. Grant some with metastore role grant.";
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
   };
 
   protected override async execute(): Promise<void> {

@@ -10,22 +10,22 @@ import {
 import type { PermissionType } from "../../client/index.ts";
 
 export default class RoleGrant extends ConnectedCommand {
-  static override summary = "Let a role use a key or a range of keys.";
+  static override summary = "Grant a role access to a key or a range of keys.";
   static override hiddenAliases = ["role:grant-permission"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> editor readwrite config/ --prefix",
     "<%= config.bin %> <%= command.id %> viewer read a z",
   ];
   static override args = {
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
     type: Args.string({
       required: true,
       ignoreStdin: true,
       options: ["read", "write", "readwrite"],
-      description: "What may be done with them",
+      description: "Type of access to grant.",
     }),
     key: keyArg,
-    rangeEnd: Args.string({ ignoreStdin: true, description: "The key behind the last one" }),
+    rangeEnd: Args.string({ ignoreStdin: true, description: "End of the key range (exclusive)." }),
   };
   static override flags = targetFlags;
 
@@ -49,7 +49,7 @@ const verbs: Readonly<Record<PermissionType, string>> = {
 
 function keysText(key: string, rangeEnd: string | undefined, flags: TargetFlags): string {
   const first = toLine(Buffer.from(key));
-  if (flags.prefix) return key === "" ? "every key" : `every key that begins with ${first}`;
-  if (flags["from-key"]) return `every key from ${first} on`;
+  if (flags.prefix) return key === "" ? "every key" : `every key that starts with ${first}`;
+  if (flags["from-key"]) return `every key from ${first} onward`;
   return rangeEnd ? `the keys from ${first} up to ${toLine(Buffer.from(rangeEnd))}` : first;
 }

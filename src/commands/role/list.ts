@@ -1,7 +1,7 @@
 import { ConnectedCommand, countText, toLine } from "../../cli/index.ts";
 
 export default class RoleList extends ConnectedCommand {
-  static override summary = "List the roles.";
+  static override summary = "List all roles.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json",

@@ -2,11 +2,11 @@ import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class RoleRemove extends ConnectedCommand {
-  static override summary = "Remove a role, and take it from all users.";
+  static override summary = "Remove a role and revoke it from all users.";
   static override hiddenAliases = ["role:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
   };
 
   protected override async execute(): Promise<void> {

@@ -2,14 +2,14 @@ import { Args } from "@oclif/core";
 import { ConnectedCommand, keyArg, targetFlags, toTarget } from "../../cli/index.ts";
 
 export default class RoleRevoke extends ConnectedCommand {
-  static override summary = "Take a permission from a role.";
-  static override description = "The range has to be named just as it was granted.";
+  static override summary = "Revoke a permission from a role.";
+  static override description = "Specify the key or range exactly as it was granted.";
   static override hiddenAliases = ["role:revoke-permission"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor config/ --prefix"];
   static override args = {
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
     key: keyArg,
-    rangeEnd: Args.string({ ignoreStdin: true, description: "The key behind the last one" }),
+    rangeEnd: Args.string({ ignoreStdin: true, description: "End of the key range (exclusive)." }),
   };
   static override flags = targetFlags;
 
@@ -20,6 +20,6 @@ export default class RoleRevoke extends ConnectedCommand {
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     await client.auth.roleRevoke(args.role, target);
     if (out.isJson) await out.json({ role: args.role, revoked: true });
-    else await out.line(`role ${args.role} has it no more`);
+    else await out.line(`permission revoked from role ${args.role}`);
   }
 }

@@ -4,11 +4,11 @@ import { ConnectedCommand, toJsonField, toLine } from "../../cli/index.ts";
 export default class RoleShow extends ConnectedCommand {
   static override summary = "List the permissions of a role.";
   static override description =
-    "One on each line: read, write or readWrite, the first key, and where there is more than one the key behind the last. Users may ask for their own roles.";
+    "Prints one permission per line: the type (read, write or readWrite), the first key and, for a range, its exclusive end. Users without the root role can view only their own roles.";
   static override hiddenAliases = ["role:get"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -27,7 +27,7 @@ export default class RoleShow extends ConnectedCommand {
     }
     for (const { type, key, rangeEnd } of permissions) {
       const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-      const end = isOpen ? " and all that follow" : rangeEnd.length === 0 ? "" : ` to ${toLine(rangeEnd)}`;
+      const end = isOpen ? " and all following keys" : rangeEnd.length === 0 ? "" : ` to ${toLine(rangeEnd)}`;
       await out.line(`${type} ${toLine(key)}${end}`);
     }
     if (permissions.length === 0) out.remark("no permissions");

@@ -13,19 +13,22 @@ import { NodeFs } from "../../lib/fs/fs.ts";
 import type { ListedKey } from "../../server/index.ts";
 
 export default class SnapshotLs extends BaseCommand {
-  static override summary = "List the keys in a backup.";
+  static override summary = "List the keys in a snapshot file.";
   static override description =
-    `The keys that are there at its revision, in byte order; the backup is ours or that of an etcd. No server is asked. All of it is checked before a key is printed: one wrong bit ends with exit code 74.
+    `Lists the keys that exist at the snapshot's revision, in byte order. Accepts MetaStore and etcd snapshots, and does not contact a server. The whole file is verified before any key is printed; a corrupt file exits with code 74.
 
-In a pipe it is a key a line, escaped as get does it; -o json and jsonl have the records of get, without values. A prefix without keys is no error.`;
+In a pipe, prints one key per line, escaped as by get. With -o json or -o jsonl, prints the same records as get, without values. A prefix that matches no keys is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup.snap /config/ -o jsonl | jq .modRevision",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> -",
   ];
   static override args = {
-    file: Args.string({ required: true, ignoreStdin: true, description: "A backup; - is stdin" }),
-    prefix: Args.string({ ignoreStdin: true, description: "Only the keys that begin with this" }),
+    file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
+    prefix: Args.string({
+      ignoreStdin: true,
+      description: "List only the keys that start with this prefix.",
+    }),
   };
 
   protected override exitsOnBrokenPipe = true;

@@ -18,46 +18,51 @@ import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import type { RestoredMember } from "../../server/index.ts";
 
-/** More than a busy cluster writes in weeks: nothing that clients have seen after the backup has a revision as high. */
-const revisionsLeftOut = 1_000_000_000;
+/**
+ * Default for --bump-revision. It is more than a busy cluster writes in weeks, so new revisions exceed any
+ * that clients saw after the backup.
+ */
+const defaultRevisionBump = 1_000_000_000;
 
 const memberFlags = {
-  name: Flags.string({ description: "Name of this member; default unless set", helpValue: "<name>" }),
+  name: Flags.string({ description: 'Name of this member. Default: "default".', helpValue: "<name>" }),
   "initial-cluster": Flags.string({
-    description: "All members of the new cluster as NAME=URL,...; NAME alone when not given",
+    description: "All members of the new cluster, as NAME=URL,... Default: this member only.",
     helpValue: "<name=url,...>",
   }),
   "initial-advertise-peer-urls": Flags.string({
-    description: "Peer URLs of this member; http://localhost:2380 unless set",
+    description: "Peer URLs of this member. Default: http://localhost:2380.",
     helpValue: "<url,...>",
   }),
   "initial-cluster-token": Flags.string({
-    description: "Goes into the ids, beside what tells the backup apart. The same for all members",
+    description:
+      "Token that is combined with the snapshot's identity to derive the new cluster and member ids. Must be the same for all members.",
     helpValue: "<text>",
   }),
   storage: Flags.string({
-    description: "Storage engine of this member; memory unless set",
+    description: "Storage engine of this member. Default: memory.",
     options: ["memory", "rocksdb"],
   }),
-  id: Flags.string({ description: "Number of this member in --cluster, from 1", helpValue: "<n>" }),
+  id: Flags.string({ description: "Position of this member in --cluster, starting at 1.", helpValue: "<n>" }),
   cluster: Flags.string({
-    description: "Peer URLs of all members, in place of --initial-cluster; the n-th is that of member n",
+    description:
+      "Comma-separated peer URLs of all members, in --id order. An alternative to --initial-cluster.",
     helpValue: "<url,...>",
   }),
 };
 
 export default class SnapshotRestore extends BaseCommand {
-  static override summary = "Make the data directory of a new cluster's member from a backup.";
+  static override summary = "Create a member's data directory for a new cluster from a snapshot.";
   static override description =
-    `The member belongs to a new cluster, with new ids: it never joins the one that the backup is from. Keys and leases are those of the backup; a lease has what it had left when the backup was taken. Alarms are gone.
+    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; each lease keeps the time that it had left when the snapshot was taken. Alarms are cleared.
 
-Several members: restore the same file once for each, by one version of MetaStore, with its --name and the same --initial-cluster and --bump-revision, and start all of them. The flags are those of serve, and come from the environment as there. A single member of a cluster that runs is not brought back by this: member remove, then member add.
+To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster and --bump-revision, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 
-FILE is what metastore snapshot save or etcdctl snapshot save has made, also from a real etcd, with its users and roles. The whole backup is checked before anything is made; from stdin it waits in the folder for temporary files (TMPDIR) for that. The directory must be new or empty. A restore that is broken off leaves a directory from which no server starts; run it again.
+FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; input from stdin is first copied to the temporary directory (TMPDIR). The data directory must be empty or not exist. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
 
-A key whose lease is missing from the backup is restored without a lease, with a warning. Another warning is printed if the data exceeds the storage quota that serve would use on this host.
+A key whose lease is missing from the snapshot is restored without a lease, with a warning. Another warning is printed if the data exceeds the storage quota that serve would use on this host.
 
-Clients may have seen revisions later than the backup, and would take new ones for those. So a restore leaves out ${revisionsLeftOut} of them, and those before count as compacted: watches of them end, and clients list anew. Where clients have used a restored cluster, and it is replaced by a backup from before that restore, leave out more than then. With --bump-revision 0 revisions go on from that of the backup, and its history can be read.`;
+Clients may have seen revisions newer than the snapshot. To avoid reusing those, a restore advances the revision by ${defaultRevisionBump} and marks all earlier revisions as compacted, so that old watches fail and clients list their keys again. If you replace a restored cluster that clients have used with a snapshot from before that restore, use a larger --bump-revision than last time. With --bump-revision 0, revisions continue from the snapshot's revision and its history stays readable.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir restored.metastore",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir n1.metastore --name n1 --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",
@@ -67,44 +72,44 @@ Clients may have seen revisions later than the backup, and would take new ones f
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> - --data-dir restored.metastore",
   ];
   static override args = {
-    file: Args.string({ required: true, ignoreStdin: true, description: "A backup; - is stdin" }),
+    file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
   };
   static override flags = {
     "data-dir": Flags.string({
       required: true,
-      description: "The directory to make; it must not exist, or be empty",
+      description: "Data directory to create. It must be empty or not exist.",
       helpValue: "<dir>",
     }),
     ...memberFlags,
     "bump-revision": wholeNumberFlag(
-      `How many revisions to leave out; ${revisionsLeftOut} unless set. 0 keeps the history`,
+      `Advance the revision by this amount; 0 keeps the revision and the history. Default: ${defaultRevisionBump}.`,
       "<count>",
     ),
     "skip-hash-check": Flags.boolean({
       description:
-        "Accept a file whose SHA-256 is missing or wrong, such as member/snap/db of a stopped etcd",
+        "Accept a file with a missing or wrong SHA-256 checksum, such as member/snap/db from a stopped etcd.",
     }),
     "mark-compacted": Flags.boolean({
       description:
-        "Count what is before the new revision as compacted: so it is wherever revisions are left out",
+        "Mark all revisions before the new one as compacted. This is always done unless --bump-revision is 0.",
     }),
   };
 
-  readonly #ending = new AbortController();
+  readonly #abort = new AbortController();
   #restoring: Promise<unknown> | undefined;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(SnapshotRestore);
     const out = this.outputFor(flags);
-    const bumpRevision = flags["bump-revision"] ?? revisionsLeftOut;
+    const bumpRevision = flags["bump-revision"] ?? defaultRevisionBump;
     if (bumpRevision === 0 && flags["mark-compacted"])
       throw new UsageError(
-        "--mark-compacted leaves no key at the revision of the backup",
-        "leave one of both out",
+        "--mark-compacted cannot be used with --bump-revision 0",
+        "omit one of the two flags",
       );
     const server = await import("../../server/index.ts");
     const fs = new NodeFs();
-    const { signal } = this.#ending;
+    const { signal } = this.#abort;
     const given = Object.entries(flags).filter(([name]) => name in memberFlags);
     const restoring = server.BackupFile.named(fs, args.file, takeStdin, signal).then((backup) =>
       server
@@ -126,10 +131,12 @@ Clients may have seen revisions later than the backup, and would take new ones f
     for (const warning of restored.warnings) out.notice(warning);
     const { configFile } = restored;
     if (configFile !== undefined && resolve(configFile.dataDir) !== resolve(flags["data-dir"])) {
-      out.notice(`before the start write into ${configFile.path}: data-dir: ${flags["data-dir"]}`);
+      out.notice(
+        `before starting the member, set this in ${configFile.path}: data-dir: ${flags["data-dir"]}`,
+      );
     }
     for (const alarm of restored.clearedAlarms) {
-      out.notice(`the new cluster does not have the alarm ${alarmText(alarm)}`);
+      out.notice(`cleared the snapshot's alarm ${alarmText(alarm)}`);
     }
     const { self, members, memberId, clusterId, revision, compactRevision, backup } = restored;
     if (out.isJson) {
@@ -155,14 +162,17 @@ Clients may have seen revisions later than the backup, and would take new ones f
     await out.line(`\nStart it with:\n${command}`);
   }
 
-  /** Interrupted, it leaves nothing behind. */
+  /** Aborts a restore in progress and waits for its cleanup. */
   protected override async dispose(): Promise<void> {
-    this.#ending.abort();
+    this.#abort.abort();
     await this.#restoring;
   }
 }
 
-/** What the member is to be started with: its file of settings, if it has one; a lone one needs its directory alone. */
+/**
+ * Returns the command that starts the restored member. It uses the config file if there is one. A single
+ * member needs no cluster flags.
+ */
 function startCommand(dataDir: string, { self, members, engine, configFile }: RestoredMember): string {
   if (configFile !== undefined) return `${programName()} serve --config-file ${shellWord(configFile.path)}`;
   const words = [`${programName()} serve`, `--data-dir ${shellWord(dataDir)}`];

@@ -16,13 +16,13 @@ import { NodeFs } from "../../lib/fs/fs.ts";
 const progressIntervalMs = 200;
 
 export default class SnapshotSave extends ConnectedCommand {
-  static override summary = "Save a backup of all keys from a live member, or from a stopped one.";
+  static override summary = "Save a snapshot (backup) from a running or stopped member.";
   static override description =
-    `The member goes on serving, reads and writes. The backup is its state at one revision: all keys with their history, leases, members; a member that has lost its quorum gives one too. FILE gets its name when every byte is there, checked and on the disk; a backup that has the name already is replaced then, and stays when anything fails. It is a database file of etcd: etcdutl snapshot restore makes an etcd of it.
+    `The member keeps serving reads and writes. The snapshot is its state at one revision: all keys with their history, leases and members. It can be taken even if the cluster has lost its quorum. FILE appears only once the snapshot is complete, verified and synced to disk; an existing file is replaced then, and kept if anything fails. The file is an etcd database, so etcdutl snapshot restore can also restore it.
 
-- writes to stdout: end the pipe with a check, metastore snapshot status -. The first of the --endpoints that answers is asked. --timeout is the longest wait for the next bytes.
+The snapshot is taken from the first of the --endpoints that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
---data-dir saves from the directory of a member that does not run, such as the last one of a cluster that has lost its quorum. All that its log holds is in the backup, and the directory stays as it is. It may be a copy, or on a read-only file system. For RocksDB, temporary files are written next to FILE, or in TMPDIR if FILE is -.`;
+With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, or in TMPDIR if FILE is -.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup-$(date +%F).snap --endpoints 10.0.0.2:2379 -o json",
@@ -33,33 +33,35 @@ export default class SnapshotSave extends ConnectedCommand {
     file: Args.string({
       required: true,
       ignoreStdin: true,
-      description: "File to write, replaced when it exists; - is stdout",
+      description: "File to write (- for stdout). An existing file is replaced.",
     }),
   };
 
   static override flags = {
     "data-dir": Flags.string({
-      description: "Data directory of a member that does not run, in place of --endpoints",
+      description: "Read from the data directory of a stopped member instead of --endpoints.",
       helpValue: "<dir>",
       exclusive: ["endpoints"],
     }),
   };
 
-  readonly #ending = new AbortController();
+  readonly #abort = new AbortController();
   #saving: Promise<unknown> | undefined;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(SnapshotSave);
     const out = this.outputFor(flags);
-    if (args.file === "")
-      throw new UsageError("the name of the file is empty", "name one to write, or - for stdout");
+    if (args.file === "") throw new UsageError("the file name is empty", "specify a file, or - for stdout");
     const isStdout = args.file === "-";
     if (isStdout && out.isTerminal) {
-      throw new UsageError("a snapshot is no text for a terminal", "name a file, or pipe it somewhere");
+      throw new UsageError(
+        "cannot write a binary snapshot to a terminal",
+        "specify a file, or redirect stdout",
+      );
     }
     this.exitsOnBrokenPipe = isStdout;
     const server = await import("../../server/index.ts");
-    const { signal } = this.#ending;
+    const { signal } = this.#abort;
     const dataDir = flags["data-dir"];
     const fs = new NodeFs();
     let source: Source;
@@ -71,7 +73,7 @@ export default class SnapshotSave extends ConnectedCommand {
       const bytes = server.backupOfStopped(fs, dataDir, isStdout ? tmpdir() : dirname(args.file));
       source = { bytes, name: () => dataDir, progress: () => undefined };
     }
-    const blocks = observed(source, out, isStdout, signal);
+    const blocks = withProgress(source, out, isStdout, signal);
     if (isStdout) {
       const name = `the snapshot from ${source.name()}`;
       const whole = await server.checkDigest(blocks, name).finally(() => out.progress(undefined));
@@ -94,9 +96,9 @@ export default class SnapshotSave extends ConnectedCommand {
     }
   }
 
-  /** Interrupted, it leaves no draft behind. */
+  /** Aborts a save in progress and waits until its temporary file has been removed. */
   protected override async dispose(): Promise<void> {
-    this.#ending.abort();
+    this.#abort.abort();
     await this.#saving;
     await super.dispose();
   }
@@ -104,30 +106,32 @@ export default class SnapshotSave extends ConnectedCommand {
 
 interface Source {
   readonly bytes: AsyncIterable<Uint8Array>;
-  /** Known when it has begun. */
+  /** Returns the endpoint or directory. The endpoint is known only once the download has started. */
   readonly name: () => string;
   readonly progress: () => string | undefined;
 }
 
 function progressOf({ receivedBytes, remainingBytes = 0 }: SnapshotDownload): string {
-  return `${formatSize(receivedBytes)} received, about ${formatSize(remainingBytes)} to come`;
+  return `${formatSize(receivedBytes)} received, about ${formatSize(remainingBytes)} remaining`;
 }
 
-/** The bytes as they come, told of on the way, and written to stdout when that is where they go. */
-async function* observed(
+/**
+ * Passes the source's chunks through, showing progress and copying them to stdout if that is the destination.
+ */
+async function* withProgress(
   source: Source,
   out: Output,
   isStdout: boolean,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  let toldMs = 0;
+  let lastProgressMs = 0;
   for await (const bytes of source.bytes) {
     signal.throwIfAborted();
     if (isStdout) await out.bytes(bytes);
     const nowMs = performance.now();
-    const progress = nowMs - toldMs >= progressIntervalMs ? source.progress() : undefined;
+    const progress = nowMs - lastProgressMs >= progressIntervalMs ? source.progress() : undefined;
     if (progress !== undefined) {
-      toldMs = nowMs;
+      lastProgressMs = nowMs;
       out.progress(progress);
     }
     yield bytes;

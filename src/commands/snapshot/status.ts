@@ -3,18 +3,18 @@ import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows, takeStdin } fr
 import { NodeFs } from "../../lib/fs/fs.ts";
 
 export default class SnapshotStatus extends BaseCommand {
-  static override summary = "Check a backup and show what it holds.";
+  static override summary = "Verify a snapshot file and show its summary.";
   static override description =
-    `Reads all of it, ours or that of an etcd, and checks it: one wrong bit ends with exit code 74. No server is asked.
+    `Reads and verifies the whole file, which can be a MetaStore or etcd snapshot. A corrupt file exits with code 74. Does not contact a server.
 
-In a pipe it is one line of names and values; -o json has more. The hash is that of the keys and their history: backups at the same revision have the same, whichever members they are from, unless one of them was compacting.`;
+In a pipe, prints one line of names and values; -o json has more fields. The hash covers the keys and their history. Snapshots at the same revision have the same hash on every member, unless one was taken during a compaction.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup.snap -o json | jq .revision",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> -",
   ];
   static override args = {
-    file: Args.string({ required: true, ignoreStdin: true, description: "A backup; - is stdin" }),
+    file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
   };
 
   protected override async execute(): Promise<void> {

@@ -4,19 +4,19 @@ import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/ind
 export default class UserAdd extends ConnectedCommand {
   static override summary = "Add a user.";
   static override description =
-    "A user without a password signs in by a client certificate that has the name as its common name, where the servers run with --client-cert-auth.";
+    "A user without a password authenticates with a client certificate whose common name is the user name. This requires servers that run with --client-cert-auth.";
   static override examples = [
     "<%= config.bin %> <%= command.id %> alice --new-password-file alice.txt",
     "<%= config.bin %> <%= command.id %> alice:secret",
     "<%= config.bin %> <%= command.id %> server-7 --no-password",
   ];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The name, or name:password" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name, or name:password." }),
   };
   static override flags = {
     ...newPasswordFlags,
     "no-password": Flags.boolean({
-      description: "Sign in by certificate alone",
+      description: "Create the user without a password, for certificate authentication only.",
       exclusive: ["new-password-file"],
     }),
   };

@@ -2,15 +2,15 @@ import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class UserGrant extends ConnectedCommand {
-  static override summary = "Give a user a role.";
+  static override summary = "Grant a role to a user.";
   static override hiddenAliases = ["user:grant-role"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> alice editor",
     "<%= config.bin %> <%= command.id %> root root",
   ];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The user" }),
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name." }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -19,6 +19,6 @@ export default class UserGrant extends ConnectedCommand {
     const { client } = await this.connect(flags);
     await client.auth.userGrant(args.name, args.role);
     if (out.isJson) await out.json({ user: args.name, role: args.role, granted: true });
-    else await out.line(`${args.name} has the role ${args.role}`);
+    else await out.line(`role ${args.role} granted to user ${args.name}`);
   }
 }

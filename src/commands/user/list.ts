@@ -1,7 +1,7 @@
 import { ConnectedCommand, countText, toLine } from "../../cli/index.ts";
 
 export default class UserList extends ConnectedCommand {
-  static override summary = "List the users.";
+  static override summary = "List all users.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json",

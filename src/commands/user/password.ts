@@ -2,15 +2,15 @@ import { Args } from "@oclif/core";
 import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
 
 export default class UserPassword extends ConnectedCommand {
-  static override summary = "Change the password of a user.";
-  static override description = "Whoever signed in with the old one has to sign in again.";
+  static override summary = "Change a user's password.";
+  static override description = "Clients that authenticated with the old password must authenticate again.";
   static override hiddenAliases = ["user:passwd"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> alice --new-password-file alice.txt",
     "<%= config.bin %> <%= command.id %> alice:secret",
   ];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The name, or name:password" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name, or name:password." }),
   };
   static override flags = newPasswordFlags;
 

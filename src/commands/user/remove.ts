@@ -6,7 +6,7 @@ export default class UserRemove extends ConnectedCommand {
   static override hiddenAliases = ["user:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> alice"];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The user" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name." }),
   };
 
   protected override async execute(): Promise<void> {

@@ -2,12 +2,12 @@ import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class UserRevoke extends ConnectedCommand {
-  static override summary = "Take a role from a user.";
+  static override summary = "Revoke a role from a user.";
   static override hiddenAliases = ["user:revoke-role"];
   static override examples = ["<%= config.bin %> <%= command.id %> alice editor"];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The user" }),
-    role: Args.string({ required: true, ignoreStdin: true, description: "The role" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name." }),
+    role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -16,6 +16,6 @@ export default class UserRevoke extends ConnectedCommand {
     const { client } = await this.connect(flags);
     await client.auth.userRevoke(args.name, args.role);
     if (out.isJson) await out.json({ user: args.name, role: args.role, revoked: true });
-    else await out.line(`${args.name} has the role ${args.role} no more`);
+    else await out.line(`role ${args.role} revoked from user ${args.name}`);
   }
 }

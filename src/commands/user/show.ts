@@ -3,11 +3,11 @@ import { ConnectedCommand, toLine } from "../../cli/index.ts";
 
 export default class UserShow extends ConnectedCommand {
   static override summary = "List the roles of a user.";
-  static override description = "Users may ask for their own.";
+  static override description = "Users without the root role can view only themselves.";
   static override hiddenAliases = ["user:get"];
   static override examples = ["<%= config.bin %> <%= command.id %> alice"];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "The user" }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name." }),
   };
 
   protected override async execute(): Promise<void> {

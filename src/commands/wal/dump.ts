@@ -6,11 +6,11 @@ import type { DumpedEntry, WalDump } from "../../server/index.ts";
 export default class WalDumpCommand extends BaseCommand {
   static override summary = "Print the write-ahead log of a data directory.";
   static override description =
-    `Prints one line for each entry that the log files still contain: index, term, status, kind and arguments. It does not lock or change the directory, and contacts no server. Stop the member first, or use a copy: a log that is being written can appear corrupt. A corrupt log ends with exit code 74.
+    `Prints one line for each entry that the log files still contain: index, term, status, kind and arguments. It does not lock or change the directory, and contacts no server. Stop the member first, or use a copy: a log that is being written can appear corrupt. Exits with code 74 if the log is corrupt.
 
 The status is "committed", "uncommitted" (as far as this log records), "skipped:repeated" (a second copy of a command) or "skipped:outdated" (proposed by a member that has since restarted or been removed). The state machine does not execute skipped commands. A committed command may still have failed, for example because its lease did not exist. If earlier entries are missing from the log, skips that depend on them are not detected, and a notice says so.
 
-Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes and token signing keys are never printed. Stored values are.`;
+Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes and token signing keys are never printed, but stored values are.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | tail",
     "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | grep key=/config/mode",
@@ -19,7 +19,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
   static override flags = {
     "data-dir": Flags.string({
       required: true,
-      description: "Data directory of the member",
+      description: "Data directory of the member.",
       helpValue: "DIR",
     }),
   };
