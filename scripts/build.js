@@ -1,4 +1,4 @@
-// Makes dist/ of src/: the client library, and the program that bin/run.js runs.
+// Builds dist/ from src/: the client library, and the program that bin/run.js runs.
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

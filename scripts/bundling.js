@@ -1,9 +1,10 @@
-/** What all that the build makes has in common. */
-export const common = {
+/** The esbuild options that all bundles share. */
+export const commonOptions = {
   bundle: true,
   platform: "node",
   target: "node20",
-  // Numeric constants become literals again: the bundle's top level is of variables, which V8 does not fold.
+  // This inlines numeric constants. Bundling turns top-level constants into variables, which V8 does not
+  // fold.
   minifySyntax: true,
   sourcemap: true,
   sourcesContent: false,

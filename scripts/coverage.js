@@ -1,6 +1,8 @@
-// Coverage of mvcc, storage, lease and raft by their tests, of the code as tsc compiles it: the loader that runs the tests
-// otherwise puts helpers of its own into every file, and they count as branches that nobody takes.
-// Usage: npm run coverage. Ends with 1 when a folder has 95 % of its branches or less, raft 97 %.
+// Measures the branch coverage of mvcc, storage, lease and raft (`npm run coverage`). Exits with 1 unless
+// each folder is above 95 %, and raft above 97 %.
+//
+// The code is compiled with tsc first, because the tsx loader adds helper functions to every file, and those
+// would count as uncovered branches.
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
@@ -52,7 +54,7 @@ for (const folder of folders) {
   const taken = branches.filter((count) => count > 0).length;
   const isEnough = branches.length > 0 && taken / branches.length > branchesMin[folder];
   console.log(
-    `${folder}: ${taken} of ${branches.length} branches taken${isEnough ? "" : ", which is too few"}`,
+    `${folder}: ${taken} of ${branches.length} branches covered${isEnough ? "" : " (below the minimum)"}`,
   );
   if (!isEnough) process.exitCode = 1;
 }

@@ -1,52 +1,56 @@
-// Makes what bin/run.js runs: the whole program with its packages in one file. A start reads it in place of a thousand.
+// Builds the program that bin/run.js runs. It is bundled with its dependencies into one file, which loads
+// much faster than a thousand modules.
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { common, excludeUnusedModules } from "./bundling.js";
+import { commonOptions, excludeUnusedModules } from "./bundling.js";
 
 const source = fileURLToPath(new URL("../src", import.meta.url));
 
-/** Ink and React are modules that wait while they load, which a file that is required cannot hold. */
-const inkApart = {
-  name: "ink-apart",
+/**
+ * Keeps the dashboard in a separate ES module, because Ink uses top-level await and the program is CommonJS.
+ */
+const externalDashboard = {
+  name: "external-dashboard",
   setup: (bundle) =>
     bundle.onResolve({ filter: /render-app\.tsx$/ }, () => ({ path: "./render-app.js", external: true })),
 };
 
 /** Keeps the X.509 library out of the program's file, which every start reads. */
-const x509Apart = {
-  name: "x509-apart",
+const externalX509 = {
+  name: "external-x509",
   setup: (bundle) =>
     bundle.onResolve({ filter: /^\.\/x509\.ts$/ }, () => ({ path: "./x509.js", external: true })),
 };
 
-/** Writes the program to `root`/dist, and to `root` the list of its commands that help is made of. */
+/** Writes the program to `root`/dist, and the oclif manifest from which help is rendered to `root`. */
 export async function buildProgram(root) {
   const dist = join(root, "dist");
   const program = join(dist, "program.cjs");
   const { metafile } = await build({
-    ...common,
+    ...commonOptions,
     entryPoints: [join(source, "program.ts")],
     outfile: program,
     format: "cjs",
     minifyWhitespace: true,
     external: ["rocksdb-native"],
     define: { "import.meta.url": "moduleUrl" },
-    // V8 is given the text as it is: to put it into a function there would copy three megabytes at each start.
+    // The module wrapper is part of the file, because adding it at startup would copy several megabytes of
+    // text.
     banner: {
       js: `//${"0".repeat(16)}
 (function (exports, require, module, __filename, __dirname, importModule) {
 const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
-    plugins: [inkApart, x509Apart, excludeUnusedModules],
+    plugins: [externalDashboard, externalX509, excludeUnusedModules],
     metafile: true,
   });
-  finish(program);
+  prepareForCodeCache(program);
   const screen = await build({
-    ...common,
+    ...commonOptions,
     entryPoints: {
       "render-app": join(source, "tui/screen/render-app.tsx"),
       x509: join(source, "tls/x509.ts"),
@@ -56,7 +60,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     outdir: dist,
     format: "esm",
     minifyWhitespace: true,
-    // React's development build is slower and prints warnings into the screen.
+    // React's development build is slower and prints warnings over the dashboard.
     define: { "process.env.NODE_ENV": '"production"' },
     plugins: [excludeUnusedModules],
     metafile: true,
@@ -70,16 +74,17 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
 }
 
 /**
- * The first line tells builds apart, for what bin/code-cache.js keeps of them. Code that comes from there has forgotten what
- * import() is: it is handed to the program by name.
+ * Prepares the bundle for V8's code cache (bin/code-cache.js). The first line gets a content hash, which
+ * identifies the build. Code that is loaded from the cache cannot use `import()`, so those calls are
+ * redirected to a function that the loader passes in.
  */
-function finish(program) {
+function prepareForCodeCache(program) {
   const text = readFileSync(program, "latin1").replaceAll("await import(", "await importModule(");
   const content = createHash("sha256").update(text).digest("hex").slice(0, 16);
   writeFileSync(program, text.replace("0".repeat(16), content), "latin1");
 }
 
-/** What the packages in the program ask to be passed on with them. */
+/** Returns the license texts of the bundled packages, which must be distributed with the program. */
 function licensesOf(files) {
   const packages = files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []);
   const texts = [...new Set(packages)].sort().map((folder) => {
@@ -91,11 +96,14 @@ function licensesOf(files) {
   return texts.join(`\n${"-".repeat(80)}\n\n`);
 }
 
-/** oclif makes it of a file for each command, which nobody needs after. */
+/**
+ * Generates oclif's manifest. oclif needs one file per command for this, so the commands are built into a
+ * temporary folder.
+ */
 async function writeManifest(root) {
   const listed = join(root, "dist", "listed");
   await build({
-    ...common,
+    ...commonOptions,
     entryPoints: [...modulesIn(join(source, "commands")), join(source, "cli/dispatch/manifest.ts")],
     outbase: source,
     outdir: listed,

@@ -1,6 +1,6 @@
-/** The etcd v3 messages: their types, and fast codecs straight between bytes and those types. */
+/** The message types of the etcd v3 API, with codecs that convert them to and from protobuf and JSON. */
 export { httpRoutes } from "./json/api-schema.generated.ts";
-export { jsonPieces } from "./json/json-chunks.ts";
+export { jsonChunks } from "./json/json-chunks.ts";
 export { fromJson, toJson } from "./json/json-codec.ts";
 export { parseJson } from "./json/json-parser.ts";
 export * from "./messages.ts";

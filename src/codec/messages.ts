@@ -1,10 +1,13 @@
+/**
+ * The messages of the etcd v3 API as the server and the client represent them. They are defined in proto/.
+ *
+ * Field names are in camelCase, bytes are byte strings, and 64-bit ids are bigints. Integers that stay below
+ * 2^53 (revisions, counts, TTLs, terms) are numbers. Scalar fields are always present, and the proto3 default
+ * value means "not set".
+ */
+
 import type { ByteString } from "../lib/bytes.ts";
 
-/**
- * The etcd v3 messages as the server and the client hold them: field names in camelCase, bytes as byte strings,
- * 64-bit ids as bigint, everything that stays below 2^53 (revisions, counts, TTLs, terms) as number. Fields are
- * always present; the proto3 default stands for "not set". Source: proto/rpc.proto, proto/kv.proto.
- */
 export interface ResponseHeader {
   clusterId: bigint;
   memberId: bigint;
@@ -38,9 +41,9 @@ export interface RangeRequest {
   rangeEnd: ByteString;
   limit: number;
   revision: number;
-  /** A sortOrder; any other number is refused by validation, not by the decoder. */
+  /** A value of `sortOrder`. The decoder accepts any number; request validation rejects unknown values. */
   sortOrder: number;
-  /** A sortTarget, likewise. */
+  /** A value of `sortTarget`. The decoder accepts any number; request validation rejects unknown values. */
   sortTarget: number;
   serializable: boolean;
   keysOnly: boolean;
@@ -58,7 +61,9 @@ export interface RangeResponse {
   count: number;
 }
 
-/** One chunk of KV.RangeStream; the concatenation of all chunks is the unary answer. */
+/**
+ * One chunk of a KV.RangeStream response. Merging all chunks gives the response of the equivalent Range call.
+ */
 export interface RangeStreamResponse {
   rangeResponse: RangeResponse;
 }
@@ -92,7 +97,7 @@ export interface DeleteRangeResponse {
 export const compareResult = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const;
 export const compareTarget = { version: 0, create: 1, mod: 2, value: 3, lease: 4 } as const;
 
-/** The comparand of a Compare; `case` names which member of the oneof was on the wire. */
+/** The value that a transaction's Compare tests against. `case` names the oneof field that was set. */
 export type CompareUnion =
   | { case: "version" | "createRevision" | "modRevision"; value: number }
   | { case: "value"; value: ByteString }
@@ -143,7 +148,7 @@ export interface CompactionResponse {
 
 export const watchFilter = { noPut: 0, noDelete: 1 } as const;
 
-/** An int64 that a client may choose: a bigint where a number does not hold it. */
+/** The id of a watcher. Clients may choose any int64, so ids outside the safe integer range are bigints. */
 export type WatchId = number | bigint;
 
 export interface WatchCreateRequest {
@@ -333,11 +338,11 @@ export interface HashKvResponse {
   hashRevision: number;
 }
 
-/** One piece of a backup; `header` is never set by a server. */
+/** One chunk of a streamed backup. The server never sets `header`. */
 export interface SnapshotResponse {
   header: ResponseHeader | undefined;
   remainingBytes: number;
-  /** A view of the message when decoded. */
+  /** The bytes of this chunk. After decoding, the buffer shares memory with the encoded message. */
   blob: Buffer;
   version: string;
 }
@@ -346,33 +351,33 @@ export interface MoveLeaderRequest {
   targetId: bigint;
 }
 
-/** Maintenance.Defragment and every other answer that carries a header at most. */
+/** A response whose only field is the header, such as DefragmentResponse. */
 export interface HeaderOnlyResponse {
   header: ResponseHeader | undefined;
 }
 
-/** A message without fields (StatusRequest, HashRequest, DefragmentRequest, LeaseLeasesRequest ...). */
+/** A message without fields, such as StatusRequest or LeaseLeasesRequest. */
 export type EmptyMessage = Readonly<Record<never, never>>;
 
-/** grpc.health.v1.HealthCheckResponse.ServingStatus. */
+/** The values of the enum grpc.health.v1.HealthCheckResponse.ServingStatus. */
 export const servingStatus = { unknown: 0, serving: 1, notServing: 2, serviceUnknown: 3 } as const;
 
-/** grpc.health.v1; "" is the server as a whole. */
+/** A request of the gRPC health checking protocol. An empty `service` refers to the whole server. */
 export interface HealthCheckRequest {
   service: string;
 }
 
 export interface HealthCheckResponse {
-  /** A servingStatus. */
+  /** A value of `servingStatus`. */
   status: number;
 }
 
 export interface HealthListResponse {
-  /** By service name. */
+  /** The health of each service, by service name. */
   statuses: Map<string, HealthCheckResponse>;
 }
 
-/** v3lockpb. `lease` 0: the server grants one. */
+/** A request to acquire a named lock. If `lease` is 0, the server grants a lease for the lock. */
 export interface LockRequest {
   name: ByteString;
   lease: bigint;
@@ -380,7 +385,7 @@ export interface LockRequest {
 
 export interface LockResponse {
   header: ResponseHeader | undefined;
-  /** What the holder hands to Unlock. */
+  /** The key that represents ownership of the lock. The holder passes it to Unlock. */
   key: ByteString;
 }
 
@@ -388,7 +393,7 @@ export interface UnlockRequest {
   key: ByteString;
 }
 
-/** v3electionpb: one term of leadership. */
+/** Identifies the winner of an election for as long as it remains the leader. */
 export interface LeaderKey {
   name: ByteString;
   key: ByteString;
@@ -426,12 +431,12 @@ export interface ResignRequest {
   leader: LeaderKey | undefined;
 }
 
-/** authpb.Permission.Type. */
+/** The values of the enum authpb.Permission.Type. */
 export const permissionType = { read: 0, write: 1, readWrite: 2 } as const;
 
-/** What is allowed on the keys from `key` to `rangeEnd`, or on `key` alone where that is empty. */
+/** Grants access to the keys in [key, rangeEnd), or only to `key` if `rangeEnd` is empty. */
 export interface Permission {
-  /** A permissionType. */
+  /** A value of `permissionType`. */
   permType: number;
   key: ByteString;
   rangeEnd: ByteString;
@@ -464,7 +469,7 @@ export interface AuthUserAddRequest {
   name: string;
   password: string;
   options: UserAddOptions | undefined;
-  /** Base64 of a bcrypt hash. */
+  /** The bcrypt hash of the password, encoded as base64. */
   hashedPassword: string;
 }
 

@@ -1,23 +1,30 @@
+/**
+ * Converts a protobuf message to JSON incrementally, so that a large gateway response does not block the
+ * event loop.
+ */
+
 import { Reader } from "../protobuf/wire-reader.ts";
 import { messageFields } from "./api-schema.generated.ts";
 import { fieldsOf, readValue, toJson } from "./json-codec.ts";
 
-/** A message of no more is one piece: it takes a millisecond or several. */
-const WHOLE_BYTES = 1 << 13;
+/** Maximum size, in bytes, of a message that is converted in a single chunk. */
+const SINGLE_CHUNK_BYTES_MAX = 1 << 13;
 
 /**
- * The JSON text of a message piece by piece: toJson would hold everybody else up where it is long. The entries of a list stand together
- * in `bytes`, as our encoders put them. Throws DecodeError for malformed bytes.
+ * Yields the JSON text of an encoded message in chunks. The elements of each repeated field must be adjacent
+ * in `bytes`, as our encoders write them.
+ *
+ * @throws DecodeError if the bytes are malformed.
  */
-export function* jsonPieces(type: string, bytes: Uint8Array): Generator<string, void, void> {
-  if (bytes.length <= WHOLE_BYTES) {
+export function* jsonChunks(type: string, bytes: Uint8Array): Generator<string, void, void> {
+  if (bytes.length <= SINGLE_CHUNK_BYTES_MAX) {
     yield JSON.stringify(toJson(type, bytes));
     return;
   }
   const fields = fieldsOf(type);
   const reader = new Reader(bytes);
   let separator = "{";
-  /** The name of the list whose entries are being read. */
+  /** The name of the repeated field that is being read, or "" if the current field is not repeated. */
   let list = "";
   while (reader.hasMore) {
     const tag = reader.tag();
@@ -32,7 +39,7 @@ export function* jsonPieces(type: string, bytes: Uint8Array): Generator<string, 
     else yield `${list === "" ? "" : "]"}${separator}"${name}":${isList ? "[" : ""}`;
     separator = ",";
     list = isList ? name : "";
-    if (fieldType in messageFields) yield* jsonPieces(fieldType, reader.view());
+    if (fieldType in messageFields) yield* jsonChunks(fieldType, reader.view());
     else yield JSON.stringify(readValue(reader, fieldType));
   }
   yield `${list === "" ? "" : "]"}${separator === "{" ? "{" : ""}}`;

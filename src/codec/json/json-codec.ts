@@ -1,3 +1,11 @@
+/**
+ * Converts between encoded protobuf messages and the JSON form of etcd's gateway, which follows the proto3
+ * JSON mapping.
+ *
+ * Fields have their names from proto/, 64-bit integers are strings, bytes are base64, and enums are names.
+ * Requests may also use camelCase names and JSON numbers. Unknown fields are ignored.
+ */
+
 import { EMPTY, fromBytes } from "../../lib/bytes.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -6,20 +14,20 @@ import type { Reader } from "../protobuf/wire-reader.ts";
 import type { Writer } from "../protobuf/wire-writer.ts";
 import { enumValues, type FieldRow, messageFields } from "./api-schema.generated.ts";
 
-/**
- * A message of the API, in the dialect of etcd's gateway: fields by their names in proto/, 64-bit numbers as text, bytes in base64,
- * enums by name. What is asked for may also have names in camel case and numbers as such; unknown fields are passed over.
- */
 type JsonObject = Readonly<Record<string, unknown>>;
 
 const INT64_MAX = 2n ** 63n - 1n;
 const UINT64_MAX = 2n ** 64n - 1n;
-/** A transaction in a transaction takes two levels. */
+/**
+ * Maximum nesting depth of messages. Each nested transaction takes two levels, a RequestOp and a TxnRequest.
+ */
 const DEPTH_MAX = 2 * limits.txnDepthMax + 2;
 
 /**
- * The bytes of a message of that type. Throws DecodeError for a value that its field cannot have, and where the lists in it have
- * more than `entriesMax` entries together.
+ * Encodes a parsed JSON value as a protobuf message of the given type.
+ *
+ * @throws DecodeError if a value is invalid for its field, or if all repeated fields together have more than
+ *   `entriesMax` elements.
  */
 export function fromJson(
   type: string,
@@ -30,7 +38,12 @@ export function fromJson(
   return encoder((writer: Writer, value: unknown) => writeMessage(writer, type, value, budget, 0))(json);
 }
 
-/** Undefined for one that holds more than `messagesMax` others. Throws DecodeError for malformed bytes. */
+/**
+ * Decodes a protobuf message into its JSON form. Returns undefined if it embeds more than `messagesMax`
+ * messages.
+ *
+ * @throws DecodeError if the bytes are malformed.
+ */
 export function toJson(
   type: string,
   bytes: Uint8Array,
@@ -41,21 +54,26 @@ export function toJson(
   return budget.messages < 0 ? undefined : message;
 }
 
-/** How many messages may still be read; below zero the rest is passed over. */
-interface Budget {
+/**
+ * The number of embedded messages that may still be decoded. Once it is negative, the remaining fields are
+ * skipped.
+ */
+interface MessageBudget {
   messages: number;
 }
 
-/** How many entries lists may still have. Any number of messages can only be in lists. */
+/** The number of elements that the repeated fields of a request may still contain. */
 interface ListBudget {
   readonly entriesMax: number;
   entries: number;
 }
 
-/** Writers begin at the end. */
+/**
+ * Writes the fields of a JSON object in descending order, because the Writer fills its buffer from the end.
+ */
 function writeMessage(writer: Writer, type: string, json: unknown, budget: ListBudget, depth: number): void {
   if (depth > DEPTH_MAX) throw new DecodeError(`messages are nested deeper than ${DEPTH_MAX} levels`);
-  if (typeof json !== "object" || json === null || Array.isArray(json)) throw unfit(type, json);
+  if (typeof json !== "object" || json === null || Array.isArray(json)) throw invalidValue(type, json);
   const fields = fieldsOf(type);
   let isOneofSet = false;
   for (let i = fields.length - 1; i >= 0; i--) {
@@ -63,19 +81,20 @@ function writeMessage(writer: Writer, type: string, json: unknown, budget: ListB
     const [, name, , kind] = field;
     const value = fieldIn(json as JsonObject, name);
     if (value === undefined) continue;
-    // Decoders take the last one: a read would be served as the write beside it.
+    // A protobuf decoder keeps only the last field of a oneof, so an operation with both a range and a put
+    // could run as a write.
     if (kind === "oneof" && isOneofSet)
-      throw new DecodeError(`${name} and another field are given, of which there can be one`);
+      throw new DecodeError(`${name} cannot be combined with another field of the same oneof`);
     isOneofSet ||= kind === "oneof";
     if (kind !== "list") {
       writeField(writer, field, value, budget, depth);
       continue;
     }
-    if (!Array.isArray(value)) throw unfit(name, value);
+    if (!Array.isArray(value)) throw invalidValue(name, value);
     budget.entries -= value.length;
     if (budget.entries < 0)
-      throw new DecodeError(`the lists of a request have more than ${budget.entriesMax} entries together`);
-    // Each with its own tag, which decoders take for packed lists too.
+      throw new DecodeError(`the arrays in the request have more than ${budget.entriesMax} entries in total`);
+    // Each element gets its own tag. Decoders accept this unpacked form for packed fields too.
     for (let at = value.length - 1; at >= 0; at--) writeField(writer, field, value[at], budget, depth);
   }
 }
@@ -89,7 +108,7 @@ function writeField(
 ): void {
   const varint = number << 3;
   const delimited = varint | 2;
-  // A list has its zeros, and of a oneof it matters which is there.
+  // Default values are written for list elements and oneof members, because their presence matters.
   const isPresent = kind !== undefined;
   switch (type) {
     case "bytes": {
@@ -98,12 +117,12 @@ function writeField(
       return;
     }
     case "string":
-      // Half of a character has no bytes.
-      if (typeof value !== "string" || !value.isWellFormed()) throw unfit(name, value);
+      // An unpaired surrogate cannot be encoded as UTF-8.
+      if (typeof value !== "string" || !value.isWellFormed()) throw invalidValue(name, value);
       if (isPresent || value !== "") writer.presentText(delimited, value);
       return;
     case "bool":
-      if (typeof value !== "boolean") throw unfit(name, value);
+      if (typeof value !== "boolean") throw invalidValue(name, value);
       writer.bool(varint, value);
       return;
     case "uint64":
@@ -115,13 +134,13 @@ function writeField(
     return;
   }
   const names = enumValues[type] ?? {};
-  // Every object has a "constructor", which is no name of an enum's.
+  // Object.hasOwn keeps inherited properties such as "constructor" from being taken for enum names.
   const known = typeof value === "string" && Object.hasOwn(names, value) ? names[value] : undefined;
   const integer = known === undefined ? integerOf(name, value, -INT64_MAX - 1n, INT64_MAX) : BigInt(known);
   if (isPresent || integer !== 0n) writer.presentBigInt64(varint, integer);
 }
 
-function readMessage(reader: Reader, type: string, budget: Budget): JsonObject {
+function readMessage(reader: Reader, type: string, budget: MessageBudget): JsonObject {
   const message: Record<string, unknown> = {};
   const fields = fieldsOf(type);
   while (reader.hasMore) {
@@ -148,7 +167,7 @@ function readMessage(reader: Reader, type: string, budget: Budget): JsonObject {
 export function readValue(
   reader: Reader,
   type: string,
-  budget: Budget = { messages: Number.POSITIVE_INFINITY },
+  budget: MessageBudget = { messages: Number.POSITIVE_INFINITY },
 ): unknown {
   switch (type) {
     case "bytes":
@@ -179,7 +198,10 @@ export function fieldsOf(type: string): readonly FieldRow[] {
 
 const camelCaseNames = new Map<string, string>();
 
-/** `range_end` as rangeEnd. Worked out once: it is asked for with each field of each message. */
+/**
+ * Converts a name such as `range_end` to `rangeEnd`. The result is cached, because it is needed for every
+ * field of every request.
+ */
 function camelCase(name: string): string {
   let known = camelCaseNames.get(name);
   if (known === undefined) {
@@ -189,7 +211,10 @@ function camelCase(name: string): string {
   return known;
 }
 
-/** A field may have either of its names, not both. */
+/**
+ * Returns the value of a field under its proto name or its camelCase name. Throws DecodeError if both are
+ * present.
+ */
 function fieldIn(json: JsonObject, name: string): unknown {
   const other = camelCase(name);
   const value = json[name] ?? undefined;
@@ -198,12 +223,15 @@ function fieldIn(json: JsonObject, name: string): unknown {
   return value ?? otherValue;
 }
 
-/** Base64, in either alphabet, in lines too; Node would leave out what does not belong there, and name another key. */
+/**
+ * Decodes standard or URL-safe base64, which may contain line breaks. The text is validated first, because
+ * Node silently drops invalid characters and the request would then refer to a different key.
+ */
 function bytesOf(name: string, value: unknown) {
   const text = typeof value === "string" ? value.replace(/[\r\n]+/g, "") : undefined;
-  if (text === undefined || !/^(?:[A-Za-z\d+/]*|[\w-]*)={0,2}$/.test(text)) throw unfit(name, value);
+  if (text === undefined || !/^(?:[A-Za-z\d+/]*|[\w-]*)={0,2}$/.test(text)) throw invalidValue(name, value);
   const isWhole = text.endsWith("=") ? text.length % 4 === 0 : text.length % 4 !== 1;
-  if (!isWhole) throw unfit(name, value);
+  if (!isWhole) throw invalidValue(name, value);
   return fromBytes(Buffer.from(text, "base64"));
 }
 
@@ -211,12 +239,12 @@ function integerOf(name: string, value: unknown, min: bigint, max: bigint): bigi
   const isWhole =
     Number.isSafeInteger(value) || (typeof value === "string" && /^-?(?:0|[1-9]\d{0,19})$/.test(value));
   const integer = isWhole ? BigInt(value as number | string) : undefined;
-  if (integer === undefined || integer < min || integer > max) throw unfit(name, value);
+  if (integer === undefined || integer < min || integer > max) throw invalidValue(name, value);
   return integer;
 }
 
-function unfit(name: string, value: unknown): DecodeError {
-  // An object may be nested so deeply that it cannot be shown.
-  const shown = typeof value === "object" && value !== null ? "an object" : JSON.stringify(value);
-  return new DecodeError(`invalid value for ${name}: ${(shown ?? "").slice(0, 100)}`);
+function invalidValue(name: string, value: unknown): DecodeError {
+  // Objects are not printed, because they may be nested too deeply for JSON.stringify.
+  const description = typeof value === "object" && value !== null ? "an object" : JSON.stringify(value);
+  return new DecodeError(`invalid value for ${name}: ${(description ?? "").slice(0, 100)}`);
 }

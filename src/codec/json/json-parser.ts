@@ -1,32 +1,45 @@
+/**
+ * A strict JSON parser (RFC 8259) for gateway requests. Unlike JSON.parse, it preserves 64-bit integers and
+ * limits the work that one request can cause.
+ */
+
 import { DecodeError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 
-/** An object in a list in an object, for each level of nested transactions, and some. */
+/**
+ * Maximum nesting depth. Each nested transaction takes three levels (object, array, object), so this leaves a
+ * margin.
+ */
 const DEPTH_MAX = 4 * limits.txnDepthMax;
 
-/** No message has as many, and objects with very many are slow. */
-const NAMES_MAX = 100;
+/**
+ * Maximum number of properties in one object. No API message has this many fields, and very large objects are
+ * slow to build.
+ */
+const PROPERTIES_MAX = 100;
 
 const space = /[ \t\n\r]*/y;
 const number = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
-const words = new Map<string, unknown>([
+const literals = new Map<string, unknown>([
   ["t", true],
   ["f", false],
   ["n", null],
 ]);
 
 /**
- * What a JSON text says, where JSON.parse would say too little or take too long: a whole number that a number does not hold stays text,
- * a name that stands twice in an object is refused, and so are more than `valuesMax` values. Throws DecodeError.
+ * Parses JSON text. An integer that is too large for a JavaScript number is returned as a string.
+ *
+ * @throws DecodeError if the text is malformed or nested too deeply, repeats a property name within an
+ *   object, or contains more than `valuesMax` values.
  */
 export function parseJson(text: string, valuesMax: number = limits.httpGatewayRequestValuesMax): unknown {
-  const reader = new JsonText(text, valuesMax);
+  const reader = new JsonParser(text, valuesMax);
   const value = reader.value(0);
   reader.end();
   return value;
 }
 
-class JsonText {
+class JsonParser {
   readonly #text: string;
   readonly #valuesMax: number;
   #values = 0;
@@ -39,24 +52,24 @@ class JsonText {
 
   value(depth: number): unknown {
     if (++this.#values > this.#valuesMax)
-      throw new DecodeError(`a request has more than ${this.#valuesMax} values`);
-    if (depth > DEPTH_MAX) throw new DecodeError(`a request is nested deeper than ${DEPTH_MAX} levels`);
+      throw new DecodeError(`the request has more than ${this.#valuesMax} JSON values`);
+    if (depth > DEPTH_MAX) throw new DecodeError(`the request is nested deeper than ${DEPTH_MAX} levels`);
     const first = this.#next();
     if (first === '"') return this.#string();
     if (first === "{") return this.#object(depth + 1);
     if (first === "[") return this.#list(depth + 1);
-    const word = words.get(first);
-    if (word === undefined) return this.#number();
-    if (!this.#text.startsWith(String(word), this.#at)) throw this.#unexpected();
-    this.#at += String(word).length;
-    return word;
+    const literal = literals.get(first);
+    if (literal === undefined) return this.#number();
+    if (!this.#text.startsWith(String(literal), this.#at)) throw this.#unexpected();
+    this.#at += String(literal).length;
+    return literal;
   }
 
   end(): void {
     if (this.#next() !== "") throw this.#unexpected();
   }
 
-  /** The character that comes after spaces; "" at the end. */
+  /** Skips whitespace and returns the next character, or "" at the end of the text. */
   #next(): string {
     this.#match(space);
     return this.#text.charAt(this.#at);
@@ -75,14 +88,15 @@ class JsonText {
     if (this.#isEnd("}")) return object;
     let names = 0;
     do {
-      if (++names > NAMES_MAX) throw new DecodeError(`an object has more than ${NAMES_MAX} names`);
+      if (++names > PROPERTIES_MAX)
+        throw new DecodeError(`a JSON object has more than ${PROPERTIES_MAX} properties`);
       if (this.#next() !== '"') throw this.#unexpected();
       const name = this.#string();
       if (Object.hasOwn(object, name)) throw new DecodeError(`duplicate field ${JSON.stringify(name)}`);
       if (this.#next() !== ":") throw this.#unexpected();
       this.#at++;
       const value = this.value(depth);
-      // To set it would change what kind of object this is, and no field is called so.
+      // Assigning "__proto__" would change the object's prototype, and no API field has that name.
       if (name !== "__proto__") object[name] = value;
     } while (this.#hasMore("}"));
     return object;
@@ -115,7 +129,7 @@ class JsonText {
     let end = start;
     do end = this.#text.indexOf('"', end + 1);
     while (end > 0 && this.#isEscaped(end));
-    if (end < 0) throw new DecodeError("unexpected end of JSON: a text does not end");
+    if (end < 0) throw new DecodeError("unexpected end of JSON: unterminated string");
     this.#at = end + 1;
     try {
       return JSON.parse(this.#text.slice(start, end + 1)) as string;

@@ -1,9 +1,11 @@
+/** Builds the `encodeX` and `decodeX` functions of a message from its `writeX` and `readX` functions. */
+
 import { Reader } from "./wire-reader.ts";
 import { Writer } from "./wire-writer.ts";
 
 const writer = new Writer();
 
-/** Makes the function that encodes one message; what it returns is the caller's to keep. */
+/** Returns a function that encodes one message. Later calls never modify a buffer that it has returned. */
 export function encoder<T>(write: (writer: Writer, message: T) => void): (message: T) => Buffer {
   return (message) => {
     writer.begin();
@@ -12,7 +14,7 @@ export function encoder<T>(write: (writer: Writer, message: T) => void): (messag
   };
 }
 
-/** Makes the function that decodes one message; it throws DecodeError when the bytes are malformed. */
+/** Returns a function that decodes one message and throws DecodeError if the bytes are malformed. */
 export function decoder<T>(read: (reader: Reader) => T): (bytes: Uint8Array) => T {
   return (bytes) => read(new Reader(bytes));
 }

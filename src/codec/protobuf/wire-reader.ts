@@ -11,27 +11,28 @@ const wireType = {
   fixed32: 5,
 } as const;
 const VARINT_BYTES_MAX = 10;
-/** Up to here the number is below 2^28, and one half holds it. */
+/** Maximum length of a varint on the fast path. Its value is below 2^28, so it fits in the low 32 bits. */
 const SHORT_VARINT_BYTES_MAX = 4;
 const TWO_TO_32 = 4_294_967_296;
 
 const eightBytes = new DataView(new ArrayBuffer(8));
 
 /**
- * Reads a protobuf message field by field (protobuf encoding, "Message Structure"). Every method throws
- * DecodeError when the bytes do not hold what it is asked for, and none reads beyond the message it is in.
+ * Reads a protobuf message field by field (see "Encoding" in the Protocol Buffers documentation). Every
+ * method throws DecodeError if the input is malformed, and no method reads past the end of the current
+ * message.
  */
 export class Reader {
   readonly #buffer: Buffer;
   #position = 0;
-  /** End of the message being read: the whole input or an embedded message. */
+  /** Offset of the end of the current message, which is either the whole input or an embedded message. */
   #limit: number;
-  /** The last varint, as two halves of 32 bits, unsigned. */
+  /** The low and high 32 bits of the most recently read varint, unsigned. */
   #low = 0;
   #high = 0;
-  /** How many transactions surround the message being read; kept by their codec. */
+  /** Number of transactions that enclose the current message. The transaction codec maintains it. */
   depth = 0;
-  /** How long each list of a transaction may be. */
+  /** Maximum number of elements in each list of a transaction. */
   readonly opsMax: number;
 
   constructor(bytes: Uint8Array, opsMax = Number.POSITIVE_INFINITY) {
@@ -40,12 +41,12 @@ export class Reader {
     this.opsMax = opsMax;
   }
 
-  /** Whether the message has a field left. */
+  /** Whether the current message has more fields. */
   get hasMore(): boolean {
     return this.#position < this.#limit;
   }
 
-  /** The next tag: `field number << 3 | wire type`. */
+  /** Reads the next tag, which is `field number << 3 | wire type`. */
   tag(): number {
     this.#varint();
     const tag = this.#low;
@@ -53,7 +54,7 @@ export class Reader {
     return tag;
   }
 
-  /** Passes over the field that `tag` began: unknown to us, or of another type than ours. */
+  /** Skips the value of a field that is unknown or has an unexpected wire type. */
   skip(tag: number): void {
     switch (tag & 7) {
       case wireType.varint:
@@ -69,7 +70,8 @@ export class Reader {
         this.#advance(4);
         return;
       default:
-        // Groups are proto2 and no message of ours ever had one; 6 and 7 do not exist.
+        // Groups (wire types 3 and 4) are a proto2 feature that this API never used. Types 6 and 7 are
+        // undefined.
         throw new DecodeError(`field ${tag >>> 3} has the unsupported wire type ${tag & 7}`);
     }
   }
@@ -82,7 +84,7 @@ export class Reader {
     return sliceOf(this.#buffer, start, this.#position);
   }
 
-  /** A bytes field as a view of the input: valid as long as nobody changes the input. */
+  /** Reads a bytes field without copying it. The result shares memory with the input. */
   view(): Buffer {
     const length = this.#length();
     const start = this.#position;
@@ -90,7 +92,7 @@ export class Reader {
     return this.#buffer.subarray(start, this.#position);
   }
 
-  /** UTF-8 text; invalid sequences are refused, as proto3 asks for. */
+  /** Reads a string field. Invalid UTF-8 is rejected, as proto3 requires. */
   text(): string {
     const length = this.#length();
     if (length === 0) return "";
@@ -107,7 +109,7 @@ export class Reader {
     return (this.#low | this.#high) !== 0;
   }
 
-  /** int32 or enum: the low 32 bits, as every protobuf decoder takes them. */
+  /** Reads an int32 or an enum. Bits above the low 32 are discarded, as in other protobuf decoders. */
   int32(): number {
     this.#varint();
     return this.#low | 0;
@@ -118,7 +120,7 @@ export class Reader {
     return this.#low;
   }
 
-  /** int64 that must fit a number exactly. */
+  /** Reads an int64 as a number. Throws DecodeError if the value is not a safe integer. */
   int64(): number {
     this.#varint();
     const high = this.#high;
@@ -128,7 +130,7 @@ export class Reader {
     return value;
   }
 
-  /** int64 over its full range: a bigint where a number does not hold it exactly. */
+  /** Reads any int64. Returns a number if the value is a safe integer, and a bigint otherwise. */
   anyInt64(): number | bigint {
     this.#varint();
     if (this.#high === 0) return this.#low;
@@ -137,8 +139,8 @@ export class Reader {
   }
 
   /**
-   * int64 in a place where every number of 2^53 or more means the same: a bound, a limit or a point in time that
-   * no store reaches. Such a number becomes the nearest safe integer. Clients do send the largest int64 there.
+   * Reads an int64 and clamps it to the safe integer range. This is used for limits, revisions and TTLs,
+   * which no store reaches at that size. Clients send the largest int64 in these fields to mean "no limit".
    */
   clampedInt64(): number {
     this.#varint();
@@ -148,7 +150,7 @@ export class Reader {
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value));
   }
 
-  /** uint64 that must fit a number exactly. */
+  /** Reads a uint64 as a number. Throws DecodeError if the value is not a safe integer. */
   uint64(): number {
     this.#varint();
     const value = this.#high * TWO_TO_32 + this.#low;
@@ -170,7 +172,7 @@ export class Reader {
     return eightBytes.getBigUint64(0, true);
   }
 
-  /** An embedded message. */
+  /** Reads an embedded message with the function `read`. */
   message<T>(read: (reader: Reader) => T): T {
     const outerLimit = this.#limit;
     const length = this.#length();
@@ -180,7 +182,7 @@ export class Reader {
     return message;
   }
 
-  /** The elements of a packed list, added to `list`. */
+  /** Reads the elements of a packed repeated field and appends them to `list`. */
   packed<T>(list: T[], read: (reader: Reader) => T): void {
     const outerLimit = this.#limit;
     const length = this.#length();
@@ -195,19 +197,19 @@ export class Reader {
     return eightBytes.getBigInt64(0, true);
   }
 
-  /** A length prefix, whose bytes are there. */
+  /** Reads a length prefix and checks that the current message has that many bytes left. */
   #length(): number {
     this.#varint();
     const length = this.#low;
     if (this.#high !== 0 || length > this.#limit - this.#position) {
-      throw new DecodeError("a field is longer than the message it is in");
+      throw new DecodeError("a field extends past the end of its message");
     }
     return length;
   }
 
   #advance(length: number): void {
     if (length > this.#limit - this.#position) {
-      throw new DecodeError("a field is longer than the message it is in");
+      throw new DecodeError("a field extends past the end of its message");
     }
     this.#position += length;
   }
@@ -256,6 +258,6 @@ export class Reader {
         return;
       }
     }
-    throw new DecodeError("a varint is cut short or too long");
+    throw new DecodeError("a varint is truncated or too long");
   }
 }

@@ -2,11 +2,20 @@ import { assert } from "../../lib/assert.ts";
 import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
 
 const SLAB_BYTES = 32_768;
-/** Messages above this do not live in the slab, so that one of them does not use it up or keep it alive. */
+/**
+ * Maximum size, in bytes, for which a message gets a new shared slab. A larger message moves to the scratch
+ * buffer, so that it does not use up a slab.
+ */
 const SLAB_MESSAGE_BYTES_MAX = 4_096;
-/** A scratch buffer that grew beyond this for one large message is given back. */
+/**
+ * Maximum size, in bytes, of a scratch buffer that is kept for reuse. A larger buffer is released after its
+ * message is finished.
+ */
 const SCRATCH_KEPT_BYTES_MAX = 4_194_304;
-/** Shorter byte strings are copied faster by a loop than by a native call. */
+/**
+ * Maximum length of a byte string that is copied with a loop, which is faster than a native call for short
+ * strings.
+ */
 const LOOP_COPY_LENGTH_MAX = 12;
 
 const INT64_MIN = -(2n ** 63n);
@@ -17,30 +26,32 @@ const TWO_TO_32 = 4_294_967_296;
 const eightBytes = new DataView(new ArrayBuffer(8));
 
 /**
- * Writes a protobuf message from its last byte to its first. The length of an embedded message is then known when
- * its length prefix is due, so nothing is measured beforehand and nothing is moved afterwards. The price: fields
- * and list elements are written in descending order.
+ * Writes a protobuf message backwards, from its last byte to its first. The length of an embedded message is
+ * therefore known when its length prefix is written, so there is no separate sizing pass. In return, callers
+ * must write fields and list elements in descending order.
  *
- * A tag is `field number << 3 | wire type`, as on the wire (protobuf encoding, "Message Structure"). The methods
- * named after a type leave out the proto3 default; those named `present...` write it, for list elements and
- * members of a oneof.
+ * A tag is `field number << 3 | wire type` (see "Encoding" in the Protocol Buffers documentation). Methods
+ * named after a type omit the proto3 default value. Methods whose name starts with `present` write it too, as
+ * list elements and oneof members require.
  */
 export class Writer {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
   #scratch = Buffer.allocUnsafeSlow(0);
-  /** Where this message goes: the slab at first, the scratch buffer when it turns out large. */
+  /**
+   * The buffer that holds the current message: the shared slab, or the scratch buffer for a large message.
+   */
   #buffer = this.#slab;
-  /** The message ends here ... */
+  /** Offset in `#buffer` just past the last byte of the current message. */
   #end = SLAB_BYTES;
-  /** ... and begins here so far. */
+  /** Offset in `#buffer` of the first byte written so far. */
   #position = SLAB_BYTES;
-  /** Where the slab is filled down to, while a large message is written elsewhere. */
+  /** The write position in the slab, saved while a large message is written to the scratch buffer. */
   #slabPosition = SLAB_BYTES;
 
-  /** How many transactions surround the message being written; kept by their codec. */
+  /** Number of transactions that enclose the current message. The transaction codec maintains it. */
   depth = 0;
 
-  /** Starts a message, forgetting one that was not finished. */
+  /** Starts a new message and discards any unfinished message. */
   begin(): void {
     if (this.#buffer !== this.#slab) {
       this.#buffer = this.#slab;
@@ -50,7 +61,7 @@ export class Writer {
     this.depth = 0;
   }
 
-  /** The message written since begin(); later messages do not touch its bytes. */
+  /** Returns the message written since `begin()`. Later messages do not overwrite its bytes. */
   finish(): Buffer {
     if (this.#buffer === this.#slab) return this.#slab.subarray(this.#position, this.#end);
     const message = Buffer.allocUnsafeSlow(this.byteLength);
@@ -59,7 +70,7 @@ export class Writer {
     return message;
   }
 
-  /** Bytes written since begin(). */
+  /** Number of bytes written since `begin()`. */
   get byteLength(): number {
     return this.#end - this.#position;
   }
@@ -70,7 +81,7 @@ export class Writer {
 
   presentBytes(tag: number, value: ByteString): void {
     const { length } = value;
-    const position = this.#take(length);
+    const position = this.#allocate(length);
     const buffer = this.#buffer;
     if (length <= LOOP_COPY_LENGTH_MAX) {
       for (let i = 0; i < length; i++) buffer[position + i] = value.charCodeAt(i);
@@ -80,18 +91,20 @@ export class Writer {
     this.#length(tag, length);
   }
 
-  /** A bytes field whose content is a buffer; left out when empty. */
+  /** Writes a bytes field from a buffer. The field is omitted if the buffer is empty. */
   rawBytes(tag: number, value: Uint8Array): void {
     const { length } = value;
     if (length === 0) return;
-    const position = this.#take(length);
+    const position = this.#allocate(length);
     this.#buffer.set(value, position);
     this.#length(tag, length);
   }
 
-  /** Leaves `length` bytes free before what is written, for the caller to fill in the finished message. */
+  /**
+   * Reserves `length` bytes in front of the data written so far. The caller fills them in after `finish()`.
+   */
   reserve(length: number): void {
-    this.#take(length);
+    this.#allocate(length);
   }
 
   text(tag: number, value: string): void {
@@ -100,7 +113,7 @@ export class Writer {
 
   presentText(tag: number, value: string): void {
     const length = Buffer.byteLength(value, "utf8");
-    const position = this.#take(length);
+    const position = this.#allocate(length);
     this.#buffer.write(value, position, length, "utf8");
     this.#length(tag, length);
   }
@@ -109,7 +122,7 @@ export class Writer {
     if (value) this.presentInt64(tag, 1);
   }
 
-  /** int64, uint64, int32, uint32 or enum that a number holds exactly. */
+  /** Writes an integer or enum field from a safe integer. The field is omitted if the value is 0. */
   int64(tag: number, value: number): void {
     if (value !== 0) this.presentInt64(tag, value);
   }
@@ -119,13 +132,13 @@ export class Writer {
     this.#tag(tag);
   }
 
-  /** What Reader.anyInt64 gives. */
+  /** Writes an int64 field from a number or a bigint. */
   anyInt64(tag: number, value: number | bigint): void {
     if (typeof value === "bigint") this.bigInt64(tag, value);
     else this.int64(tag, value);
   }
 
-  /** int64 over its full range. */
+  /** Writes an int64 field from a bigint. */
   bigInt64(tag: number, value: bigint): void {
     if (value !== 0n) this.presentBigInt64(tag, value);
   }
@@ -135,16 +148,16 @@ export class Writer {
     this.#tag(tag);
   }
 
-  /** uint64 over its full range. */
+  /** Writes a uint64 field from a bigint. */
   bigUint64(tag: number, value: bigint): void {
     if (value === 0n) return;
-    assert(value > 0n && value <= UINT64_MAX, "a uint64 field holds a uint64");
+    assert(value > 0n && value <= UINT64_MAX, "the value of a uint64 field is out of range");
     eightBytes.setBigUint64(0, value, true);
     this.#varint64(eightBytes.getUint32(0, true), eightBytes.getUint32(4, true));
     this.#tag(tag);
   }
 
-  /** An embedded message; undefined leaves the field out. */
+  /** Writes an embedded message. The field is omitted if `value` is undefined. */
   message<T>(tag: number, value: T | undefined, write: (writer: Writer, value: T) => void): void {
     if (value === undefined) return;
     const before = this.byteLength;
@@ -152,7 +165,7 @@ export class Writer {
     this.#length(tag, this.byteLength - before);
   }
 
-  /** A list of embedded messages. */
+  /** Writes a repeated field of embedded messages. */
   messages<T>(tag: number, values: readonly T[], write: (writer: Writer, value: T) => void): void {
     for (let i = values.length - 1; i >= 0; i--) this.message(tag, values[i], write);
   }
@@ -165,7 +178,7 @@ export class Writer {
     for (let i = values.length - 1; i >= 0; i--) this.presentBytes(tag, values[i] as ByteString);
   }
 
-  /** A packed list of int64, int32 or enum values that a number holds exactly. */
+  /** Writes a packed repeated integer or enum field from safe integers. */
   packedInt64(tag: number, values: readonly number[]): void {
     if (values.length === 0) return;
     const before = this.byteLength;
@@ -173,7 +186,7 @@ export class Writer {
     this.#length(tag, this.byteLength - before);
   }
 
-  /** A packed list of int64 over their full range. */
+  /** Writes a packed repeated int64 field from bigints. */
   packedBigInt64(tag: number, values: readonly bigint[]): void {
     if (values.length === 0) return;
     const before = this.byteLength;
@@ -181,17 +194,19 @@ export class Writer {
     this.#length(tag, this.byteLength - before);
   }
 
-  /** A list of embedded messages that are encoded already. */
+  /** Writes a repeated field of embedded messages that are already encoded. */
   encodedMessages(tag: number, values: readonly Uint8Array[]): void {
     for (let i = values.length - 1; i >= 0; i--) {
       const encoded = values[i] as Uint8Array;
-      const position = this.#take(encoded.length);
+      const position = this.#allocate(encoded.length);
       this.#buffer.set(encoded, position);
       this.#length(tag, encoded.length);
     }
   }
 
-  /** A negative number takes ten bytes, as an int64 does. */
+  /**
+   * Writes a safe integer as a varint. A negative value takes ten bytes, because it is encoded as an int64.
+   */
   #varint(value: number): void {
     if (value === (value & 0x7f)) {
       this.#byte(value);
@@ -203,16 +218,16 @@ export class Writer {
   }
 
   #bigVarint(value: bigint): void {
-    assert(value >= INT64_MIN && value <= INT64_MAX, "an int64 field holds an int64");
+    assert(value >= INT64_MIN && value <= INT64_MAX, "the value of an int64 field is out of range");
     eightBytes.setBigInt64(0, value, true);
     this.#varint64(eightBytes.getUint32(0, true), eightBytes.getUint32(4, true));
   }
 
-  /** `value` is below 2^32. */
+  /** Writes an unsigned value below 2^32 as a varint. */
   #varint32(value: number): void {
-    // The number of groups of seven bits.
+    // Each byte of a varint holds seven bits.
     const groups = ((38 - Math.clz32(value | 1)) / 7) | 0;
-    const position = this.#take(groups);
+    const position = this.#allocate(groups);
     const last = position + groups - 1;
     const buffer = this.#buffer;
     let rest = value;
@@ -229,7 +244,7 @@ export class Writer {
       return;
     }
     const groups = ((70 - Math.clz32(high)) / 7) | 0;
-    const position = this.#take(groups);
+    const position = this.#allocate(groups);
     const last = position + groups - 1;
     const buffer = this.#buffer;
     let lowRest = low;
@@ -253,13 +268,13 @@ export class Writer {
   }
 
   #byte(value: number): void {
-    // #take may replace the buffer, so it comes first.
-    const position = this.#take(1);
+    // Allocation may replace the buffer, so it must happen before `#buffer` is read.
+    const position = this.#allocate(1);
     this.#buffer[position] = value;
   }
 
-  /** Makes room for `length` bytes before those written; returns where they start. */
-  #take(length: number): number {
+  /** Allocates `length` bytes in front of the data written so far and returns their offset. */
+  #allocate(length: number): number {
     if (this.#position < length) this.#grow(length);
     this.#position -= length;
     return this.#position;
@@ -285,8 +300,8 @@ export class Writer {
   }
 }
 
-/** The upper 32 bits of `value` as a two's complement int64. */
+/** Returns the upper 32 bits of `value` as a two's complement int64. */
 function highWord(value: number): number {
-  assert(Number.isSafeInteger(value), "an integer field holds a safe integer");
+  assert(Number.isSafeInteger(value), "the value of an integer field is not a safe integer");
   return Math.floor(value / TWO_TO_32) >>> 0;
 }

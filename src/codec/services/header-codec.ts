@@ -1,9 +1,11 @@
+/** Codecs for the response header, and for messages that hold only a header or no fields at all. */
+
 import type { EmptyMessage, HeaderOnlyResponse, ResponseHeader } from "../messages.ts";
 import { decoder, encoder } from "../protobuf/codec.ts";
 import type { Reader } from "../protobuf/wire-reader.ts";
 import type { Writer } from "../protobuf/wire-writer.ts";
 
-/** etcdserverpb.ResponseHeader; all zeros is a present message of no bytes (a nested transaction's header). */
+/** Writes an etcdserverpb.ResponseHeader. A header of all zeros, as in a nested transaction, has no bytes. */
 export function writeResponseHeader(writer: Writer, header: ResponseHeader): void {
   writer.int64(0x20, header.raftTerm);
   writer.int64(0x18, header.revision);
@@ -35,7 +37,7 @@ export function readResponseHeader(reader: Reader): ResponseHeader {
   return header;
 }
 
-/** Any response whose only field is `header = 1`. */
+/** Writes a response whose only field is `header = 1`. */
 export function writeHeaderOnlyResponse(writer: Writer, message: HeaderOnlyResponse): void {
   writer.message(0x0a, message.header, writeResponseHeader);
 }

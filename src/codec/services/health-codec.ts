@@ -1,3 +1,5 @@
+/** Codecs for the gRPC health checking protocol (proto/health.proto). */
+
 import type { HealthCheckRequest, HealthCheckResponse, HealthListResponse } from "../messages.ts";
 import { decoder, encoder } from "../protobuf/codec.ts";
 import type { Reader } from "../protobuf/wire-reader.ts";
@@ -39,7 +41,10 @@ export const decodeHealthCheckResponse = decoder(readHealthCheckResponse);
 
 type HealthEntry = readonly [service: string, response: HealthCheckResponse];
 
-/** A protobuf map is a list of messages with `key = 1` and `value = 2`. */
+/**
+ * Writes one entry of the status map. Protobuf encodes a map as repeated messages with `key = 1` and `value =
+ * 2`.
+ */
 function writeHealthEntry(writer: Writer, [service, response]: HealthEntry): void {
   writer.message(0x12, response, writeHealthCheckResponse);
   writer.presentText(0x0a, service);

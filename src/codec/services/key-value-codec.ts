@@ -1,3 +1,5 @@
+/** Codecs for KeyValue and Event (proto/kv.proto), which the KV and Watch responses embed. */
+
 import { EMPTY } from "../../lib/bytes.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type Event, type EventType, eventType, type KeyValue } from "../messages.ts";
@@ -5,7 +7,6 @@ import { decoder, encoder } from "../protobuf/codec.ts";
 import type { Reader } from "../protobuf/wire-reader.ts";
 import type { Writer } from "../protobuf/wire-writer.ts";
 
-/** mvccpb.KeyValue. */
 export function writeKeyValue(writer: Writer, kv: KeyValue): void {
   writer.bigInt64(0x30, kv.lease);
   writer.bytes(0x2a, kv.value);
@@ -52,14 +53,16 @@ function emptyKeyValue(): KeyValue {
 export const encodeKeyValue = encoder(writeKeyValue);
 export const decodeKeyValue = decoder(readKeyValue);
 
-/** mvccpb.Event. */
 export function writeEvent(writer: Writer, event: Event): void {
   writer.message(0x1a, event.prevKv, writeKeyValue);
   writer.message(0x12, event.kv, writeKeyValue);
   writer.int64(0x08, event.type);
 }
 
-/** Throws DecodeError for a type that is neither put nor delete: a watcher could not act on it. */
+/**
+ * Reads a watch event. Throws DecodeError if its type is neither put nor delete, because a watcher could not
+ * handle it.
+ */
 export function readEvent(reader: Reader): Event {
   const event: Event = { type: eventType.put, kv: emptyKeyValue(), prevKv: undefined };
   while (reader.hasMore) {
@@ -89,6 +92,8 @@ function readEventType(reader: Reader): EventType {
   return type;
 }
 
-/** The bytes of one event, for encodeWatchResponse: encoded once, sent to every watcher that sees it. */
+/**
+ * Encodes one event for `encodeWatchResponse`, so that an event is encoded only once for all of its watchers.
+ */
 export const encodeEvent = encoder(writeEvent);
 export const decodeEvent = decoder(readEvent);

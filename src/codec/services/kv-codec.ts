@@ -1,3 +1,5 @@
+/** Codecs for the Range, Put, DeleteRange and Compact calls of the KV service (proto/rpc.proto). */
+
 import { EMPTY } from "../../lib/bytes.ts";
 import type {
   CompactionRequest,

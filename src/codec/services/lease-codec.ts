@@ -1,3 +1,5 @@
+/** Codecs for the Lease service (proto/rpc.proto). */
+
 import type {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -60,7 +62,7 @@ function readLeaseGrantResponse(reader: Reader): LeaseGrantResponse {
 export const encodeLeaseGrantResponse = encoder(writeLeaseGrantResponse);
 export const decodeLeaseGrantResponse = decoder(readLeaseGrantResponse);
 
-/** LeaseRevokeRequest, LeaseKeepAliveRequest and LeaseStatus are alike: `ID = 1` and nothing else. */
+/** Writes a LeaseRevokeRequest, LeaseKeepAliveRequest or LeaseStatus. The only field of each is `ID = 1`. */
 export function writeLeaseId(writer: Writer, message: { readonly id: bigint }): void {
   writer.bigInt64(0x08, message.id);
 }

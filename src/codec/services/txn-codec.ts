@@ -1,3 +1,8 @@
+/**
+ * Codecs for the Txn call of the KV service (proto/rpc.proto). They limit nesting and list lengths while
+ * decoding.
+ */
+
 import { EMPTY } from "../../lib/bytes.ts";
 import { DecodeError, grpcCode, RequestError, StatusError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -135,16 +140,19 @@ function addBounded<T>(reader: Reader, list: T[], read: (reader: Reader) => T): 
 }
 
 export interface TxnDecodeOptions {
-  /** How many compares or operations one list may have; a longer one is refused where it exceeds this. */
+  /** Maximum number of compares or operations in one list. Decoding stops as soon as a list exceeds it. */
   readonly opsMax?: number;
 }
 
 export const encodeTxnRequest = encoder(writeTxnRequest);
 
 /**
- * Throws DecodeError for malformed bytes and for nesting beyond limits.txnDepthMax; RequestError tooManyOps as soon
- * as a list, nested ones included, exceeds `opsMax`, so that a million operations cost no more than the first few. With
- * `opsMax` too many levels are tooManyOps as well: that is what etcd tells a client.
+ * Decodes a transaction. If `opsMax` is set, an oversized request is rejected before the rest of it is
+ * decoded.
+ *
+ * @throws RequestError `tooManyOps` if `opsMax` is set and any list exceeds it or the nesting exceeds
+ *   `limits.txnDepthMax`. etcd reports both cases with this error.
+ * @throws DecodeError if the bytes are malformed, or if the nesting is too deep and `opsMax` is not set.
  */
 export function decodeTxnRequest(bytes: Uint8Array, options: TxnDecodeOptions = {}): TxnRequest {
   return readTxnRequest(new Reader(bytes, options.opsMax));
@@ -167,7 +175,7 @@ function readResponseOp(reader: Reader): ResponseOp {
     else if (tag === 0x22) op = { case: "txn", response: readNested(reader, readTxnResponse) };
     else reader.skip(tag);
   }
-  if (op === undefined) throw new DecodeError("an operation's response is of no known kind");
+  if (op === undefined) throw new DecodeError("a transaction response contains an operation of unknown kind");
   return op;
 }
 
@@ -192,7 +200,10 @@ function readTxnResponse(reader: Reader): TxnResponse {
 export const encodeTxnResponse = encoder(writeTxnResponse);
 export const decodeTxnResponse = decoder(readTxnResponse);
 
-/** Whether the transaction that is answered so has put or deleted: what was read is passed over. */
+/**
+ * Returns whether an encoded TxnResponse contains a put or a delete, at any depth. Range results are not
+ * decoded.
+ */
 export function hasWritten(txnResponse: Uint8Array): boolean {
   const reader = new Reader(txnResponse);
   while (reader.hasMore) {

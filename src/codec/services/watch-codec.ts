@@ -1,3 +1,5 @@
+/** Codecs for the Watch service (proto/rpc.proto). */
+
 import { EMPTY } from "../../lib/bytes.ts";
 import type { Event, WatchCreateRequest, WatchId, WatchRequest, WatchResponse } from "../messages.ts";
 import { decoder, encoder } from "../protobuf/codec.ts";
@@ -48,7 +50,7 @@ function readWatchCreateRequest(reader: Reader): WatchCreateRequest {
         message.progressNotify = reader.bool();
         break;
       case 0x28:
-        // A list of numbers may come unpacked, and in both forms at once.
+        // A repeated numeric field may arrive packed, unpacked, or as a mixture of both.
         message.filters.push(readFilter(reader));
         break;
       case 0x2a:
@@ -111,7 +113,10 @@ function readWatchRequest(reader: Reader): WatchRequest {
 export const encodeWatchRequest = encoder(writeWatchRequest);
 export const decodeWatchRequest = decoder(readWatchRequest);
 
-/** Every field but the events, which are the highest field and so come first in the Writer's order. */
+/**
+ * Writes every field of a watch response except the events. The caller writes those first, because they have
+ * the highest field number.
+ */
 function writeWatchResponseFields(writer: Writer, message: WatchResponseFields): void {
   writer.bool(0x38, message.fragment);
   writer.text(0x32, message.cancelReason);
@@ -167,7 +172,7 @@ function readWatchResponse(reader: Reader): WatchResponse {
   return message;
 }
 
-/** A watch response whose events may be given elsewhere. */
+/** A watch response whose events may be passed separately, already encoded. */
 export type WatchResponseFields = Omit<WatchResponse, "events"> & { events?: readonly Event[] };
 
 interface WatchResponseParts {
@@ -181,7 +186,10 @@ const encodeParts = encoder((writer: Writer, { fields, encodedEvents }: WatchRes
   writeWatchResponseFields(writer, fields);
 });
 
-/** Encodes a watch response. `encodedEvents`, made by encodeEvent, stand in for the events of `message`. */
+/**
+ * Encodes a watch response. If `encodedEvents` (results of `encodeEvent`) is given, it replaces
+ * `message.events`.
+ */
 export function encodeWatchResponse(
   message: WatchResponseFields,
   encodedEvents?: readonly Uint8Array[],

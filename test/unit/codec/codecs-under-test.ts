@@ -1,6 +1,6 @@
 import * as codec from "../../../src/codec/index.ts";
 
-/** A codec whose message type is given by its name alone. */
+/** A codec with its message type erased, so that tests can iterate over all codecs. */
 export interface CodecUnderTest {
   encode(message: object): Buffer;
   decode(bytes: Uint8Array): object;
@@ -13,7 +13,7 @@ function row<T extends object>(
   return { encode: (message) => encode(message as T), decode };
 }
 
-/** Every codec of src/codec, by the message it is for. */
+/** Every codec of src/codec, by the full protobuf name of its message. */
 export const codecsUnderTest: Readonly<Record<string, CodecUnderTest>> = {
   "mvccpb.KeyValue": row(codec.encodeKeyValue, codec.decodeKeyValue),
   "mvccpb.Event": row(codec.encodeEvent, codec.decodeEvent),

@@ -4,12 +4,12 @@ import { codecsUnderTest } from "./codecs-under-test.ts";
 import { arbitraryMessage, toWire } from "./message-model.ts";
 import { referenceCodec } from "./reference.ts";
 
-/** METASTORE_CODEC_RUNS=5000 npx mocha test/unit/codec/differential.test.ts for a long run. */
+/** Number of random messages per codec. Set METASTORE_CODEC_RUNS for a longer run. */
 const numRuns = Number(process.env["METASTORE_CODEC_RUNS"] ?? 100);
 
-describe("codecs beside proto-loader", () => {
+describe("The codecs compared with proto-loader", () => {
   for (const [name, codec] of Object.entries(codecsUnderTest)) {
-    it(`encode and decode ${name} as it does, byte for byte`, () => {
+    it(`produce the same bytes and decode the same values for ${name}`, () => {
       const reference = referenceCodec(name);
       fc.assert(
         fc.property(arbitraryMessage(name), (message) => {

@@ -1,6 +1,6 @@
 /**
- * The etcd v3 API as plain facts, apart from proto/: package, message and field names, numbers and types of etcd
- * 3.8. `*` marks a repeated field, `@name` a member of the oneof of that name.
+ * An independent listing of the messages and fields of the etcd v3 API (etcd 3.8), against which proto/ is
+ * tested. `*` marks a repeated field, and `@name` a member of the oneof with that name.
  */
 const messageLines = `
 mvccpb.KeyValue: 1 key bytes, 2 create_revision int64, 3 mod_revision int64, 4 version int64, 5 value bytes, 6 lease int64
@@ -140,7 +140,7 @@ etcdserverpb.DowngradeRequest.DowngradeAction: VALIDATE 0, ENABLE 1, CANCEL 2
 grpc.health.v1.HealthCheckResponse.ServingStatus: UNKNOWN 0, SERVING 1, NOT_SERVING 2, SERVICE_UNKNOWN 3
 `;
 
-/** Path, request, response, kind. */
+/** One line per RPC, with its path, request type, response type and streaming kind. */
 const methodLines = `
 /etcdserverpb.KV/Range: RangeRequest RangeResponse unary
 /etcdserverpb.KV/RangeStream: RangeRequest RangeStreamResponse server-stream
@@ -196,7 +196,7 @@ const methodLines = `
 /grpc.health.v1.Health/List: HealthListRequest HealthListResponse unary
 `;
 
-export interface FieldFact {
+export interface FieldSpec {
   readonly number: number;
   readonly name: string;
   readonly type: string;
@@ -204,13 +204,13 @@ export interface FieldFact {
   readonly oneof: string | undefined;
 }
 
-export interface MethodFact {
+export interface MethodSpec {
   readonly request: string;
   readonly response: string;
   readonly kind: string;
 }
 
-export const messageFacts = parse(messageLines, (text): FieldFact[] =>
+export const messageSpecs = parse(messageLines, (text): FieldSpec[] =>
   list(text).map((item) => {
     const [number, name, type] = words(item);
     const [, plain, star, oneof] = /^(\w+)(\*?)(?:@(\w+))?$/.exec(type ?? "") ?? [];
@@ -224,24 +224,24 @@ export const messageFacts = parse(messageLines, (text): FieldFact[] =>
   }),
 );
 
-/** Value names to numbers, by enum. */
-export const enumFacts = parse(enumLines, (text) =>
+/** The names and numbers of each enum's values. */
+export const enumSpecs = parse(enumLines, (text) =>
   list(text).map((item) => {
     const [name, number] = words(item);
     return { name: name ?? "", number: Number(number) };
   }),
 );
 
-export const methodFacts = parse(methodLines, (text): MethodFact => {
+export const methodSpecs = parse(methodLines, (text): MethodSpec => {
   const [request, response, kind] = words(text);
   return { request: request ?? "", response: response ?? "", kind: kind ?? "" };
 });
 
-function parse<T>(lines: string, parseFacts: (text: string) => T): ReadonlyMap<string, T> {
+function parse<T>(lines: string, parseLine: (text: string) => T): ReadonlyMap<string, T> {
   const table = new Map<string, T>();
   for (const line of lines.trim().split("\n")) {
     const colon = line.indexOf(":");
-    table.set(line.slice(0, colon), parseFacts(line.slice(colon + 1).trim()));
+    table.set(line.slice(0, colon), parseLine(line.slice(colon + 1).trim()));
   }
   return table;
 }

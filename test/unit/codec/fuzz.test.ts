@@ -4,9 +4,9 @@ import { DecodeError, RequestError } from "../../../src/lib/errors.ts";
 import { type CodecUnderTest, codecsUnderTest } from "./codecs-under-test.ts";
 import { arbitraryMessage } from "./message-model.ts";
 
-/** METASTORE_CODEC_RUNS=20000 npx mocha --timeout 0 test/unit/codec/fuzz.test.ts for a long run. */
+/** Number of random inputs per test. For a longer run, set METASTORE_CODEC_RUNS and pass `--timeout 0`. */
 const numRuns = Number(process.env["METASTORE_CODEC_RUNS"] ?? 200);
-/** Far above what the inputs here need, far below what a user would call a hang. */
+/** Maximum time for one decode, in milliseconds. It is far above the normal time and only detects hangs. */
 const decodeMsMax = 1_000;
 
 interface Mutation {
@@ -24,32 +24,32 @@ const mutations = fc.array(
   { minLength: 1, maxLength: 8 },
 );
 
-describe("decoders of hostile bytes", () => {
+describe("Decoders given malformed input", () => {
   for (const [name, codec] of Object.entries(codecsUnderTest)) {
-    it(`answer or refuse whatever ${name} is given`, () => {
+    it(`return a message or throw a decoding error for random bytes given as ${name}`, () => {
       fc.assert(
-        fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => decodeOrRefuse(codec, bytes)),
+        fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => decodeOrReject(codec, bytes)),
         { numRuns },
       );
     });
 
-    it(`answer or refuse a damaged ${name}`, () => {
+    it(`return a message or throw a decoding error for a corrupted ${name}`, () => {
       fc.assert(
         fc.property(arbitraryMessage(name), mutations, (message, steps) => {
           let bytes = codec.encode(message);
           for (const step of steps) bytes = mutate(bytes, step);
-          decodeOrRefuse(codec, bytes);
+          decodeOrReject(codec, bytes);
         }),
         { numRuns },
       );
     });
 
-    it(`refuse or answer every beginning of a ${name}`, () => {
+    it(`return a message or throw a decoding error for a truncated ${name}`, () => {
       fc.assert(
         fc.property(arbitraryMessage(name), (message) => {
           const bytes = codec.encode(message);
           const step = Math.max(1, Math.floor(bytes.length / 64));
-          for (let end = 0; end < bytes.length; end += step) decodeOrRefuse(codec, bytes.subarray(0, end));
+          for (let end = 0; end < bytes.length; end += step) decodeOrReject(codec, bytes.subarray(0, end));
         }),
         { numRuns: Math.ceil(numRuns / 10) },
       );
@@ -57,7 +57,7 @@ describe("decoders of hostile bytes", () => {
   }
 });
 
-function decodeOrRefuse(codec: CodecUnderTest, bytes: Uint8Array): void {
+function decodeOrReject(codec: CodecUnderTest, bytes: Uint8Array): void {
   const startMs = performance.now();
   try {
     codec.decode(bytes);

@@ -1,22 +1,24 @@
+/** Generates random API messages for property tests, and converts them to the form that proto-loader uses. */
+
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
-import { type FieldFact, messageFacts } from "./etcd-api-facts.ts";
+import { type FieldSpec, messageSpecs } from "./etcd-api-facts.ts";
 import type { WireObject } from "./reference.ts";
 
 /** A message in the shape of src/codec/messages.ts. */
 type Message = Record<string, unknown>;
 
-/** 64-bit fields that messages.ts holds as bigint: ids, which use the whole range. */
+/** The 64-bit id fields, which messages.ts represents as bigints. */
 const bigFields = new Set(["cluster_id", "member_id", "memberID", "lease", "ID", "leader", "targetID"]);
-/** Embedded messages that messages.ts always has. */
+/** The embedded messages that are never undefined in messages.ts. */
 const requiredFields = new Set(["mvccpb.Event.kv", "etcdserverpb.RangeStreamResponse.range_response"]);
-/** Bytes that messages.ts holds as a buffer: they only pass through. */
+/** The bytes fields that messages.ts represents as a Buffer instead of a byte string. */
 const bufferFields = new Set(["blob"]);
 const scalars = new Set(["bytes", "string", "bool", "int64", "uint64", "uint32"]);
 const txnDepth = 3;
 
-/** Random messages of the type `name`, in our shape. */
+/** Returns a generator of random messages of the named type, in the representation of messages.ts. */
 export function arbitraryMessage(name: string, depth = 0): fc.Arbitrary<Message> {
   const own = ownShapes[name];
   if (own !== undefined) return own.arbitrary(depth);
@@ -29,8 +31,8 @@ function record(fields: Record<string, fc.Arbitrary<unknown>>): fc.Arbitrary<Mes
 }
 
 /**
- * `message` as proto-loader takes it (`isSparse`: fields at their default are left out) and gives it (all fields
- * there, but for the members of a oneof).
+ * Converts `message` to proto-loader's representation. If `isSparse` is true, fields with default values are
+ * omitted, as in proto-loader's input. Otherwise every field outside a oneof is present, as in its output.
  */
 export function toWire(name: string, message: Message, isSparse: boolean): WireObject {
   const own = ownShapes[name];
@@ -48,7 +50,10 @@ interface OwnShape {
   toWire(message: Message, isSparse: boolean): WireObject;
 }
 
-/** A oneof of messages: our `case`, the wire's field name, the type, and where our shape keeps the message. */
+/**
+ * Describes a oneof of messages. Each row has our `case`, the proto field name and the type. `slot` is the
+ * property that holds the message.
+ */
 function oneofShape(
   rows: readonly (readonly [ourCase: string, wireName: string, type: string])[],
   slot: string,
@@ -190,14 +195,14 @@ const compareUnion = fc.oneof(
   fc.constant<Message>({ case: undefined }),
 );
 
-function arbitraryField(message: string, field: FieldFact, depth: number): fc.Arbitrary<unknown> {
+function arbitraryField(message: string, field: FieldSpec, depth: number): fc.Arbitrary<unknown> {
   const one = arbitraryValue(field, depth);
   if (field.isRepeated) return fc.array(one, { maxLength: 4 });
   if (scalars.has(field.type) || !isMessageType(field.type)) return one;
   return requiredFields.has(`${message}.${field.name}`) ? one : fc.option(one, { nil: undefined });
 }
 
-function arbitraryValue(field: FieldFact, depth: number): fc.Arbitrary<unknown> {
+function arbitraryValue(field: FieldSpec, depth: number): fc.Arbitrary<unknown> {
   const isBig = bigFields.has(field.name);
   switch (field.type) {
     case "bytes":
@@ -219,15 +224,15 @@ function arbitraryValue(field: FieldFact, depth: number): fc.Arbitrary<unknown> 
   }
 }
 
-function fieldToWire(message: string, field: FieldFact, value: unknown, isSparse: boolean): unknown {
+function fieldToWire(message: string, field: FieldSpec, value: unknown, isSparse: boolean): unknown {
   if (field.isRepeated) {
-    assert(Array.isArray(value), `${message}.${field.name} is a list`);
+    assert(Array.isArray(value), `${message}.${field.name} must be an array`);
     return value.map((each) => valueToWire(field, each, isSparse));
   }
   return valueToWire(field, value, isSparse);
 }
 
-function valueToWire(field: FieldFact, value: unknown, isSparse: boolean): unknown {
+function valueToWire(field: FieldSpec, value: unknown, isSparse: boolean): unknown {
   if (!isMessageType(field.type)) {
     return scalars.has(field.type) && field.type !== "uint32" ? scalarToWire(value, field.type) : value;
   }
@@ -240,20 +245,20 @@ function scalarToWire(value: unknown, type = ""): unknown {
   return typeof value === "boolean" ? value : String(value);
 }
 
-/** Whether proto3 leaves `value` out. */
+/** Returns whether `value` is a default value, which proto3 omits. */
 function isDefault(value: unknown): boolean {
   if (Buffer.isBuffer(value) || Array.isArray(value)) return value.length === 0;
   return value === null || value === "" || value === "0" || value === 0 || value === false;
 }
 
-function fieldsOf(name: string): readonly FieldFact[] {
-  const facts = messageFacts.get(name);
-  assert(facts !== undefined, `${name} is no message of the etcd API`);
-  return facts;
+function fieldsOf(name: string): readonly FieldSpec[] {
+  const fields = messageSpecs.get(name);
+  assert(fields !== undefined, `${name} is not a message of the etcd API`);
+  return fields;
 }
 
 function isMessageType(type: string): boolean {
-  return messageFacts.has(qualified(type));
+  return messageSpecs.has(qualified(type));
 }
 
 function qualified(type: string): string {
@@ -262,7 +267,7 @@ function qualified(type: string): string {
   return type === "KeyValue" || type === "Event" ? `mvccpb.${type}` : `etcdserverpb.${type}`;
 }
 
-/** `create_revision`, `ID`, `peerURLs` as messages.ts names them: createRevision, id, peerUrls. */
+/** Converts a proto field name to its name in messages.ts, such as `peerURLs` to `peerUrls`. */
 function ourName(wireName: string): string {
   const camel = wireName
     .replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import type { MethodDefinition, ServiceDefinition } from "@grpc/proto-loader";
-import { enumFacts, type FieldFact, messageFacts, methodFacts } from "./etcd-api-facts.ts";
+import { enumSpecs, type FieldSpec, messageSpecs, methodSpecs } from "./etcd-api-facts.ts";
 import { packages, protoFiles, protoFolder } from "./reference.ts";
 
 interface FieldDescriptor {
@@ -26,29 +26,29 @@ const ownPackage = "metastorepb.";
 const messageFormat = "Protocol Buffer 3 DescriptorProto";
 const enumFormat = "Protocol Buffer 3 EnumDescriptorProto";
 
-describe("proto files", () => {
-  it("all load", () => {
+describe("The files in proto/", () => {
+  it("load without errors", () => {
     assert.deepEqual(readdirSync(protoFolder).sort(), [...protoFiles]);
     assert.ok(Object.keys(packages).length > 0);
   });
 
-  it("hold every message and field of the etcd API, and no other", () => {
-    assert.deepEqual(definitions(messageFormat), [...messageFacts.keys()].sort());
-    for (const [name, fields] of messageFacts) {
+  it("define exactly the messages and fields of the etcd API", () => {
+    assert.deepEqual(definitions(messageFormat), [...messageSpecs.keys()].sort());
+    for (const [name, fields] of messageSpecs) {
       const { field } = descriptor(name) as MessageDescriptor;
-      assert.deepEqual(field.map(describeField), fields.map(describeFact), name);
+      assert.deepEqual(field.map(describeField), fields.map(describeSpec), name);
     }
   });
 
-  it("hold every enum value of the etcd API, and no other", () => {
+  it("define exactly the enum values of the etcd API", () => {
     const loaded = new Map(definitions(enumFormat).map((name) => [name, descriptor(name) as EnumDescriptor]));
     for (const message of definitions(messageFormat)) {
       for (const nested of (descriptor(message) as MessageDescriptor).enumType) {
         loaded.set(`${message}.${nested.name}`, nested);
       }
     }
-    assert.deepEqual([...loaded.keys()].sort(), [...enumFacts.keys()].sort());
-    for (const [name, values] of enumFacts) {
+    assert.deepEqual([...loaded.keys()].sort(), [...enumSpecs.keys()].sort());
+    for (const [name, values] of enumSpecs) {
       const loadedValues = loaded.get(name)?.value ?? [];
       assert.deepEqual(
         loadedValues.map((each) => ({ name: each.name, number: each.number })),
@@ -58,10 +58,10 @@ describe("proto files", () => {
     }
   });
 
-  it("hold every method of the etcd API, and no other", () => {
+  it("define exactly the methods of the etcd API", () => {
     const loaded = new Map(services().flatMap(([, service]) => methodsOf(service)));
-    assert.deepEqual([...loaded.keys()].sort(), [...methodFacts.keys()].sort());
-    for (const [path, fact] of methodFacts) {
+    assert.deepEqual([...loaded.keys()].sort(), [...methodSpecs.keys()].sort());
+    for (const [path, spec] of methodSpecs) {
       const method = loaded.get(path);
       assert.ok(method !== undefined);
       assert.deepEqual(
@@ -70,21 +70,21 @@ describe("proto files", () => {
           response: (method.responseType.type as { name: string }).name,
           kind: kindOf(method),
         },
-        fact,
+        spec,
         path,
       );
     }
   });
 
-  it("are as many as etcd 3.8 has for its clients", () => {
+  it("are checked against a listing with as many messages, enums and methods as etcd 3.8's client API", () => {
     const etcd = (name: string): boolean => !name.includes("grpc.health");
-    const messages = [...messageFacts].filter(([name]) => etcd(name));
-    const enums = [...enumFacts].filter(([name]) => etcd(name));
+    const messages = [...messageSpecs].filter(([name]) => etcd(name));
+    const enums = [...enumSpecs].filter(([name]) => etcd(name));
     assert.equal(messages.length, 117);
     assert.equal(sum(messages.map(([, fields]) => fields.length)), 261);
     assert.equal(enums.length, 10);
     assert.equal(sum(enums.map(([, values]) => values.length)), 33);
-    assert.equal([...methodFacts.keys()].filter(etcd).length, 49);
+    assert.equal([...methodSpecs.keys()].filter(etcd).length, 49);
   });
 });
 
@@ -122,8 +122,8 @@ function describeField(field: FieldDescriptor): string {
   return `${field.number} ${field.name} ${type}${field.label === "LABEL_REPEATED" ? "*" : ""}`;
 }
 
-function describeFact(fact: FieldFact): string {
-  return `${fact.number} ${fact.name} ${fact.type}${fact.isRepeated ? "*" : ""}`;
+function describeSpec(spec: FieldSpec): string {
+  return `${spec.number} ${spec.name} ${spec.type}${spec.isRepeated ? "*" : ""}`;
 }
 
 function sum(numbers: readonly number[]): number {

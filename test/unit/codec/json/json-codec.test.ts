@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { fromJson, jsonPieces, toJson } from "../../../../src/codec/index.ts";
+import { fromJson, jsonChunks, toJson } from "../../../../src/codec/index.ts";
 import { messageFields } from "../../../../src/codec/json/api-schema.generated.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
@@ -9,9 +9,9 @@ import { arbitraryMessage } from "../message-model.ts";
 
 const RANGE = "etcdserverpb.RangeRequest";
 
-describe("Messages as JSON", () => {
+describe("The gateway's JSON mapping", () => {
   for (const [name, codec] of Object.entries(codecsUnderTest).filter(([name]) => name in messageFields)) {
-    it(`keep all that a ${name} holds, there and back`, () => {
+    it(`preserves a ${name} when converting it to JSON and back`, () => {
       const property = fc.property(arbitraryMessage(name), (message) => {
         const json: unknown = JSON.parse(JSON.stringify(toJson(name, codec.encode(message))));
         assert.deepEqual(codec.decode(fromJson(name, json)), message);
@@ -20,7 +20,7 @@ describe("Messages as JSON", () => {
     });
   }
 
-  it("are the same text in pieces, however long they are", () => {
+  it("splits a large message into bounded chunks that join into the correct JSON", () => {
     const kvs = Array.from({ length: 2_000 }, (_, i) => ({ key: "YQ==", mod_revision: String(i + 1) }));
     const large = { key: "Yg==", value: Buffer.alloc(100_000).toString("base64") };
     const range = { header: { revision: "7" }, kvs: [...kvs, large, ...kvs], more: true, count: "5" };
@@ -31,13 +31,13 @@ describe("Messages as JSON", () => {
       ["etcdserverpb.AuthUserListResponse", users],
       ["etcdserverpb.RangeResponse", {}],
     ] as const) {
-      const pieces = [...jsonPieces(name, fromJson(name, json))];
+      const pieces = [...jsonChunks(name, fromJson(name, json))];
       assert.deepEqual(JSON.parse(pieces.join("")), json);
       assert.ok(pieces.every(({ length }) => length < 150_000));
     }
   });
 
-  it("have numbers of 64 bits as text, bytes in base64, enums by name, and no fields at their default", () => {
+  it("writes 64-bit integers as strings, bytes as base64 and enums as names, and omits default values", () => {
     const event = fromJson("mvccpb.Event", {
       type: "DELETE",
       kv: { key: "/w==", mod_revision: 5, lease: "-1" },
@@ -46,13 +46,13 @@ describe("Messages as JSON", () => {
     assert.deepEqual(toJson("mvccpb.Event", event), json);
   });
 
-  it("may be asked for in camel case, with null for what is not set, and with fields that nobody knows", () => {
+  it("accepts camelCase names, null values and unknown fields in a request", () => {
     const strict = fromJson(RANGE, { key: "YQ==", range_end: "Yg==", sort_order: "DESCEND", limit: "3" });
     const free = { key: "YQ", rangeEnd: "Yg==", sortOrder: 2, limit: 3, revision: null, colour: "red" };
     assert.deepEqual(fromJson(RANGE, free), strict);
   });
 
-  it("are refused where a value does not fit its field, or they are nested without end (CVE-2024-24786)", () => {
+  it("rejects values of the wrong type and excessive nesting (CVE-2024-24786)", () => {
     const wrong = [
       5,
       [],
@@ -74,16 +74,16 @@ describe("Messages as JSON", () => {
     assert.throws(() => fromJson(RANGE, { key }), DecodeError);
   });
 
-  it("have bytes in either alphabet of base64, with or without its end, and in lines", () => {
+  it("accepts standard and URL-safe base64, with or without padding and line breaks", () => {
     const bytes = (key: string) => fromJson(RANGE, { key }).subarray(2).toString("latin1");
     for (const key of ["+/+/YQ==", "-_-_YQ==", "-_-_YQ", "+/+/\r\nYQ==\n"])
       assert.equal(bytes(key), "ûÿ¿a", key);
-    // Node leaves out what does not belong there: another key would be read, or written.
+    // Node would silently drop the invalid characters, and the request would then use a different key.
     for (const key of ["Zm9vX", "YQ=", "YWJj=", "YWJj==", "YQ===", "a-+_", "=", "Y Q", "YQ==YQ=="])
       assert.throws(() => fromJson(RANGE, { key }), DecodeError, key);
   });
 
-  it("are refused where they leave open what is asked for, as on etcd", () => {
+  it("rejects ambiguous requests, such as two fields of one oneof, as etcd does", () => {
     const both = { request_range: { key: "YQ==" }, request_put: { key: "YQ==" } };
     assert.throws(() => fromJson("etcdserverpb.TxnRequest", { success: [both] }), DecodeError);
     const compare = { key: "YQ==", target: "VALUE", result: "EQUAL", value: "YQ==" };
@@ -96,12 +96,12 @@ describe("Messages as JSON", () => {
     assert.throws(() => fromJson(RANGE, { limit: "010" }), DecodeError);
   });
 
-  it("are refused where an enum has the name of what all objects have", () => {
+  it("rejects names of Object.prototype properties as enum values", () => {
     for (const name of ["constructor", "__proto__", "toString"])
       assert.throws(() => fromJson(RANGE, { sort_order: name }), DecodeError, name);
   });
 
-  it("are refused with very many entries in their lists, nested ones among them (httpGatewayRequestEntriesMax)", () => {
+  it("rejects a request whose arrays, including nested ones, exceed httpGatewayRequestEntriesMax entries", () => {
     const txn = (count: number) => ({
       compare: Array(count).fill({}),
       success: [{ request_txn: { compare: [{}] } }],

@@ -3,8 +3,8 @@ import { parseJson } from "../../../../src/codec/index.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 
-describe("The text of a JSON request", () => {
-  it("says what JSON.parse finds in it", () => {
+describe("parseJson", () => {
+  it("returns the same values as JSON.parse for valid input", () => {
     for (const text of [
       ' {"a" : [1, -0.5, 1e3, 12E-1, true, false, null, "", {}, []] , "b":{"":"x"}}\n',
       '"\\u0041\\n\\"\\\\"',
@@ -16,7 +16,7 @@ describe("The text of a JSON request", () => {
     assert.deepEqual(Object.keys(parseJson('{"__proto__":{"key":"x"},"a":1}') as object), ["a"]);
   });
 
-  it("is refused where JSON.parse refuses it", () => {
+  it("rejects the malformed input that JSON.parse rejects", () => {
     const texts = [
       "",
       " ",
@@ -55,15 +55,15 @@ describe("The text of a JSON request", () => {
     }
   });
 
-  it("keeps all digits of a whole number", () => {
+  it("returns an integer above 2^53 as a string, without losing digits", () => {
     assert.deepEqual(parseJson("[9223372036854775807, 7]"), ["9223372036854775807", 7]);
   });
 
-  it("is refused where a name stands twice in an object, as on etcd", () => {
+  it("rejects a duplicate property name in an object, as etcd does", () => {
     assert.throws(() => parseJson('{"key":"YQ==","a":{"key":1},"key":"Yg=="}'), /duplicate field "key"/);
   });
 
-  it("is refused before it has taken long (httpGatewayRequestValuesMax)", () => {
+  it("rejects input with more than httpGatewayRequestValuesMax values using little CPU time", () => {
     const list = (count: number) => `[${"0,".repeat(count - 1)}0]`;
     parseJson(list(limits.httpGatewayRequestValuesMax - 1));
     assert.throws(() => parseJson(list(limits.httpGatewayRequestValuesMax)), DecodeError);

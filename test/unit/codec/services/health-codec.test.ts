@@ -6,8 +6,8 @@ import {
 } from "../../../../src/codec/index.ts";
 import { referenceCodec } from "../reference.ts";
 
-describe("health codec", () => {
-  it("agrees with proto-loader on the map of a list", () => {
+describe("The health codec", () => {
+  it("encodes and decodes the status map as proto-loader does", () => {
     const list = referenceCodec("grpc.health.v1.HealthListResponse");
     const statuses = new Map([
       ["", { status: servingStatus.serving }],
@@ -22,12 +22,12 @@ describe("health codec", () => {
     });
   });
 
-  it("passes over unknown fields, in the entries too", () => {
+  it("skips unknown fields, including those inside map entries", () => {
     const bytes = Buffer.from("1005 0a09 18050a016112020801".replace(/ /g, ""), "hex");
     assert.deepEqual(decodeHealthListResponse(bytes).statuses.get("a"), { status: servingStatus.serving });
   });
 
-  it("takes an entry without key or value as the defaults", () => {
+  it("decodes a map entry without key and value as the default values", () => {
     assert.deepEqual(decodeHealthListResponse(Buffer.from([0x0a, 0])).statuses.get(""), { status: 0 });
   });
 });

@@ -8,7 +8,7 @@ import {
 import { DecodeError, RequestError, StatusError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 
-/** The wire form of a message with `inner` as its only field. */
+/** Returns an encoded message whose only field is the embedded message `inner`. */
 function wrap(tag: number, inner: Buffer): Buffer {
   const length: number[] = [];
   let rest = inner.length;
@@ -16,7 +16,7 @@ function wrap(tag: number, inner: Buffer): Buffer {
   return Buffer.concat([Buffer.from([tag, ...length, rest]), inner]);
 }
 
-/** A transaction around `levels` others: success = 2 holds an operation whose request_txn = 4. */
+/** Returns an encoded transaction with `levels` transactions nested inside it. */
 function nestedBytes(levels: number): Buffer {
   let bytes = Buffer.alloc(0);
   for (let i = 0; i < levels; i++) bytes = Buffer.from(wrap(0x12, wrap(0x22, bytes)));
@@ -35,25 +35,25 @@ function isTooManyOps(error: unknown): boolean {
   return error instanceof RequestError && error.code === "tooManyOps";
 }
 
-describe("transaction codec", () => {
-  it("carries transactions nested as deep as the limit", () => {
+describe("The transaction codec", () => {
+  it("round-trips a transaction that is nested txnDepthMax levels deep", () => {
     const txn = nestedTxn(limits.txnDepthMax);
     assert.deepEqual(decodeTxnRequest(encodeTxnRequest(txn)), txn);
     assert.ok(encodeTxnRequest(txn).equals(nestedBytes(limits.txnDepthMax)));
   });
 
-  it("refuses deeper ones in both directions, and does not run out of stack", () => {
+  it("rejects nesting beyond the limit when encoding and decoding, without overflowing the stack", () => {
     assert.throws(() => decodeTxnRequest(nestedBytes(limits.txnDepthMax + 1)), DecodeError);
     assert.throws(() => decodeTxnRequest(nestedBytes(5_000)), DecodeError);
     assert.throws(() => encodeTxnRequest(nestedTxn(limits.txnDepthMax + 1)), StatusError);
     assert.throws(() => encodeTxnRequest(nestedTxn(20_000)), StatusError);
   });
 
-  it("calls a client's transaction that is too deep one of too many operations, as etcd does", () => {
+  it('reports excessive nesting in a client request as "too many operations", as etcd does', () => {
     assert.throws(() => decodeTxnRequest(nestedBytes(5_000), { opsMax: limits.txnOpsMax }), isTooManyOps);
   });
 
-  it("counts depth, not transactions: many side by side are no nesting", () => {
+  it("does not count sibling transactions towards the nesting limit", () => {
     const leaf: TxnRequest = { compare: [], success: [], failure: [] };
     const wide: TxnRequest = {
       compare: [],
@@ -63,7 +63,7 @@ describe("transaction codec", () => {
     assert.deepEqual(decodeTxnRequest(encodeTxnRequest(wide)), wide);
   });
 
-  it("bounds the depth of responses too", () => {
+  it("rejects a response that is nested too deeply", () => {
     let bytes = Buffer.alloc(0);
     for (let i = 0; i < 1_000; i++) bytes = Buffer.from(wrap(0x1a, wrap(0x22, bytes)));
     assert.throws(() => decodeTxnResponse(bytes), DecodeError);
@@ -74,7 +74,7 @@ describe("transaction codec", () => {
     ["success", 0x12],
     ["failure", 0x1a],
   ] as const) {
-    it(`refuses a ${list} list beyond opsMax, and takes one of opsMax`, () => {
+    it(`accepts a ${list} list of opsMax elements and rejects a longer list`, () => {
       const ops = (count: number): Buffer =>
         Buffer.from(Array.from({ length: count }, () => [tag, 0]).flat());
       assert.equal(decodeTxnRequest(ops(128), { opsMax: 128 })[list].length, 128);
@@ -83,14 +83,14 @@ describe("transaction codec", () => {
     });
   }
 
-  it("refuses a nested list beyond opsMax", () => {
+  it("rejects a nested list that is longer than opsMax", () => {
     const inner = Buffer.from([0x12, 0, 0x12, 0, 0x12, 0]);
     const bytes = wrap(0x12, wrap(0x22, inner));
     assert.throws(() => decodeTxnRequest(bytes, { opsMax: 2 }), isTooManyOps);
     assert.equal(decodeTxnRequest(bytes, { opsMax: 3 }).success.length, 1);
   });
 
-  it("refuses a million operations after the first few", () => {
+  it("rejects a request with a million operations without decoding all of them", () => {
     const bytes = Buffer.alloc(2_000_000);
     for (let i = 0; i < bytes.length; i += 2) bytes[i] = 0x12;
     const startMs = performance.now();

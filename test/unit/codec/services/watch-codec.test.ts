@@ -11,8 +11,8 @@ import {
 } from "../../../../src/codec/index.ts";
 import { arbitraryMessage } from "../message-model.ts";
 
-describe("watch codec", () => {
-  it("assembles from encoded events the very bytes that the whole message has", () => {
+describe("The watch codec", () => {
+  it("produces the same bytes from pre-encoded events as from the whole message", () => {
     fc.assert(
       fc.property(arbitraryMessage("etcdserverpb.WatchResponse"), (message) => {
         const response = message as unknown as WatchResponse;
@@ -24,14 +24,14 @@ describe("watch codec", () => {
     );
   });
 
-  it("carries any int64 as the id that a client has chosen", () => {
+  it("round-trips any int64 as a watch id", () => {
     for (const watchId of [2 ** 53 - 1, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 63n)]) {
       const request = { case: "cancel", watchId } as const;
       assert.deepEqual(decodeWatchRequest(encodeWatchRequest(request)), request);
     }
   });
 
-  it("shares one encoded event among a thousand watchers", () => {
+  it("reuses one encoded event in the responses for a thousand watchers", () => {
     const event = fc.sample(arbitraryMessage("mvccpb.Event"), { numRuns: 1, seed: 7 })[0] as unknown as Event;
     const encoded = encodeEvent(event);
     const fields = {

@@ -1,4 +1,4 @@
-import { jsonPieces } from "../../../../codec/index.ts";
+import { jsonChunks } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { responseYieldQueue } from "./yield-queue.ts";
 
@@ -20,7 +20,7 @@ export async function chunkedJson(
 ): Promise<Buffer> {
   const parts: Buffer[] = [];
   let text = "";
-  for (const piece of jsonPieces(type, message)) {
+  for (const piece of jsonChunks(type, message)) {
     text += piece;
     if (text.length < BATCH_LENGTH) continue;
     parts.push(Buffer.from(text));
