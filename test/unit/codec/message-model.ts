@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
-import { type FieldSpec, messageSpecs } from "./etcd-api-facts.ts";
+import { type FieldSpec, messageSpecs } from "./etcd-api-spec.ts";
 import type { WireObject } from "./reference.ts";
 
 /** A message in the shape of src/codec/messages.ts. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import type { MethodDefinition, ServiceDefinition } from "@grpc/proto-loader";
-import { enumSpecs, type FieldSpec, messageSpecs, methodSpecs } from "./etcd-api-facts.ts";
+import { enumSpecs, type FieldSpec, messageSpecs, methodSpecs } from "./etcd-api-spec.ts";
 import { packages, protoFiles, protoFolder } from "./reference.ts";
 
 interface FieldDescriptor {
