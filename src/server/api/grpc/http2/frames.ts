@@ -65,6 +65,11 @@ export class ConnectionError extends Error {
   }
 }
 
+/** Throws a ConnectionError. */
+export function failConnection(code: Http2ErrorCode, message: string): never {
+  throw new ConnectionError(code, message);
+}
+
 /** Writes a 9-byte frame header and returns the offset after it. */
 export function writeFrameHeader(
   target: Buffer,
@@ -103,4 +108,16 @@ export function readUint32(source: Buffer, offset: number): number {
 /** Reads a 32-bit field and ignores its highest bit, which is reserved. */
 export function readUint31(source: Buffer, offset: number): number {
   return readUint32(source, offset) & STREAM_ID_MAX;
+}
+
+/**
+ * Returns the number of padding bytes at the end of the payload, or -1 if the frame does not have the PADDED
+ * flag.
+ */
+export function paddingOf(flags: number, source: Buffer, start: number, end: number): number {
+  if ((flags & frameFlag.padded) === 0) return -1;
+  const padding = source[start];
+  if (start === end || padding === undefined || padding >= end - start)
+    failConnection(http2Error.protocolError, "padding is longer than the frame payload");
+  return padding;
 }

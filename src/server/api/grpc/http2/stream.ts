@@ -69,6 +69,12 @@ export abstract class Http2Stream extends SendState {
     this.host.sendEnded(this);
   }
 
+  /** Returns whether the DATA received so far contradicts `content-length` (RFC 9113 section 8.1.1). */
+  hasWrongLength(isEnd: boolean): boolean {
+    if (this.declaredBytes < 0) return false;
+    return isEnd ? this.receivedBytes !== this.declaredBytes : this.receivedBytes > this.declaredBytes;
+  }
+
   /** Whether the last DATA frame left a message incomplete. */
   get isInMessage(): boolean {
     return false;

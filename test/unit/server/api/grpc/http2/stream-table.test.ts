@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ClosedStreams } from "../../../../../../src/server/api/grpc/http2/closed-streams.ts";
+import { ClosedStreams } from "../../../../../../src/server/api/grpc/http2/stream-table.ts";
 
 describe("ClosedStreams", () => {
   it("tells how a stream came to its end", () => {

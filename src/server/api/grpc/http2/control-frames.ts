@@ -1,0 +1,154 @@
+import type { Clock } from "../../../../lib/clock.ts";
+import type { ConnectionShare } from "./fair-scheduler.ts";
+import { failConnection, frameFlag, type Http2ErrorCode, http2Error, readUint31, setting } from "./frames.ts";
+import { PingPolicy } from "./ping-policy.ts";
+import type { Sender } from "./sender.ts";
+import { readSettings } from "./settings.ts";
+import type { Shutdown } from "./shutdown.ts";
+import type { StreamTable } from "./stream-table.ts";
+import type { WriteBuffer } from "./write-buffer.ts";
+
+/** Maximum number of unsent bytes for which a PING acknowledgement is still delayed. */
+const DELAYED_ACK_BYTES_MAX = 1_024;
+
+/** What `ControlFrames` needs from its connection. */
+export interface ControlFrameHost {
+  readonly sender: Sender;
+  requestFlush(): void;
+  requestLateFlush(): void;
+}
+
+export interface ControlFrameOptions {
+  readonly streams: StreamTable;
+  readonly shutdown: Shutdown;
+  readonly output: WriteBuffer;
+  readonly share: ConnectionShare;
+  readonly clock: Clock;
+  readonly pingIntervalMsMin: number;
+}
+
+/**
+ * Handles the incoming frames of one connection that carry no request content: PRIORITY, RST_STREAM,
+ * SETTINGS, PING, GOAWAY and WINDOW_UPDATE (RFC 9113 sections 6.3 to 6.9). Each handler throws
+ * ConnectionError for a frame that is a connection error.
+ */
+export class ControlFrames {
+  readonly #host: ControlFrameHost;
+  readonly #sender: Sender;
+  readonly #streams: StreamTable;
+  readonly #shutdown: Shutdown;
+  readonly #output: WriteBuffer;
+  readonly #share: ConnectionShare;
+  readonly #clock: Clock;
+  readonly #pings: PingPolicy;
+
+  constructor(host: ControlFrameHost, options: ControlFrameOptions) {
+    this.#host = host;
+    this.#sender = host.sender;
+    this.#streams = options.streams;
+    this.#shutdown = options.shutdown;
+    this.#output = options.output;
+    this.#share = options.share;
+    this.#clock = options.clock;
+    this.#pings = new PingPolicy(options.pingIntervalMsMin);
+  }
+
+  /** Validates a PRIORITY frame. Priorities are deprecated (RFC 9113 section 5.3.2) and have no effect. */
+  onPriority(streamId: number, source: Buffer, start: number, end: number): void {
+    if (streamId === 0) failConnection(http2Error.protocolError, "PRIORITY on stream 0");
+    if (end - start !== 5) this.#onBadPriority(streamId, http2Error.frameSizeError);
+    else if (readUint31(source, start) === streamId) this.#onBadPriority(streamId, http2Error.protocolError);
+  }
+
+  onRstStream(streamId: number, bytes: number): void {
+    if (streamId === 0) failConnection(http2Error.protocolError, "RST_STREAM on stream 0");
+    if (bytes !== 4) failConnection(http2Error.frameSizeError, "RST_STREAM payload is not 4 bytes");
+    if (streamId > this.#streams.lastStreamId)
+      failConnection(http2Error.protocolError, "RST_STREAM on an idle stream");
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) return;
+    this.#sender.discardStream(stream);
+    this.#streams.close(stream, "resetByPeer");
+    // The stream's queued data has been dropped, which may let paused streams resume.
+    if (this.#streams.blocked.size > 0) this.#host.requestFlush();
+  }
+
+  onSettings(flags: number, streamId: number, source: Buffer, start: number, end: number): void {
+    if (streamId !== 0) failConnection(http2Error.protocolError, "SETTINGS with a nonzero stream id");
+    if ((flags & frameFlag.ack) !== 0) {
+      if (end !== start) failConnection(http2Error.frameSizeError, "SETTINGS acknowledgement with a payload");
+      return;
+    }
+    let windowBytes = this.#sender.streamWindowBytes;
+    readSettings(source, start, end, (id, value) => {
+      if (id === setting.initialWindowSize) windowBytes = value;
+      else this.#sender.applySetting(id, value, []);
+    });
+    if (windowBytes !== this.#sender.streamWindowBytes) this.#resizeWindows(windowBytes);
+    this.#sender.settingsAck();
+    this.#sender.writeQueued();
+  }
+
+  onPing(flags: number, streamId: number, source: Buffer, start: number, end: number): void {
+    if (streamId !== 0) failConnection(http2Error.protocolError, "PING with a nonzero stream id");
+    if (end - start !== 8) failConnection(http2Error.frameSizeError, "PING payload is not 8 bytes");
+    if ((flags & frameFlag.ack) !== 0) return;
+    this.#sender.pingAck(source.subarray(start, end));
+    // A larger backlog is flushed without delay, so queued acknowledgements are bounded by the input of one
+    // event-loop iteration.
+    if (this.#output.waitingBytes > DELAYED_ACK_BYTES_MAX) this.#host.requestFlush();
+    else this.#host.requestLateFlush();
+    const nowMs = this.#clock.nowMs();
+    if (!this.#pings.recordPing(nowMs, this.#streams.size > 0, this.#sender.workFrames))
+      this.#shutdown.closeWithError(http2Error.enhanceYourCalm, "too_many_pings");
+  }
+
+  /** Validates a GOAWAY frame. It has no effect, because a server opens no streams. */
+  onGoaway(streamId: number, bytes: number): void {
+    if (streamId !== 0) failConnection(http2Error.protocolError, "GOAWAY with a nonzero stream id");
+    if (bytes < 8) failConnection(http2Error.frameSizeError, "GOAWAY is shorter than 8 bytes");
+  }
+
+  onWindowUpdate(streamId: number, source: Buffer, start: number, end: number): void {
+    if (end - start !== 4) failConnection(http2Error.frameSizeError, "WINDOW_UPDATE payload is not 4 bytes");
+    const bytes = readUint31(source, start);
+    if (streamId === 0) {
+      if (bytes === 0) failConnection(http2Error.protocolError, "WINDOW_UPDATE of 0");
+      if (!this.#sender.addConnectionWindow(bytes))
+        failConnection(
+          http2Error.flowControlError,
+          "WINDOW_UPDATE overflows the connection's flow-control window",
+        );
+      return;
+    }
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) {
+      if (streamId > this.#streams.lastStreamId)
+        failConnection(http2Error.protocolError, "WINDOW_UPDATE on an idle stream");
+      return;
+    }
+    if (bytes === 0) this.#streams.reset(stream, http2Error.protocolError);
+    else if (!this.#sender.addStreamWindow(stream, bytes))
+      this.#streams.reset(stream, http2Error.flowControlError);
+  }
+
+  /**
+   * Applies SETTINGS_INITIAL_WINDOW_SIZE. This visits every stream, so it is done once per frame even if the
+   * frame repeats the setting.
+   */
+  #resizeWindows(bytes: number): void {
+    this.#share.add(this.#streams.size >>> 7);
+    if (!this.#sender.applySetting(setting.initialWindowSize, bytes, this.#streams.values()))
+      failConnection(
+        http2Error.flowControlError,
+        "SETTINGS_INITIAL_WINDOW_SIZE overflows a stream's flow-control window",
+      );
+  }
+
+  #onBadPriority(streamId: number, code: Http2ErrorCode): void {
+    const stream = this.#streams.get(streamId);
+    if (stream !== undefined) this.#streams.reset(stream, code);
+    // A stream that is not open cannot be reset, so this becomes a connection error (RFC 9113 section 5.4).
+    else failConnection(code, "invalid PRIORITY frame");
+  }
+}

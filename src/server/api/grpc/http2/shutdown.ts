@@ -1,0 +1,128 @@
+import type { Duplex } from "node:stream";
+import type { Clock } from "../../../../lib/clock.ts";
+import { type Http2ErrorCode, http2Error } from "./frames.ts";
+import type { Sender } from "./sender.ts";
+import type { StreamTable } from "./stream-table.ts";
+
+/** Time that a client gets to read the GOAWAY of a connection error before the socket is destroyed. */
+const LINGER_MS = 1_000;
+/**
+ * Maximum number of bytes that are read and discarded during that time in order to see the client close its
+ * side.
+ */
+const LINGER_BYTES_MAX = 65_536;
+
+/** What `Shutdown` needs from its connection. */
+export interface ShutdownHost {
+  readonly sender: Sender;
+  flush(): void;
+  /** Stops reading frames and drops unflushed output. Called once, before the streams are closed. */
+  onStopServing(): void;
+}
+
+/**
+ * Closes one HTTP/2 connection, either gracefully (RFC 9113 section 6.8) or after a connection error (section
+ * 5.4.1).
+ *
+ * In both cases the socket is only half-closed at first. Closing a socket that has unread input makes the
+ * kernel reset the connection, and the client could lose the last responses or the GOAWAY.
+ */
+export class Shutdown {
+  /** True once a graceful GOAWAY has been sent. */
+  isGoingAway = false;
+  /** True once the connection has stopped serving. Further input is discarded. */
+  isClosed = false;
+
+  readonly #host: ShutdownHost;
+  readonly #socket: Duplex;
+  readonly #sender: Sender;
+  readonly #streams: StreamTable;
+  readonly #clock: Clock;
+  /** True after a graceful shutdown has written the last response and half-closed the socket. */
+  #isEndedGracefully = false;
+  /** True if the client has sent anything since the graceful GOAWAY. */
+  #hasReadSinceGoaway = false;
+  #bytesAfterEnd = 0;
+
+  constructor(host: ShutdownHost, socket: Duplex, streams: StreamTable, clock: Clock) {
+    this.#host = host;
+    this.#socket = socket;
+    this.#sender = host.sender;
+    this.#streams = streams;
+    this.#clock = clock;
+  }
+
+  /** Records that `bytes` were read from the socket. Returns true if they must be discarded. */
+  discardsInput(bytes: number): boolean {
+    this.#hasReadSinceGoaway = this.isGoingAway;
+    if (!this.isClosed) return false;
+    // After a graceful shutdown, keep reading until the client closes, however much it sends.
+    if (this.#isEndedGracefully) return true;
+    this.#bytesAfterEnd += bytes;
+    if (this.#bytesAfterEnd > LINGER_BYTES_MAX) this.#socket.pause();
+    return true;
+  }
+
+  /**
+   * Starts a graceful shutdown (RFC 9113 section 6.8). New streams are refused, and the connection closes
+   * after its last stream.
+   */
+  goAway(): void {
+    if (this.isGoingAway || this.isClosed) return;
+    this.isGoingAway = true;
+    this.#sender.goaway(this.#streams.lastStreamId, http2Error.noError, "");
+    this.endIfIdle();
+  }
+
+  /** Completes a graceful shutdown if no stream is left. */
+  endIfIdle(): void {
+    if (!this.isGoingAway || this.isClosed || this.#streams.size > 0) return;
+    this.#host.flush();
+    this.#isEndedGracefully = true;
+    this.stopServing();
+    this.#socket.resume();
+    // The client closes its side when it has read everything. The server decides how long to wait for that.
+    this.#socket.end();
+  }
+
+  /**
+   * Cancels the calls of a connection that is shutting down, except those whose complete response is queued.
+   *
+   * Returns false if the socket can be closed now. A silent client still receives what the kernel has
+   * buffered after the close. If the client sends anything, such as WINDOW_UPDATE, the kernel would reset the
+   * connection and the rest would be lost.
+   */
+  cancelUnfinishedCalls(): boolean {
+    for (const stream of this.#streams.values()) {
+      if (stream.pendingEnd !== undefined) continue;
+      this.#sender.discardStream(stream);
+      this.#streams.close(stream, "resetByUs");
+    }
+    return this.#streams.size > 0 || this.#socket.writableLength > 0 || this.#hasReadSinceGoaway;
+  }
+
+  /** Sends GOAWAY with an error code and closes all streams (RFC 9113 section 5.4.1). */
+  closeWithError(code: Http2ErrorCode, debugData: string): void {
+    if (this.isClosed) return;
+    this.#sender.goaway(this.#streams.lastStreamId, code, debugData);
+    this.#linger();
+  }
+
+  /** Closes all streams and ignores further frames. The socket is left as it is. */
+  stopServing(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.#host.onStopServing();
+    this.#streams.closeAll();
+  }
+
+  #linger(): void {
+    const socket = this.#socket;
+    this.#host.flush();
+    this.stopServing();
+    socket.end();
+    // Closing now with unread input would make the kernel reset the connection, and the GOAWAY could be lost.
+    const timer = this.#clock.after(LINGER_MS, () => socket.destroy());
+    socket.once("close", () => timer.cancel());
+  }
+}
