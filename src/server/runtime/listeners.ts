@@ -210,7 +210,7 @@ function addressesOf(
   const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, acceptsPlaintext }, i) => ({
     ...{ host, port, path, acceptsPlaintext: acceptsPlaintext },
     tls: isTls ? tls : undefined,
-    early: earlyPorts[i],
+    startupListener: earlyPorts[i],
   }));
   if (first === undefined) throw new Error("at least one client listener is required");
   return { ...first, alsoListen };

@@ -151,7 +151,7 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     );
     assert.ok(statuses.has(200) && statuses.has(400));
     assert.deepEqual(
-      world.logged().filter((line) => /unforeseen/.test(line)),
+      world.logged().filter((line) => /unexpected error/.test(line)),
       [],
     );
   });

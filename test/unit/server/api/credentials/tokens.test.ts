@@ -185,7 +185,7 @@ describe("JSON Web Tokens", () => {
       { ...pairOf(rsa), publicKey: pairOf(other).publicKey },
     ])
       assert.throws(() => jwt("RS256", keys, clock), /--auth-token=jwt/);
-    assert.throws(() => jwt("HS256", noKeys, clock), /it has no key/);
+    assert.throws(() => jwt("HS256", noKeys, clock), /no key is configured/);
   });
 });
 
