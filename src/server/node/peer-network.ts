@@ -1,70 +1,85 @@
+/**
+ * The interface between a member and its peers. `peer/` implements it with sockets, and `test/simulation`
+ * with a simulated network.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Message } from "../raft/index.ts";
 import type { StateSnapshot } from "../state/index.ts";
 
-/** Another member as this one reaches it: by its advertised peer URLs and no other way. */
+/** Another member. It is reached only through its advertised peer URLs. */
 export interface Peer {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
 }
 
 /**
- * The way to the other members: sockets in a server (peer/), the simulated network in test/simulation. Nothing here
- * blocks or throws; what cannot be delivered is dropped and reported, as raft expects of a network.
+ * The transport to the other members. No method blocks or throws. Messages that cannot be delivered are
+ * dropped and reported, which Raft tolerates.
  */
 export interface PeerNetwork {
-  /** Begins to deliver; nothing is delivered before. */
+  /** Starts delivering incoming messages to `handler`. */
   start(handler: PeerHandler): void;
   /** Sets the other members. Connections to a member that is no longer listed close only if it was removed. */
   setPeers(peers: readonly Peer[]): void;
   /**
-   * Queues messages, each to its `to`, order kept per peer. A message that finds no connection or no room is
-   * dropped, and the handler's `unreachable` told.
+   * Queues each message for the peer in its `to` field, preserving the order per peer. If there is no
+   * connection or the queue is full, the message is dropped and `PeerHandler.unreachable` is called.
    */
   send(messages: readonly Message[]): void;
   /**
-   * Sends a snapshot message and the state it stands for on a connection of its own, with the rate bounded. Calls
-   * `state.close()` once, and the handler's `snapshotSent` once: late, where another try soon would be in vain.
-   * `contentBytes`: so large is the state at least, about, as far as is known.
+   * Sends a snapshot message and its state on a separate, rate-limited connection.
+   *
+   * Calls `state.close()` and `PeerHandler.snapshotSent` exactly once each. The latter is delayed if an
+   * immediate retry would fail too.
+   * @param contentBytes - Approximate lower bound for the size of the state, if known.
    */
   sendSnapshot(message: Message, state: StateSnapshot, contentBytes?: number): void;
   /**
-   * Asks another member; what it answers with is up to `method`. Rejects with the RequestError that the other
-   * answered, or with RequestError timeout (outcome unknown) or unavailable (surely not received).
+   * Makes a request-response call to a peer (see `leader/peer-rpc.ts`). Rejects with the RequestError that
+   * the peer returned, with a timeout error if the outcome is unknown, or with an unavailable error if the
+   * peer certainly did not receive the call.
    */
   call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
-  /** Since when (Clock.nowMs) this member has had an unbroken connection to the peer; undefined while it has none. */
+  /**
+   * Returns the time (`Clock.nowMs`) since which the peer has been continuously connected, or undefined if it
+   * is not connected.
+   */
   connectedSinceMs(peer: bigint): number | undefined;
   /**
-   * The newest cluster version that the connected peer supports, or undefined if there is no connection.
-   * One that knows less than the cluster has agreed on is
-   * not spoken with.
+   * Returns the newest cluster version that the peer supports, or undefined if it is not connected. A peer
+   * that does not support the current cluster version cannot connect.
    */
   versionKnown(peer: bigint): number | undefined;
   close(): Promise<void>;
 }
 
-/** What a network tells the member. Called synchronously, except where a promise says otherwise. */
+/** The member's callbacks for network events. They are synchronous unless they return a promise. */
 export interface PeerHandler {
-  /** Messages of one peer in the order it sent them; some may be missing. */
+  /** Delivers one peer's messages in the order in which they were sent. Some messages may be missing. */
   receive(messages: readonly Message[]): void;
   /**
-   * A snapshot message, and the state behind it as encoded StateChunk messages in order. The iteration throws when
-   * the stream breaks off or its digest is wrong: what was read is then worth nothing. Resolves once the state is
-   * taken or refused; rejects when it cannot be stored. `contentBytes`: so large is it at least, as far as is known.
+   * Delivers a snapshot message and its state. Resolves once the snapshot is stored or found to be
+   * unnecessary, and rejects if it cannot be stored.
+   * @param chunks - Encoded StateChunk messages, in order. Iteration throws if the stream breaks or its
+   *   digest is wrong, and the chunks read so far must then be discarded.
+   * @param contentBytes - Lower bound for the size of the state, if known.
    */
   receiveSnapshot(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes?: number): Promise<void>;
-  /** Messages to this peer are being lost. */
+  /** Reports that messages to this peer are being dropped. */
   unreachable(peer: bigint): void;
   /**
-   * The peer's process is gone, as far as can be seen from here: its connections ended, and all its addresses refuse
-   * new ones. Not told of a peer that is merely silent.
+   * Reports that the peer's process appears to have exited: its connections closed, and all its addresses
+   * refuse new ones. Not called for a peer that is only silent.
    */
   gone(peer: bigint): void;
-  /** Whether the peer has the whole snapshot that was sent to it. */
+  /** Reports whether the peer has received the whole snapshot that was sent to it. */
   snapshotSent(peer: bigint, succeeded: boolean): void;
-  /** The answer to another member's `call`. Rejections with RequestError travel back to it. */
+  /**
+   * Handles a peer's `PeerNetwork.call` and returns the response. A rejection with RequestError is sent back
+   * to the peer.
+   */
   handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
   /** A handshake has shown that this member must stop. It may be called repeatedly. */
   mustStop(reason: StopReason): void;
@@ -85,20 +100,26 @@ export type StopReason =
   /** The peer is connected to another live process with this member's id. */
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
-/** What members tell each other of the past before they speak, asked anew each time. */
+/**
+ * What a member knows about its own history and its peers'. Peer admission reads it again for every
+ * handshake.
+ */
 export interface IdentityInfo {
-  /** Tells the cluster from another one with the same ids; "": not known. */
+  /** Distinguishes this cluster from another one with the same ids. Empty if it is not known yet. */
   readonly clusterFingerprint: string;
   /**
-   * The same by the first command on this member's disk, whether or not that is known to be committed. Undefined: there is none
-   * yet, only what its own start, or a restore, has made.
+   * The fingerprint of the first command on this member's disk, even if that command is not known to be
+   * committed. Undefined if the data directory contains only what bootstrapping or a restore has written.
    */
   readonly fingerprintOnDisk: string | undefined;
-  /** Without a command it is a restore that has made its data: whoever knows it may be of an earlier restore of the same backup. */
+  /**
+   * Whether the data was restored from a backup and no command has been applied since. A peer that knows this
+   * member may then belong to an earlier restore of the same backup.
+   */
   readonly isRestored: boolean;
-  /** The index of the last entry in its log. */
+  /** The index of the last entry in this member's log. */
   readonly lastIndex: number;
-  /** Whether the peer has served, as far as is known here. */
+  /** Returns whether this member knows that the peer has served before. */
   hasStarted(peer: bigint): boolean;
   /** Whether everything that was known to be committed at startup has been applied. */
   readonly isReplayed: boolean;
@@ -109,7 +130,7 @@ export interface IdentityInfo {
   isOnlyVoterWithout(peer: bigint): boolean;
 }
 
-/** Of a member that has not read its log yet. */
+/** The identity information of a member that has not read its log yet. */
 export const unknownIdentityInfo: IdentityInfo = {
   ...{
     clusterFingerprint: "",
@@ -124,7 +145,7 @@ export const unknownIdentityInfo: IdentityInfo = {
   isOnlyVoterWithout: () => false,
 };
 
-/** The network of a member that is alone. */
+/** The network of a member without peers. */
 export const noPeers: PeerNetwork = {
   start() {},
   setPeers() {},

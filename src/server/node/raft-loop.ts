@@ -1,3 +1,11 @@
+/**
+ * Drives Raft. `RawNode` does no I/O, so this loop takes each Ready from it and sends the messages, appends
+ * the entries to the write-ahead log (WAL) and passes committed entries to the applier.
+ *
+ * A write goes through `runCycle`, `#persistEntries` and `#appendToWal`. Once it is committed, a later cycle
+ * passes it through `#applyOrHold` to `RaftLoopSink.applyCommitted`.
+ */
+
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import {
@@ -16,8 +24,9 @@ import {
 import { LogRetention } from "./snapshots/log-retention.ts";
 
 /**
- * What the loop needs of the write-ahead log. `done` runs once the batch is durable, in order; for a commit index that
- * comes alone only when it is awaited.
+ * The part of the write-ahead log that the loop uses. `done` is called once the batch is durable, in the
+ * order of the appends. A batch that changes only the commit index is made durable only if `isCommitAwaited`
+ * is set.
  */
 export interface LogWriter {
   append(
@@ -30,31 +39,36 @@ export interface LogWriter {
   ): void;
 }
 
-/** What the loop tells the member. Called synchronously from the loop. */
+/** The member's callbacks. The loop calls them synchronously. */
 export interface RaftLoopSink {
-  /** Committed entries in log order; each exactly once. Not called again before a promise it gave is settled. */
+  /**
+   * Applies committed entries, in log order and exactly once each. If it returns a promise, it is not called
+   * again until that settles.
+   */
   applyCommitted(entries: readonly Entry[]): MaybePromise<void>;
   readIndexConfirmed(states: readonly ReadState[]): void;
   leaderChanged(): void;
-  /** Called at the start of each turn, so that what has gathered since the last is asked in one go. */
+  /**
+   * Called at the start of each cycle, so that proposals and reads that have accumulated are passed to Raft
+   * together.
+   */
   beforeCycle(): void;
-  /** A failpoint before each Ready. Until its promise resolves the loop stands still, and its ticks too. */
+  /** Failpoint before each Ready. Until its promise resolves, the loop is paused and ignores ticks. */
   readonly beforeReady?: (() => Promise<void> | undefined) | undefined;
-  /** Messages to other members. */
+  /** Sends messages to other members. */
   send(messages: readonly Message[]): void;
-  /** A member needs the state itself, for the entries before it are gone. */
+  /** Sends a snapshot to a member that needs entries which are no longer in the log. */
   sendSnapshot(message: Message): void;
-  /** Makes a received snapshot durable and its state this member's; resolves when both are done. */
+  /** Makes a received snapshot durable and replaces this member's state with it. */
   install(metadata: SnapshotMetadata): Promise<void>;
 }
 
-/** A turn that has worked this long lets waiting I/O in before it goes on. */
+/** Time after which a cycle yields to the event loop, so that pending I/O is handled. */
 const CYCLE_BUDGET_MS = 8;
 
 /**
- * The loop around raft: takes each Ready and does the duties that RawNode names. Inputs only mark that there is
- * work; one turn per pass of the event loop does it, so that all that came in together shares one log write and one
- * message to each peer.
+ * Processes Raft's Ready values in cycles. Inputs only schedule a cycle, which runs after the pending I/O.
+ * Everything that arrived together therefore shares one WAL write and one message per peer.
  */
 export class RaftLoop {
   readonly #raw: RawNode;
@@ -70,25 +84,31 @@ export class RaftLoop {
   #isWoken = false;
   #isInCycle = false;
   #isStopped = false;
-  /** Where the next Ready is with RaftLoopSink.beforeReady. */
+  /** State of the `beforeReady` failpoint for the next Ready. */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
   #writesInFlight = 0;
   #ticksWithoutWrite = 0;
-  /** The newest hard state that nobody waits for: it rides with the next write. */
+  /** The newest hard state that no response depends on. It is persisted with the next write. */
   #hardStateWaiting: HardState | undefined;
-  /** Writes that came while a snapshot was being installed, in order; undefined while none is. */
+  /**
+   * Writes that arrived during the installation of a snapshot, in order. Undefined if no snapshot is being
+   * installed.
+   */
   #writesAfterSnapshot: Message[] | undefined;
-  /** The newest hard state of all; and the highest commit index that is durable. */
+  /** The newest hard state that Raft has produced, whether or not it is durable. */
   #lastHardState: HardState | undefined;
   #durableCommit: number;
-  /** The last membership change in the log. */
+  /** Index of the last membership change in the log. */
   #changeIndex: number;
-  /** A write is under way after which the commit index of a membership change is durable. */
+  /** Whether a write is in flight that makes the commit index of a membership change durable. */
   #isCommitAwaited = false;
-  /** What waits for that, in order: messages that tell of the commit, and entries to apply. */
+  /**
+   * Outgoing messages that reveal that commit, held in order until it is durable. `#appliesHeld` holds the
+   * entries to apply.
+   */
   #messagesHeld: Message[] = [];
   #appliesHeld: Message[] = [];
-  /** Entries are being applied, and what is to be applied after them, in order. */
+  /** The asynchronous apply in progress. `#appliesWaiting` holds the batches that follow it, in order. */
   #applying: Promise<void> | undefined;
   #appliesWaiting: Message[] = [];
 
@@ -99,16 +119,19 @@ export class RaftLoop {
     readonly clock: Clock;
     readonly sink: RaftLoopSink;
     readonly memberId: bigint;
-    /** What was found on disk: the commit index, and where the last membership change is (0: nowhere). */
+    /** The commit index recovered from disk. */
     readonly durableCommit: number;
     readonly changeIndex: number;
-    /** Applied entries to keep in memory for members that are a little behind. */
+    /** Returns the number of applied entries to keep in memory for followers that lag slightly. */
     readonly entriesKept: () => number;
-    /** As limits has it. */
+    /** See `limits.appliedLogBytesMax`. */
     readonly appliedLogBytesMax: number;
     /** Maximum size of the log that is retained for followers that catch up from a snapshot. Unlimited by default. */
     readonly catchUpLogBytesMax?: number | undefined;
-    /** A duty threw: this member's state can no longer be trusted. The loop has stopped. */
+    /**
+     * Called if processing a Ready throws. The loop has stopped, and the member's state can no longer be
+     * trusted.
+     */
     readonly onFailure: (error: Error) => void;
   }) {
     this.#raw = options.raw;
@@ -130,12 +153,12 @@ export class RaftLoop {
     });
   }
 
-  /** For so many ticks the log has been asked to write, and has finished nothing. */
+  /** Number of ticks for which a WAL write has been in flight and none has completed. */
   get ticksWithoutWrite(): number {
     return this.#ticksWithoutWrite;
   }
 
-  /** A snapshot of another member is being made this one's state. */
+  /** Whether a snapshot from the leader is being installed. */
   get isInstalling(): boolean {
     return this.#writesAfterSnapshot !== undefined;
   }
@@ -147,7 +170,7 @@ export class RaftLoop {
     if (this.#raw.hasReady()) this.wake();
   }
 
-  /** Messages of another member. */
+  /** Passes a peer's messages to Raft. */
   receive(messages: readonly Message[]): void {
     if (this.#isStopped) return;
     try {
@@ -159,7 +182,7 @@ export class RaftLoop {
     this.wake();
   }
 
-  /** There is work: a turn runs once the I/O that is already waiting has been taken in. */
+  /** Schedules a cycle to run after the I/O that is already pending. */
   wake(): void {
     if (this.#isWoken || this.#isStopped) return;
     this.#isWoken = true;
@@ -170,6 +193,7 @@ export class RaftLoop {
     this.#isStopped = true;
   }
 
+  /** Processes Ready values until there are none left or the cycle's time budget is used up. */
   runCycle(): void {
     this.#isWoken = false;
     if (this.#isStopped || this.#isInCycle) return;
@@ -211,8 +235,11 @@ export class RaftLoop {
   }
 
   /**
-   * What goes to others goes before the own disk is asked: both work at the same time (Raft thesis 10.2.1). But a
-   * candidate asks for votes when its own is durable: one that forgets it could lead the same term again.
+   * Sends, persists and applies the messages of one Ready.
+   *
+   * Messages to peers are sent before the local WAL write starts, so that all disks work in parallel (Raft
+   * dissertation, section 10.2.1). Vote requests are the exception. They wait until the candidate's own vote
+   * is durable, because a candidate that lost that vote in a crash could lead the same term twice.
    */
   #handleReadyMessages(messages: readonly Message[]): void {
     for (const message of messages) if (message.to === LOCAL_APPEND) this.#trackAppend(message);
@@ -255,8 +282,9 @@ export class RaftLoop {
   }
 
   /**
-   * A membership change is committed, and only memory knows. It is neither told nor applied before the disk knows too:
-   * a member that crashed then would come back with the members of before, and ask one that has gone for its vote.
+   * Returns whether a membership change is committed but that commit index is not durable yet. Such a change
+   * is neither announced nor applied. After a crash the member would otherwise restart with the previous
+   * membership, and request the vote of a removed member.
    */
   #isChangeCommitVolatile(): boolean {
     const committed = this.#lastHardState?.commit ?? 0;
@@ -264,7 +292,7 @@ export class RaftLoop {
   }
 
   #persistCommitIndex(): void {
-    // A snapshot that is being installed stands for the change, and its mark for the commit index.
+    // A snapshot that is being installed contains the change, and its WAL record provides the commit index.
     if (this.#isCommitAwaited || this.#writesAfterSnapshot !== undefined) return;
     this.#isCommitAwaited = true;
     this.#hardStateWaiting = undefined;
@@ -309,7 +337,7 @@ export class RaftLoop {
     this.#compactLog(message.entries[message.entries.length - 1]!.index);
   }
 
-  /** Never rejects. */
+  /** Waits for an asynchronous apply, then continues with the queued batches. Never rejects. */
   async #whenApplied(applying: Promise<void>, message: Message): Promise<void> {
     try {
       await applying;
@@ -326,11 +354,15 @@ export class RaftLoop {
     }
   }
 
-  /** Resolves when nothing is being applied, nor waits for it. */
+  /** Resolves when no apply is in progress or queued. */
   async settled(): Promise<void> {
     while (this.#applying !== undefined) await this.#applying;
   }
 
+  /**
+   * Writes the entries and hard state of a local append message to the WAL, then delivers the responses that
+   * depend on them.
+   */
   #persistEntries(message: Message): void {
     if (this.#writesAfterSnapshot !== undefined) {
       this.#writesAfterSnapshot.push(message);
@@ -342,8 +374,9 @@ export class RaftLoop {
     }
     const hardState = message.hardState ?? this.#hardStateWaiting;
     if (message.entries.length === 0 && message.responses.length === 0) {
-      // Nobody waits for it: a commit index is found again after a crash (Raft section 5.4.2), and what a new term
-      // promises comes with a response.
+      // No response depends on this hard state, so it can wait. A commit index is recovered after a crash
+      // (Raft paper, section 5.4.2), and a vote or acknowledgement in a new term always comes with a
+      // response.
       this.#hardStateWaiting = hardState;
       return;
     }
@@ -354,7 +387,7 @@ export class RaftLoop {
     });
   }
 
-  /** Runs `done`, then a turn, once the batch is durable. */
+  /** Appends a batch to the WAL. Once it is durable, calls `done` and runs a cycle. */
   #appendToWal(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
     this.#writesInFlight++;
     this.#writer.append(batch, () => {
@@ -362,7 +395,7 @@ export class RaftLoop {
       this.#ticksWithoutWrite = 0;
       if (this.#isStopped) return;
       try {
-        // A commit index that comes alone, and for which nobody waits, is not written yet (LogWriter).
+        // A batch with only a commit index is not durable yet unless it was awaited (see LogWriter).
         const isWritten = batch.entries.length > 0 || batch.isCommitAwaited === true;
         if (isWritten) this.#durableCommit = Math.max(this.#durableCommit, batch.hardState?.commit ?? 0);
         done();
@@ -375,8 +408,11 @@ export class RaftLoop {
   }
 
   /**
-   * The snapshot first, then what the same message asks to be written, then what has come since. It holds all that waited
-   * to be applied: raft hears that this is over, and hands out no more until the snapshot is in place.
+   * Installs a snapshot, then performs the write of the same message, then the writes that arrived in the
+   * meantime.
+   *
+   * The snapshot contains all entries that were waiting to be applied, so they are reported to Raft as
+   * applied. Raft delivers no further entries until the snapshot is in place.
    */
   #install(message: Message, metadata: SnapshotMetadata): void {
     this.#writesAfterSnapshot = [];
@@ -407,13 +443,18 @@ export class RaftLoop {
     );
   }
 
-  /** What was handed out to be applied belongs to the state before the snapshot. */
+  /**
+   * Installs a snapshot after the apply in progress has finished, because that apply belongs to the previous
+   * state.
+   */
   async #installLater(metadata: SnapshotMetadata): Promise<void> {
     await this.settled();
     if (!this.#isStopped) await this.#sink.install(metadata);
   }
 
-  /** What waited for the write: answers to this member itself, and to others. */
+  /**
+   * Delivers the responses that waited for a WAL write, either to this member's Raft instance or to peers.
+   */
   #deliverResponses(responses: readonly Message[]): void {
     let outgoing: Message[] | undefined;
     for (const response of responses) {
@@ -424,7 +465,10 @@ export class RaftLoop {
     if (outgoing !== undefined) this.#sink.send(outgoing);
   }
 
-  /** In strides of what is kept, so that cutting costs little per entry; large entries go one by one. */
+  /**
+   * Drops applied entries from the in-memory log. It drops many at a time, to keep the cost per entry low,
+   * unless the log exceeds its size limit.
+   */
   #compactLog(applied: number): void {
     const kept = this.#entriesKept();
     const held = applied - this.#stable.firstIndex();
@@ -437,5 +481,8 @@ export class RaftLoop {
   }
 }
 
-/** The stride where none are kept. Few, so that entries of a lone member die before the garbage collector has copied them twice. */
+/**
+ * Number of entries that are dropped at a time if none are kept for followers. It is small so that a single
+ * member's entries are freed before the garbage collector has copied them twice.
+ */
 const COMPACT_ENTRIES_MIN = 100;

@@ -1,9 +1,11 @@
+/** Encodes the context that identifies a ReadIndex request to Raft and comes back with its response. */
+
 import type { ReadState } from "../raft/index.ts";
 import type { ConfirmedRead } from "./read-index.ts";
 
 const CONTEXT_BYTES = 12;
 
-/** A read's context as raft carries it: which run of the member asks (4 bytes), and which of its questions. */
+/** Encodes a context from the process's random nonce (4 bytes) and the number of the request (8 bytes). */
 export function encodeReadContext(nonce: number, context: number): Uint8Array {
   const bytes = new Uint8Array(CONTEXT_BYTES);
   const view = new DataView(bytes.buffer);
@@ -12,11 +14,14 @@ export function encodeReadContext(nonce: number, context: number): Uint8Array {
   return bytes;
 }
 
-/** Those that this run has asked for: an answer that was meant for an earlier run of this member is nobody's. */
+/**
+ * Returns the read states that carry this process's nonce. Responses to an earlier incarnation's requests are
+ * dropped.
+ */
 export function decodeOwnReads(nonce: number, states: readonly ReadState[]): ConfirmedRead[] {
   const reads: ConfirmedRead[] = [];
   for (const { index, context } of states) {
-    // Another member's bytes, which may be anything.
+    // The bytes come from another member and may be malformed.
     if (context.length !== CONTEXT_BYTES) continue;
     const view = new DataView(context.buffer, context.byteOffset, context.byteLength);
     if (view.getUint32(0) === nonce) reads.push({ index, context: view.getFloat64(4) });

@@ -2,21 +2,24 @@ import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 
-/** An answer of raft: the reads behind `context` are linearizable once `index` is applied. */
+/**
+ * Raft's response to a ReadIndex request. The reads that wait under `context` are linearizable once `index`
+ * is applied.
+ */
 export interface ConfirmedRead {
   readonly index: number;
   readonly context: number;
 }
 
-/** What a read round asks of raft: false while no leader is known. */
+/** Sends a ReadIndex request to Raft. Returns false if no leader is known. */
 export type RequestReadIndex = (context: number) => boolean;
 
 interface Round {
   readonly done: Deferred<void>;
-  /** Contexts under which this round has asked; an answer to any of them serves it. */
+  /** The contexts of this round's attempts. A response to any of them completes the round. */
   readonly contexts: Set<number>;
   readonly deadlineMs: number;
-  /** Whether raft took the last attempt; false while there was no leader to ask. */
+  /** Whether Raft accepted the last attempt. False if there was no leader. */
   isRequested: boolean;
   index: number | undefined;
 }
@@ -24,9 +27,11 @@ interface Round {
 const RETRY_MS = 500;
 
 /**
- * Linearizable reads (Raft section 6.4). All reads that wait share one round; those that come while it is under
- * way wait for the next, since its read index may be older than they are. Every attempt asks under a context of
- * its own, so that an answer to an old attempt can never serve a newer round.
+ * Implements linearizable reads with ReadIndex (Raft dissertation, section 6.4).
+ *
+ * All waiting reads share one round. A read that arrives during a round waits for the next, because the
+ * current round's index may predate it. Every attempt uses a new context, so a late response can never
+ * complete a newer round.
  */
 export class ReadIndexQueue {
   readonly #clock: Clock;
@@ -39,7 +44,7 @@ export class ReadIndexQueue {
   #contextLast = 0;
   #retry: Timer | undefined;
   #isStopped = false;
-  /** For metrics. */
+  /** Counters for metrics. */
   failedTotal = 0;
   slowTotal = 0;
 
@@ -47,7 +52,7 @@ export class ReadIndexQueue {
     readonly clock: Clock;
     readonly requestReadIndex: RequestReadIndex;
     readonly appliedIndex: () => number;
-    /** Called when a round waits to be started: the loop calls start() as its turn begins. */
+    /** Schedules a cycle of the Raft loop, which calls `startNextRound` when it begins. */
     readonly wake: () => void;
     readonly timeoutMs: number;
   }) {
@@ -58,7 +63,10 @@ export class ReadIndexQueue {
     this.#timeoutMs = options.timeoutMs;
   }
 
-  /** Resolves when local state is at or beyond the read index. Rejects with timeout, leaderChanged or stopped. */
+  /**
+   * Resolves once the local state has reached a read index that was obtained after this call. Rejects with
+   * `timeout`, `leaderChanged` or `stopped`.
+   */
   waitForReadIndex(): Promise<void> {
     if (this.#isStopped) return Promise.reject(new RequestError("stopped"));
     if (this.#next === undefined) {
@@ -74,7 +82,7 @@ export class ReadIndexQueue {
     return this.#next.done.promise;
   }
 
-  /** Starts the waiting round when none is under way. */
+  /** Starts the waiting round unless one is in progress. */
   startNextRound(): void {
     if (this.#current !== undefined || this.#next === undefined) return;
     this.#current = this.#next;
@@ -82,7 +90,7 @@ export class ReadIndexQueue {
     this.#attempt(this.#current);
   }
 
-  /** Answers of raft. */
+  /** Handles Raft's responses to ReadIndex requests. */
   confirmed(reads: readonly ConfirmedRead[]): void {
     const round = this.#current;
     if (round === undefined || round.index !== undefined) return;
@@ -95,7 +103,9 @@ export class ReadIndexQueue {
     }
   }
 
-  /** The applied index has moved. */
+  /**
+   * Completes the current round if its read index is applied. Call this whenever the applied index advances.
+   */
   applied(): void {
     const round = this.#current;
     if (round?.index === undefined || this.#appliedIndex() < round.index) return;
@@ -103,7 +113,10 @@ export class ReadIndexQueue {
     round.done.resolve();
   }
 
-  /** A leader was lost or another one found: what the old one would have confirmed is void. */
+  /**
+   * Handles a change or loss of the leader. A round that was sent to the old leader fails, and a round that
+   * found no leader is retried.
+   */
   leaderChanged(): void {
     const round = this.#current;
     if (round === undefined) return;

@@ -1,3 +1,8 @@
+/**
+ * Checks that keep the memory engine's data within the member's memory budget: at startup, when a snapshot
+ * arrives, and while the log is applied.
+ */
+
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
@@ -55,10 +60,12 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
 }
 
 /**
- * Resolves when the memory engine has room for more log entries. Throws UsageError if the live keys alone do not fit.
+ * Resolves when the memory engine has capacity for more log entries. Throws UsageError if the live keys alone
+ * do not fit.
  *
- * A member that replays its log applies writes much faster than the compactions between them free memory, so it could
- * otherwise run out of memory on a log that it once applied successfully. Waiting does not change any result.
+ * A member that replays its log applies writes much faster than the compactions between them free memory, so
+ * it could otherwise run out of memory on a log that it once applied successfully. Waiting does not change
+ * any result.
  */
 export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;

@@ -1,3 +1,5 @@
+/** The interfaces through which the API layer and the metrics use a running member. */
+
 import type {
   AlarmMember,
   CompactionResponse,
@@ -16,7 +18,10 @@ import type { KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
 import type { Authorizer, Command, StateView } from "../state/index.ts";
 
-/** What applying a command answers; headers hold the revision only, the services complete them. */
+/**
+ * The result of applying each kind of command. Response headers contain only the revision, and the services
+ * fill in the rest.
+ */
 export interface ApplyResults {
   put: PutResponse;
   deleteRange: DeleteRangeResponse;
@@ -26,7 +31,7 @@ export interface ApplyResults {
   leaseRevoke: LeaseRevokeResponse;
   leaseTick: undefined;
   leaseFloat: undefined;
-  /** The alarms that the request changed or, for a get, all. */
+  /** The alarms that the request raised or cleared, or for a GET the active alarms. */
   alarm: AlarmMember[];
   memberAttributes: undefined;
   auth: HeaderOnlyResponse;
@@ -44,30 +49,32 @@ export interface MemberAdded {
   readonly members: Member[];
 }
 
-/** The member as the services see it (api floor). All rejections are RequestError. */
+/** The member as the API services see it. Its promises reject only with RequestError. */
 export interface ServerNode {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly name: string;
   readonly term: number;
-  /** 0n while there is none. */
+  /** The id of the current leader, or 0n if there is none. */
   readonly leaderId: bigint;
   readonly isLearner: boolean;
-  /** Committed and applied log indexes. */
+  /** The Raft commit index. */
   readonly raftIndex: number;
   readonly appliedIndex: number;
   /** The cluster version that all members support (see state/cluster-version.ts). */
   readonly clusterVersion: number;
   readonly kv: KvReader;
-  /** Who may do what, as the log has it that is applied here. */
+  /** Checks permissions against the users and roles in this member's applied state. */
   readonly authorizer: Authorizer;
   readonly watchHub: WatchHubContract;
   readonly quotaBytes: number;
 
   /**
-   * Puts the command through the log and resolves once it is durable on a quorum and applied here. Rejects with
-   * requestTooLarge, tooManyRequests, timeout (outcome unknown), stopped, or the error that applying it gave. `caller`:
-   * whose permissions count when it is applied; undefined: nobody's, which is enough while authentication is off.
+   * Proposes a command and resolves with its result once it is durable on a quorum and applied here. Rejects
+   * with `requestTooLarge`, `tooManyRequests`, `timeout` (the outcome is unknown), `stopped`, or the error
+   * from applying it.
+   * @param caller - The user whose permissions are checked when the command is applied. May be undefined
+   *   while authentication is disabled.
    */
   propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
@@ -75,67 +82,82 @@ export interface ServerNode {
     call?: ClientCall,
   ): Promise<ApplyResults[K]>;
   /**
-   * The same without a promise, for what comes often. What is refused at once (requestTooLarge, tooManyRequests, stopped) is
-   * thrown.
+   * Like `propose`, but returns a `Pending`, which is cheaper than a promise on hot paths. Throws immediate
+   * rejections (`requestTooLarge`, `tooManyRequests`, `stopped`) synchronously. Implemented by
+   * `Proposer.submitCommand`.
    */
   submitCommand<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
     caller?: Caller,
     call?: ClientCall,
   ): Pending<ApplyResults[K]>;
-  /** Resolves when reading local state is linearizable: a read index confirmed and applied. */
+  /**
+   * Resolves once a read index is confirmed and applied, so that a read of the local state is linearizable.
+   */
   readBarrier(): Promise<void>;
-  /** What counts against the quota: records and their history, leases, alarms. */
+  /** Bytes that count against the quota: keys with their history, leases and alarms. */
   readonly usedBytes: number;
   /** The used share of the quota, or of the memory for stored data if that is higher, as it can be with RocksDB and many leases. */
   readonly quotaUsedRatio: number;
-  /** Whether `costBytes` more would fit in the quota (semantics-kv-mvcc 10). */
+  /** Returns whether `costBytes` more would fit in the storage quota. */
   fitsQuota(costBytes: number): boolean;
-  /** How often admits() said no. */
+  /** Number of times that `fitsQuota` has returned false. */
   readonly quotaRejections: number;
   alarms(): AlarmMember[];
   members(): Member[];
   /**
-   * Membership changes (semantics-cluster A3 to A6). Resolve once the change is applied here, with all members as
-   * they are then. Reject with memberNotFound, memberExists, peerUrlExists, learnerTooMany, learnerNotReady,
-   * memberNotLearner, memberNotEnoughStarted, unhealthy (lib/errors.ts names etcd's texts), and as propose does.
+   * Adds a member. Like the other three membership changes, it resolves with the member list once the change
+   * is applied here.
+   *
+   * They reject with `memberNotFound`, `memberExists`, `peerUrlExists`, `learnerTooMany`, `learnerNotReady`,
+   * `memberNotLearner`, `memberNotEnoughStarted` or `unhealthy` (see `lib/errors.ts`), or with an error of
+   * `propose`.
    */
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded>;
   memberRemove(id: bigint, call?: ClientCall): Promise<Member[]>;
   memberUpdate(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]>;
   memberPromote(id: bigint, call?: ClientCall): Promise<Member[]>;
-  /** Hands leadership to `target`. Rejects with notLeader, badLeaderTransferee, leaderTransferTimeout. */
+  /**
+   * Transfers leadership to `target`. Rejects with `notLeader`, `badLeaderTransferee` or
+   * `leaderTransferTimeout`.
+   */
   moveLeader(target: bigint): Promise<void>;
 
-  /** id 0n: the member chooses one. */
+  /** Grants a lease. If `id` is 0n, the member generates an id. */
   leaseGrant(id: bigint, ttl: number, caller?: Caller, call?: ClientCall): Promise<LeaseGrantResponse>;
-  /** The TTL after renewal; 0 when there is no such lease. */
+  /** Renews a lease and resolves with its TTL in seconds, or with 0 if the lease does not exist. */
   leaseRenew(id: bigint): Promise<number>;
-  /** ttl -1 when there is no such lease; header undefined. */
+  /**
+   * Returns a lease's remaining time. The response has no header, and its `ttl` is -1 if the lease does not
+   * exist.
+   */
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
   leases(): Promise<bigint[]>;
   readonly leaseCount: number;
-  /** Resolves when the removal up to the current compact revision is finished on this member. */
+  /** Resolves once this member has removed all records up to the current compaction revision. */
   compactionFinished(): Promise<void>;
-  /** The applied state now, for a backup; close() lets compaction go on. */
+  /**
+   * Opens a consistent view of the applied state, for a backup. Compaction removes no records until the view
+   * is closed.
+   */
   openView(): { readonly metadata: SnapshotMetadata; readonly state: StateView };
-  /** Gives reclaimable space back. The memory engine holds none after compaction: resolves when that is so. */
+  /** Reclaims unused space. With the memory engine it only waits for a running compaction. */
   defragment(): Promise<void>;
 }
 
-/** What a member reports as it happens, for metrics. Durations in milliseconds. */
+/** Receives a member's events for metrics. Durations are in milliseconds. */
 export interface NodeObserver {
-  /** One command of the log was applied or, `succeeded` false, refused by the state. */
+  /** Called after each command. `succeeded` is false if the state machine rejected it. */
   applied(kind: Command["kind"], succeeded: boolean, durationMs: number): void;
-  /** Where records are on disk: what a batch of commands touches was read. */
+  /** Called after the disk engine has prefetched the keys for a batch of commands. */
   loaded(durationMs: number): void;
   leaseGranted(ttlSeconds: number): void;
-  /** One snapshot is durable and what it makes needless is gone. */
+  /** Called once a snapshot is durable and the files that it replaces are removed. */
   snapshotSaved(durationMs: number): void;
   defragmented(durationMs: number): void;
 }
 
-/** Totals since the start of the process, and what is under way now: for metrics. */
+/** Counters since the process started, and current activity, for metrics. */
 export interface NodeStats {
   readonly proposalsPending: number;
   readonly proposalsFailed: number;

@@ -5,9 +5,9 @@ export interface ClusterVersionUpgradeOptions {
   readonly memberId: bigint;
   readonly raw: Pick<RawNode, "isLeader" | "hasPendingConfChange">;
   readonly state: Pick<StateMachine, "clusterVersion" | "membership">;
-  /** What the process that this member is connected to knows (PeerNetwork.versionKnown). */
+  /** Returns the newest cluster version that a connected member supports (see `PeerNetwork.versionKnown`). */
   readonly versionKnown: (member: bigint) => number | undefined;
-  /** Puts the version into the log as the leader, or not at all. */
+  /** Proposes the version as the leader. The proposal is never forwarded. */
   readonly propose: (version: number) => Promise<void>;
 }
 
@@ -26,8 +26,11 @@ export class ClusterVersionUpgrade {
   }
 
   /**
-   * Looks and proposes in one step. The log has no change of the members then that was not counted here, so whoever is
-   * added later is added behind the version, and the door keeps out an older build (peer/door.ts).
+   * Proposes a newer cluster version if every member supports it.
+   *
+   * The check and the proposal happen in one synchronous step, with no membership change pending. A member
+   * that is added later therefore follows the version in the log, and peer admission rejects it if its build
+   * is too old (`peer/admission/admission.ts`).
    */
   proposeIfSupported(): void {
     const { raw, state, propose } = this.#options;
@@ -39,7 +42,7 @@ export class ClusterVersionUpgrade {
     const settled = (): void => {
       this.#isProposing = false;
     };
-    // One that fails is tried again with the next look, by whoever leads then.
+    // If the proposal fails, the member that leads at the next check tries again.
     propose(version).then(settled, settled);
   }
 

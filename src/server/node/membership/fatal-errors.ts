@@ -1,12 +1,17 @@
+/**
+ * The errors with which a member exits when it must no longer take part in its cluster. Each one explains the
+ * cause and gives the operator the commands to recover.
+ */
+
 import type { Member } from "../../../codec/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import type { StopReason } from "../peer-network.ts";
 
-/** Why a member must not go on, as its operator reads it, and what to type. */
+/** The member that an error refers to. */
 
 interface StartedMember {
   readonly id: bigint;
-  /** Empty: it is not known. */
+  /** Empty if the name is unknown. */
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
@@ -33,27 +38,29 @@ export function stopError(
 export function removedError(): UsageError {
   return new UsageError(
     "the member has been permanently removed from the cluster",
-    "To bring the host back: move the data directory away, metastore member add, and start with " +
-      "--initial-cluster-state=existing. If another member was started with --force-new-cluster though most of them were there, " +
-      "this has the data to keep: stop that one, and start this again with the rest.",
+    "To add this host again: move the data directory aside, run metastore member add, and start with --initial-cluster-state=existing. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.",
   );
 }
 
-/** It has served, and comes back without its data: it has forgotten what it promised, and must be replaced. */
+/**
+ * Returns the error for a member that has served before and starts without its data. It has lost its votes
+ * and acknowledged entries, so it must be replaced.
+ */
 export function dataLostError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `Name its --data-dir. If the data is lost: ${replaceInstructions(member)} To begin the whole cluster anew, stop all members first and ` +
-      "leave none of their data directories.",
+    `Check that --data-dir points to this member's data. If the data is lost: ${replaceInstructions(member)} To bootstrap the whole cluster again, stop all members first and remove all of their data directories.`,
   );
 }
 
-/** The same of one that has served alone since, or whose address was that of a member of another cluster with the same ids. */
+/**
+ * Returns the error for a member that lost its data and has served alone since. It also applies if the
+ * member's address belonged to a member of another cluster with the same ids.
+ */
 export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `If the data is lost: ${replaceInstructions(member)} If what the directory holds now is to be kept instead, stop the members that know ` +
-      "this one, and start it once with --force-new-cluster.",
+    `If the data is lost: ${replaceInstructions(member)} To keep the directory's current contents instead, stop the members that know this member, and start it once with --force-new-cluster.`,
   );
 }
 
@@ -62,30 +69,28 @@ function bootstrappedText({ id }: StartedMember): string {
 }
 
 function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
-  return (
-    `move this --data-dir away, then metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ` +
-    `${peerUrls.join(",")}, which prints how to start the new one.`
-  );
+  return `move this --data-dir aside, then run metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}, which prints how to start the new member.`;
 }
 
-/** Most members form another cluster that has the same ids: the same flags or the same backup have begun it. */
+/**
+ * Returns the error for a member whose peers, in their majority, form another cluster with the same ids. This
+ * happens if they were bootstrapped with the same flags or restored from the same backup.
+ */
 export function otherClusterError(others: readonly Member[]): UsageError {
   return new UsageError(
-    "the data directory is from another cluster than the one that most members form " +
-      `(${others.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}): that was begun anew, or restored again, ` +
-      "without this member's data",
-    "Move this --data-dir away and start again with the same flags, or restore it from the same backup as the others. " +
-      "If this is the data to keep, stop all members and do so with theirs.",
+    `data directory belongs to a different cluster: a majority of the voting members (${others.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}) were bootstrapped or restored again without this member`,
+    "To join them, move this member's --data-dir aside and restart with the same flags, or restore the backup that they used. To keep this member's data instead, stop all members and move the other members' data directories aside.",
   );
 }
 
-/** The data directory is a copy, or was copied and the copy has gone on. */
+/**
+ * Returns the error for a member whose id is in use by another live process. One of the two data directories
+ * is a copy of the other.
+ */
 function duplicateProcessError(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
-    `another process runs as this member, ${hex(memberId)}: the member ${hex(peer)} is connected with it`,
-    "A member runs once. What the other one has acknowledged is not in this data directory: delete it, and for a further " +
-      "member use metastore member add. If this one is to stay, stop the other, and replace the member: metastore member " +
-      "replace.",
+    `another process runs as this member, ${hex(memberId)}: member ${hex(peer)} is connected to that process`,
+    "Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and use metastore member add if you need another member. To keep this host instead, stop the other process and replace the member with metastore member replace.",
   );
 }
 

@@ -22,16 +22,25 @@ export interface IdentityChecksOptions {
   };
 }
 
-/** Supplies what peer admission needs to know about this member's log and state (`peer/admission/admission.ts`). */
+/**
+ * Supplies what peer admission (`peer/admission/admission.ts`) needs to know about this member's log and
+ * state.
+ *
+ * Admission uses it to detect a member that has lost its data directory, or whose data belongs to another
+ * cluster with the same ids, before that member can vote or accept log entries.
+ */
 export class IdentityChecks implements IdentityInfo {
   readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
-  /** Until the log is applied, which takes a while, and a quorum for its end. */
+  /**
+   * The fingerprint found in the committed log at startup. It is used until the state machine has applied the
+   * first command.
+   */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
   /**
-   * What the log held beyond that when it was found may have been replaced since; until that is applied, members may be looked
-   * for where they were before a move.
+   * The commit index found at startup. Recovered entries beyond it may have been overwritten since. Until it
+   * is applied, the membership may contain outdated peer URLs.
    */
   readonly #recoveredCommit: number;
 
@@ -64,11 +73,15 @@ export class IdentityChecks implements IdentityInfo {
     return this.#options.state.isBeforeFirstCommand && this.#snapshotIndex > 0;
   }
 
-  /** What has come in since the start counts too before it is known to be committed: its leader may be the one that forgot. */
+  /**
+   * Returns whether `peer` has served before. Uncommitted entries received since startup count too, because
+   * the leader that sent them may be the member that lost its data.
+   */
   hasStarted(peer: bigint): boolean {
     const { state, log } = this.#options;
     const isNamed = (member: Member | undefined): boolean => member !== undefined && hasStarted(member);
-    // Asked with each call to a peer: the log is looked at only for who has yet to serve.
+    // This runs on every call to a peer, so the log is scanned only for a peer that is not yet known to have
+    // served.
     if (this.#startedInLog.has(peer) || isNamed(state.membership.get(peer))) return true;
     const from = Math.max(state.appliedIndex, this.#recoveredCommit) + 1;
     const last = log.lastIndex();

@@ -11,9 +11,11 @@ export interface LearnerAutoPromotionOptions {
 }
 
 /**
- * The leader's part of adding a voter to a single one. Two voters need each other: one that cannot be reached, as its URL
- * is mistyped, would stop the cluster for good. So it comes as a learner, and gets its vote here once it serves and has
- * all that was committed at the look before.
+ * Promotes pending voters to voters. Runs on the leader.
+ *
+ * In a cluster of two voters both are needed for a quorum, so adding an unreachable second voter (for example
+ * with a mistyped URL) would stop the cluster permanently. The second voter therefore joins as a learner. It
+ * is promoted once it serves clients and has every entry that was committed at the previous check.
  */
 export class LearnerAutoPromotion {
   readonly #options: LearnerAutoPromotionOptions;
@@ -38,7 +40,10 @@ export class LearnerAutoPromotion {
     if (ready !== undefined) void this.#promote(ready);
   }
 
-  /** A member tells its name when clients can reach it: until then its start may still fail. */
+  /**
+   * Returns whether the member is connected and has published its name, which it does once clients can reach
+   * it. Before that, its startup may still fail.
+   */
   #isServing(id: bigint): boolean {
     const { membership, isConnected } = this.#options;
     return membership.get(id)?.name !== "" && isConnected(id);
@@ -49,9 +54,9 @@ export class LearnerAutoPromotion {
     this.#isPromoting = true;
     try {
       await promote(id);
-      log.info("a member that was added as a voter has caught up and votes now", { peer: id.toString(16) });
+      log.info("promoted a pending voter that has caught up", { peer: id.toString(16) });
     } catch {
-      // Another change may be under way: the next look tries again, by whoever leads then.
+      // Another membership change may be in progress. The member that leads at the next check tries again.
     } finally {
       this.#isPromoting = false;
     }

@@ -4,23 +4,29 @@ import { type ConfChangeType, confChangeType, type RaftStatus } from "../../raft
 import type { MemberChange, Membership } from "../../state/index.ts";
 import type { ClientCall } from "../types.ts";
 
-/** How long a connection must have lasted to count as healthy (etcd, HealthInterval). */
+/** Minimum age of a connection for the peer to count as healthy (etcd's `HealthInterval`). */
 const HEALTHY_MS = 5_000;
-/** A learner is in sync when it has this share of the leader's log. */
+/** Share of the leader's log that a learner must have before it can be promoted. */
 const LEARNER_READY_SHARE = 0.9;
 
 export interface MemberChangesOptions {
   readonly memberId: bigint;
   readonly membership: Membership;
-  /** Refuse what would cost the quorum (flag --strict-reconfig-check). */
+  /** Whether to reject changes that would cause a loss of quorum (`--strict-reconfig-check`). */
   readonly isStrict: boolean;
   readonly learnersMax: number;
-  /** The id of a member that is added now. */
+  /** Generates the id for a new member. */
   readonly newMemberId: (peerUrls: readonly string[]) => bigint;
-  /** How long this member has been connected to the other without a break, in milliseconds; undefined: it is not. */
+  /**
+   * Returns how long this member has been continuously connected to another, in milliseconds, or undefined if
+   * it is not connected.
+   */
   readonly connectedForMs: (member: bigint) => number | undefined;
   readonly raftStatus: () => RaftStatus;
-  /** Puts the change through the log; resolves with the members once it is applied here, rejects as the state refuses. */
+  /**
+   * Proposes the change and resolves with the member list once it is applied here. Rejects if the state
+   * machine rejects the change.
+   */
   readonly propose: (
     type: ConfChangeType,
     id: bigint,
@@ -30,19 +36,26 @@ export interface MemberChangesOptions {
 }
 
 /**
- * Changes of the cluster's members, with etcd's checks before the log and the state's checks behind it
- * (semantics-cluster A3 to A6). One change is one entry of the log; raft takes the next when it is applied.
+ * Adds, removes, updates and promotes members, one at a time (Raft dissertation, section 4.1).
+ *
+ * This class runs etcd's quorum and health checks before a change is proposed. `Membership.check` validates
+ * the change again when it is applied. Each change is one log entry, and Raft accepts the next change only
+ * after that entry is applied.
  */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
-  /** For metrics. */
+  /** Number of learners that this member has promoted, for metrics. */
   promotedTotal = 0;
 
   constructor(options: MemberChangesOptions) {
     this.#options = options;
   }
 
-  /** Throws what Membership.check throws, memberNotEnoughStarted, unhealthy, and as the log does. */
+  /**
+   * Adds a voter or a learner.
+   * @throws RequestError `memberNotEnoughStarted`, `unhealthy`, or an error of `Membership.check` or of the
+   *   proposal.
+   */
   async add(
     peerUrls: readonly string[],
     isLearner: boolean,
@@ -59,8 +72,11 @@ export class MemberChanges {
   }
 
   /**
-   * The change as the leader puts it into the log, which alone knows all those before it: a second voter comes as a learner
-   * (membership/learner-auto-promotion.ts). Throws what add and remove throw, who may have asked a member that has not heard of them yet.
+   * Validates a change on the leader and returns it in the form in which it enters the log. A second voter
+   * becomes a learner (see `learner-auto-promotion.ts`).
+   *
+   * The checks of `add` and `remove` run again here, because the member that received the request may not
+   * know about all earlier changes.
    */
   prepareOnLeader<Change extends Omit<MemberChange, "id">>(
     type: ConfChangeType,
@@ -80,7 +96,7 @@ export class MemberChanges {
     };
   }
 
-  /** Throws what remove would throw before the log. */
+  /** Throws the RequestError that `remove` would throw before proposing. */
   assertRemovable(id: bigint): void {
     const { membership, isStrict } = this.#options;
     const member = membership.get(id);
@@ -102,7 +118,10 @@ export class MemberChanges {
     );
   }
 
-  /** On the leader, which alone knows how far the learner is. */
+  /**
+   * Promotes a learner to a voter. Must run on the leader, because only the leader knows the learner's
+   * progress.
+   */
   async promote(id: bigint, call?: ClientCall): Promise<Member[]> {
     const { membership, isStrict, raftStatus, memberId, connectedForMs } = this.#options;
     const change = { ...emptyChange, isPromotion: true };
@@ -117,7 +136,8 @@ export class MemberChanges {
       const voters = this.#voters();
       const started = voters.filter(isStarted).length + 1;
       if (started < quorum(voters.length + 1)) throw new RequestError("memberNotEnoughStarted");
-      // One that was in sync and is away now would raise the quorum, and not help to reach it.
+      // A learner that was in sync but is now disconnected would raise the quorum without helping to reach
+      // it.
       const isConnected = (member: bigint): boolean =>
         member === memberId || connectedForMs(member) !== undefined;
       const connected = [...voters.map((voter) => voter.id), id].filter(isConnected).length;
@@ -128,7 +148,10 @@ export class MemberChanges {
     return members;
   }
 
-  /** Asks the state first: what it refuses now need not go through the log. */
+  /**
+   * Validates a change against the current membership and proposes it. A change that is already invalid never
+   * enters the log.
+   */
   async #change(
     type: ConfChangeType,
     id: bigint,
@@ -139,7 +162,10 @@ export class MemberChanges {
     return await this.#options.propose(type, id, change, call);
   }
 
-  /** A new voter raises the quorum before it can help to reach it; one that is to vote will have done so. */
+  /**
+   * Throws if adding a member could cause a loss of quorum. A new voter raises the quorum before it can help
+   * to reach it. Pending voters count as voters.
+   */
   #assertSafeToAdd(isLearner: boolean): void {
     const { membership } = this.#options;
     const voters = membership
@@ -155,14 +181,14 @@ export class MemberChanges {
     }
   }
 
-  /** A voter that is down may go; one that is up leaves a quorum of connected ones behind. */
+  /** Throws unless the remaining voters include a quorum of started and connected members. */
   #assertSafeToRemove(member: Member): void {
     const voters = this.#voters();
     const left = voters.filter(({ id }) => id !== member.id);
     if (left.filter(isStarted).length < quorum(left.length)) throw new RequestError("memberNotEnoughStarted");
     const { memberId, connectedForMs } = this.#options;
     if (member.id !== memberId && connectedForMs(member.id) === undefined) {
-      // It may be back in a moment, and its vote then commits its own removal.
+      // The member may reconnect at any moment, and its acknowledgement would then commit its own removal.
       const connected = left.filter(({ id }) => id === memberId || connectedForMs(id) !== undefined).length;
       if (connected < quorum(left.length)) throw new RequestError("unhealthy");
       return;
@@ -192,7 +218,7 @@ function quorum(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** A member tells its name when it serves for the first time. */
+/** Returns whether the member has served. A member publishes its name when it first serves. */
 function isStarted({ name }: Member): boolean {
   return name !== "";
 }

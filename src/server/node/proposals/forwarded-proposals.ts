@@ -14,21 +14,23 @@ import {
   type ProposedCommand,
 } from "../../state/index.ts";
 
-/** Refusals are named in the log this often at most. */
+/** Minimum interval between log messages about rejected proposals. */
 const LOG_INTERVAL_MS = 10_000;
 /**
- * Commands that wait to be applied, and the bytes of their entries; beyond that all are forgotten, and decoded again. What raft did
- * not take, while leadership moved, would stay otherwise.
+ * Maximum number of cached commands, and below it the maximum total size of their entries. Beyond either
+ * limit the cache is cleared and commands are decoded again. Proposals that Raft dropped during a leader
+ * change would otherwise stay forever.
  */
 const DECODED_MAX = 4_096;
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
- * How far ahead of this member's clock the run of another may be: runs are wall-clock times in milliseconds, and a computer
- * without a battery begins in 1970. One near the end of the numbers would leave none for the runs after it.
+ * Maximum amount by which a peer's incarnation id may be ahead of this member's clock. Incarnation ids are
+ * wall-clock times in milliseconds, and a host without a clock battery starts in 1970. An id near the largest
+ * safe integer would leave none for later incarnations.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
-/** How far the next run of a member may be from its newest, where its clock went back. */
+/** Maximum amount by which a member raises its incarnation id after its clock has gone back. */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
 export interface ForwardedProposalsOptions {
@@ -36,21 +38,32 @@ export interface ForwardedProposalsOptions {
   readonly clock: Clock;
   readonly log: Logger;
   readonly isLeader: () => boolean;
-  /** As the log says that is applied here: a leader speaks with no others. */
+  /**
+   * Returns whether the id is in the applied membership. A leader accepts connections only from those
+   * members.
+   */
   readonly isMember: (id: bigint) => boolean;
-  /** The newest run of the member of which a command is applied. */
+  /** Returns the member's newest incarnation that has had a command applied. */
   readonly incarnationOf: (member: bigint) => number;
-  /** This member has proposed the command and waits: it comes back from one that leads no more. */
+  /**
+   * Returns whether this member has a pending proposal with that id. A former leader may forward such a
+   * proposal back.
+   */
   readonly isPending: (id: CommandId) => boolean;
 }
 
 /**
- * What other members hand on to be proposed here. The log is for ever and every member applies it, so nothing enters it
- * that this version could not have proposed itself: what is refused is named in the log, the rest goes on.
+ * Validates the proposals that other members forward to this one.
+ *
+ * A log entry is permanent and every member applies it, so only entries that this build could have proposed
+ * itself are accepted. Invalid entries are logged and dropped, and the rest of the message is processed.
  */
 export class ForwardedProposals {
   readonly #options: ForwardedProposalsOptions;
-  /** By the bytes of their entries, as these go into this member's log: what was decoded here is applied so. */
+  /**
+   * Commands that were decoded during validation, keyed by the buffer of their entry, so that the applier
+   * need not decode them again.
+   */
   readonly #decoded = new Map<Uint8Array, ProposedCommand>();
   #decodedBytes = 0;
   #rejectedTotal = 0;
@@ -60,7 +73,7 @@ export class ForwardedProposals {
     this.#options = options;
   }
 
-  /** The command of an entry whose proposal was handed on to this leader, once. */
+  /** Removes and returns the cached command of an entry that was forwarded to this leader. */
   take(data: Uint8Array): ProposedCommand | undefined {
     if (this.#decoded.size === 0) return undefined;
     const proposed = this.#decoded.get(data);
@@ -70,7 +83,7 @@ export class ForwardedProposals {
     return proposed;
   }
 
-  /** The messages, without the proposals that may not be made. */
+  /** Returns the messages without their invalid proposals. */
   filterMessages(messages: readonly Message[]): readonly Message[] {
     if (!messages.some(({ type }) => type === messageType.prop)) return messages;
     return messages
@@ -87,16 +100,16 @@ export class ForwardedProposals {
     return entries.length === message.entries.length ? message : { ...message, entries };
   }
 
-  /** Why the entry may not be proposed for another member; undefined: it may. */
+  /** Returns the reason for rejecting a forwarded entry, or undefined if it is valid. */
   #validateEntry({ type, data }: Entry): string | undefined {
     try {
       if (type === entryType.confChange) {
         const change = decodeConfChangeEntry(data);
-        if (change === undefined) return "it is no membership change";
+        if (change === undefined) return "the entry is not a valid membership change";
         return this.#validateId(decodeForwardedChange(change).id);
       }
       const proposed = type === entryType.normal ? decodeCommandEntry(data) : undefined;
-      if (proposed === undefined) return "it is no command";
+      if (proposed === undefined) return "the entry is not a valid command";
       const reason = this.#validateId(proposed.id) ?? validateCommand(proposed.command);
       if (reason === undefined && this.#options.isLeader()) this.#cache(data, proposed);
       return reason;
@@ -107,18 +120,24 @@ export class ForwardedProposals {
   }
 
   /**
-   * The state applies only the newest run of each member, each number once: who speaks for another could have its commands
-   * passed over. Which member has handed it on says nothing, for a follower may pass on what a third one has sent it.
+   * Returns the reason for rejecting a command id, or undefined if it is valid.
+   *
+   * The state machine applies each sequence number once, and only for a member's newest incarnation, so a
+   * forged id could make it skip that member's real commands. The id cannot be compared with the sender,
+   * because a follower may forward a third member's proposal.
    */
   #validateId(id: CommandId): string | undefined {
     const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
     const { proposer, incarnationId } = id;
-    if (!isMember(proposer)) return "its proposer is no member";
-    if (proposer === memberId) return isPending(id) ? undefined : "this member has not proposed it";
+    if (!isMember(proposer)) return "the proposer is not a member";
+    if (proposer === memberId)
+      return isPending(id)
+        ? undefined
+        : "this member is named as the proposer but has no such pending proposal";
     const isPossible =
       incarnationId <= clock.wallMs() + INCARNATION_AHEAD_MS_MAX ||
       incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
-    return isPossible ? undefined : "its run is of the future";
+    return isPossible ? undefined : "the incarnation id is too far in the future";
   }
 
   #cache(data: Uint8Array, proposed: ProposedCommand): void {
@@ -135,7 +154,7 @@ export class ForwardedProposals {
     const nowMs = this.#options.clock.nowMs();
     if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
     this.#loggedMs = nowMs;
-    this.#options.log.error("refused what a peer has handed on to be proposed", {
+    this.#options.log.error("rejected a forwarded proposal", {
       peer: from.toString(16),
       reason,
       type,
@@ -145,7 +164,10 @@ export class ForwardedProposals {
   }
 }
 
-/** Throws RequestError for what the member that took the request should have refused. */
+/**
+ * Returns the reason for rejecting a command, or undefined if it is valid.
+ * @throws RequestError if the member that received the client's request should have rejected it.
+ */
 function validateCommand(command: Command): string | undefined {
   switch (command.kind) {
     case "put":
@@ -155,7 +177,8 @@ function validateCommand(command: Command): string | undefined {
       assertValidDeleteRange(command.request);
       return undefined;
     case "txn":
-      // How many operations a transaction may have is the other member's own flag.
+      // The limit on operations per transaction is a flag of the forwarding member, so it is not checked
+      // here.
       assertValidTxn(command.request, Number.POSITIVE_INFINITY);
       return undefined;
     case "leaseGrant":
@@ -163,9 +186,11 @@ function validateCommand(command: Command): string | undefined {
       return command.leaseTimeMs === LEASE_TIME_UNKNOWN ? undefined : "only the leader may set a lease time";
     case "leaseTick":
     case "leaseFloat":
-      return "only a leader counts lease time, and proposes it itself";
+      return "only the leader may propose lease clock commands";
     case "clusterVersion":
-      return command.version > clusterVersionKnown ? "it is a cluster version unknown here" : undefined;
+      return command.version > clusterVersionKnown
+        ? "this member does not support the proposed cluster version"
+        : undefined;
     default:
       return undefined;
   }

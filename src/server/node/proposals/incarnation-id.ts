@@ -1,18 +1,23 @@
+/**
+ * Chooses the incarnation id, which distinguishes the commands of one process lifetime of a member from those
+ * of its other lifetimes.
+ */
+
 import type { Entry } from "../../raft/index.ts";
 import { sequenceReader } from "../../state/index.ts";
 
 export interface EarlierIncarnations {
   readonly memberId: bigint;
-  /** The newest of which a command was applied. */
+  /** The newest incarnation that has had a command applied. */
   readonly applied: number;
-  /** The log as it was found. */
+  /** The log entries recovered at startup. */
   readonly entries: readonly Entry[];
 }
 
 /**
- * The id of a run that starts at `startMs` by the wall clock: that time, or the next one that no earlier run has had. A computer
- * without a battery may show the same time whenever it is switched on, and what the run before had proposed would pass for
- * what this one proposes.
+ * Returns the id for an incarnation that starts at wall-clock time `startMs`: that time, or the next value
+ * that no earlier incarnation is known to have used. A host without a clock battery may boot with the same
+ * time again, and the previous incarnation's commands would then be mistaken for this one's.
  */
 export function incarnationIdAt(
   startMs: number,

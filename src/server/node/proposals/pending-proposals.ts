@@ -1,3 +1,8 @@
+/**
+ * Tracks this member's proposals from the moment they are made until they are applied, rejected or time out.
+ * `Proposer.submitCommand` calls `register`, and the applier calls `resolve` or `reject`.
+ */
+
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
@@ -6,17 +11,21 @@ import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import type { ProposedCommand } from "../../state/index.ts";
 import type { ClientCall } from "../types.ts";
 
+/** A proposal and the result that its caller waits for. */
 class PendingProposal extends Pending<unknown> {
   readonly deadlineMs: number;
   /** The bytes of the log entry. */
   readonly data: Uint8Array;
   readonly proposed: ProposedCommand | undefined;
-  /** Set where it may come into the log twice. */
+  /** The bytes to propose again if the proposal is lost. Undefined if it must not be repeated. */
   readonly retryData: Uint8Array | undefined;
   readonly call: ClientCall | undefined;
-  /** Of the leader that it was last given to; 0: it is kept until there is one. */
+  /**
+   * The term of the leader to which the proposal was last sent, or 0 while it is queued until there is a
+   * leader.
+   */
   term: number;
-  /** Its place among all that leaders were given. */
+  /** Position in the order in which this member sent its proposals. */
   sendOrder = 0;
 
   constructor(deadlineMs: number, data: Uint8Array, options: RegisterOptions) {
@@ -31,44 +40,44 @@ class PendingProposal extends Pending<unknown> {
 }
 
 export interface RegisterOptions {
-  /** What the log will bring back, kept at hand until then; it must not change. */
+  /** The decoded command, cached so that the applier need not decode the entry. It must not be modified. */
   readonly proposed?: ProposedCommand | undefined;
-  /** The bytes that the next leader may be given in its place, under the same id. */
+  /** The bytes to propose again, under the same id, if the proposal is lost. */
   readonly retryData?: Uint8Array | undefined;
   /** Undefined for the member's own commands. */
   readonly call?: ClientCall | undefined;
-  /** Of the leader that it was given to. */
+  /** The term of the leader to which the proposal was sent, or 0 if it is queued. */
   readonly term: number;
 }
 
 export interface ProposalLimits {
   readonly timeoutMs: number;
-  /** After so long without an answer a follower looks whether its leader has what it was given. */
+  /** Time without a result after which a follower checks whether the leader has lost a proposal. */
   readonly retryAfterMs: number;
   readonly countMax: number;
   readonly sizeBytesMax: number;
 }
 
 /**
- * The commands this member has proposed and not yet answered, by sequence number. All wait equally long, so they
- * expire in the order they came in. Those that found no leader are kept until there is one.
+ * The proposals that await a result, by sequence number. All have the same timeout, so they expire in the
+ * order of registration. Proposals made while there is no leader are queued until there is one.
  */
 export class PendingProposals {
   readonly #clock: Clock;
   readonly #limits: ProposalLimits;
   readonly #bySequence = new IntMap<PendingProposal>();
-  /** Not given to raft yet, in order. */
+  /** Proposals that have not been passed to Raft yet, in order. */
   #queued: { readonly sequence: number; readonly data: Uint8Array }[] = [];
   #sequenceLast = 0;
   #sizeBytes = 0;
   #sendCount = 0;
-  /** The latest that was answered. */
+  /** The highest `sendOrder` of any proposal that has come back through the log. */
   #completedSendOrder = 0;
-  /** The command that was last given again to learn of the others. */
+  /** The proposal that was last repeated to find out whether earlier ones were lost. */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
-  /** Settled when nobody waits any more; there while somebody asks for that. */
+  /** Resolves when no proposal is pending. Exists only while `drain` waits. */
   #idle: Deferred<void> | undefined;
-  /** For metrics. */
+  /** Number of failed proposals, for metrics. */
   failedTotal = 0;
 
   constructor(clock: Clock, limits: ProposalLimits) {
@@ -84,12 +93,15 @@ export class PendingProposals {
     return this.#queued.length > 0;
   }
 
-  /** The number of the next command that is waited for: one that is refused before leaves no gap. */
+  /**
+   * The sequence number for the next proposal. A command that is rejected before it is registered leaves no
+   * gap.
+   */
   get nextSequence(): number {
     return this.#sequenceLast + 1;
   }
 
-  /** Throws tooManyRequests when the window is full. */
+  /** Throws `tooManyRequests` if a proposal of this size would exceed the limits on pending proposals. */
   assertCapacity(sizeBytes: number): void {
     if (
       this.#bySequence.size >= this.#limits.countMax ||
@@ -100,7 +112,10 @@ export class PendingProposals {
     }
   }
 
-  /** Waits for the answer to command `sequence`. */
+  /**
+   * Registers a proposal and returns its pending result, which `resolve` or `reject` completes when the entry
+   * is applied.
+   */
   register(sequence: number, data: Uint8Array, options: RegisterOptions): Pending<unknown> {
     const proposal = new PendingProposal(this.#clock.nowMs() + this.#limits.timeoutMs, data, options);
     proposal.sendOrder = ++this.#sendCount;
@@ -110,7 +125,7 @@ export class PendingProposals {
     return proposal;
   }
 
-  /** Whether the command is still waited for. */
+  /** Returns whether the proposal still awaits its result. */
   isPending(sequence: number): boolean {
     return this.#bySequence.get(sequence) !== undefined;
   }
@@ -125,20 +140,23 @@ export class PendingProposals {
     );
   }
 
-  /** What is waited for, where it was given to `wait`. */
+  /** Returns the decoded command of a pending proposal, if it was passed to `register`. */
   cachedCommand(sequence: number): ProposedCommand | undefined {
     return this.#bySequence.get(sequence)?.proposed;
   }
 
-  /** Keeps a command that is waited for until there is a leader. */
+  /** Queues a pending proposal until there is a leader. */
   queueUntilLeader(sequence: number, data: Uint8Array): void {
     this.#queued.push({ sequence, data });
   }
 
   /**
-   * Offers what is kept to `propose`, which gives it to the leader of `term`, in order, until it says no. What has expired is
-   * skipped, because its caller has already received a timeout. A command whose client has cancelled or timed out is
-   * dropped and fails with a timeout, because it could overwrite what the client has written through another member since.
+   * Passes the queued proposals to `propose`, in order, until it returns false. `propose` sends them to the
+   * leader of `term`.
+   *
+   * Expired proposals are skipped, because their callers have already received a timeout. A command whose
+   * client has cancelled or timed out is dropped and fails with a timeout, because it could overwrite what
+   * the client has written through another member since.
    */
   flushQueued(term: number, propose: (data: Uint8Array) => boolean): void {
     let taken = 0;
@@ -158,7 +176,10 @@ export class PendingProposals {
     if (taken > 0) this.#queued = this.#queued.slice(taken);
   }
 
-  /** The leader of `term` has begun, and what is in its log from before is applied: what still waits it never had. */
+  /**
+   * Queues the proposals that were sent to leaders before `term`. Call this once the first entry of `term` is
+   * applied: any proposal that is still pending then never reached the new leader's log.
+   */
   requeueFromEarlierTerms(term: number): void {
     const lost = this.#bySequence
       .entries()
@@ -169,9 +190,11 @@ export class PendingProposals {
   }
 
   /**
-   * Looks for what the leader of `term`, another member, was given long ago and may never have got: it was lost with a connection,
-   * or dropped because a hand-over was under way. Where nothing is answered, the last command alone is given again and tells of
-   * the others: a leader that is only slow must not have more to do.
+   * Queues the overdue proposals that the leader of `term` may never have received. They can be lost with a
+   * connection, or dropped during a leadership transfer. Call this only on a follower.
+   *
+   * If no later proposal has completed, only the last one is repeated, as a probe. A leader that is merely
+   * slow then gets little extra work.
    */
   requeueLost(term: number): void {
     if (this.#requeueOvertaken(term)) return;
@@ -183,14 +206,20 @@ export class PendingProposals {
     this.#requeue(sequence, proposal);
   }
 
-  /** A leader gets commands in order: one that is answered shows that those given before it are lost. */
+  /**
+   * Queues the overdue proposals that a later one has overtaken, and returns whether there were any. The
+   * leader receives proposals in order, so these were lost.
+   */
   #requeueOvertaken(term: number): boolean {
     const lost = this.#overdue(term).filter(([, { sendOrder }]) => sendOrder < this.#completedSendOrder);
     for (const [sequence, proposal] of lost) this.#requeue(sequence, proposal);
     return lost.length > 0;
   }
 
-  /** What the leader of `term` could be given again, and has not answered for long. */
+  /**
+   * Returns the repeatable proposals that were sent to the leader of `term` and have been pending for
+   * `retryAfterMs`.
+   */
   #overdue(term: number): [sequence: number, waiter: PendingProposal][] {
     const { timeoutMs, retryAfterMs } = this.#limits;
     const sinceMs = this.#clock.nowMs() - retryAfterMs;
@@ -209,19 +238,19 @@ export class PendingProposals {
     this.queueUntilLeader(sequence, proposal.retryData as Uint8Array);
   }
 
-  /** The command was applied. */
+  /** Completes a proposal with the result of applying it. */
   resolve(sequence: number, result: unknown): void {
     this.#takeCompleted(sequence)?.resolve(result);
   }
 
-  /** The command has come back in the log, and changed nothing. */
+  /** Fails a proposal whose entry was committed but had no effect. */
   reject(sequence: number, error: Error): void {
     this.#takeCompleted(sequence)?.reject(error);
   }
 
   /**
-   * Gives up on those whose time has passed: their outcome is unknown. `reason`: what their error says, by the time
-   * (Clock.nowMs) they began to wait.
+   * Fails the proposals whose timeout has passed. Their outcome is unknown.
+   * @param reason - Chooses the error, given the time (`Clock.nowMs`) at which the proposal was registered.
    */
   expire(reason: (sinceMs: number) => ErrorName): void {
     const now = this.#clock.nowMs();
@@ -230,11 +259,11 @@ export class PendingProposals {
       this.failedTotal++;
       this.#take(sequence)?.reject(new RequestError(reason(proposal.deadlineMs - this.#limits.timeoutMs)));
     }
-    // There may be no leader for days.
+    // Drop expired proposals from the queue, because there may be no leader for days.
     if (this.hasQueued) this.#queued = this.#queued.filter((queued) => this.isPending(queued.sequence));
   }
 
-  /** Resolves when nobody waits for an answer, or after `msMax`. */
+  /** Resolves when no proposal is pending, or after `msMax`. */
   async drain(msMax: number): Promise<void> {
     if (this.pending === 0) return;
     this.#idle ??= createDeferred<void>();
@@ -244,7 +273,7 @@ export class PendingProposals {
     timer.cancel();
   }
 
-  /** Gives up on all that waits. */
+  /** Fails all pending proposals with `error`. */
   rejectAll(error: Error): void {
     this.#queued = [];
     for (const [sequence] of this.#bySequence.entries()) this.#take(sequence)?.reject(error);

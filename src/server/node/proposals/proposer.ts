@@ -16,7 +16,7 @@ import {
 import type { ClientCall } from "../types.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
 
-/** Room in a command around the request that it carries: its id and kind. */
+/** Bytes that a command may add to the request it carries, for its id and kind. */
 const COMMAND_OVERHEAD_BYTES = 64;
 
 export interface ProposerOptions {
@@ -32,23 +32,32 @@ export interface ProposerOptions {
     | "status"
   >;
   readonly proposals: PendingProposals;
-  /** Tells the commands of this run of this member from those of others. */
+  /** Identifies this process's commands. */
   readonly incarnation: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
   /** Returns the highest sequence number of `run` that has been applied, or 0. */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
-  /** Authentication is on: who asks for a command goes with it. */
+  /** Returns whether authentication is enabled. Commands then carry their caller. */
   readonly isAuthenticated: () => boolean;
-  /** There is something for raft to do. */
+  /** Schedules a cycle of the Raft loop (`RaftLoop.wake`). */
   readonly wake: () => void;
-  /** This member answers nothing any more. */
+  /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
-  /** This member may have been superseded, so it proposes nothing (`peer/DESIGN.md`). */
+  /**
+   * Returns whether this member may have been superseded, and therefore proposes nothing (see
+   * `peer/DESIGN.md`).
+   */
   readonly isSuspended: () => boolean;
 }
 
-/** The way of this member's commands and membership changes into the log. */
+/**
+ * Turns this member's commands and membership changes into Raft proposals.
+ *
+ * This is the first step of a write. `submitCommand` passes the command to Raft and wakes the Raft loop.
+ * `RaftLoop.runCycle` then replicates and persists the entry, and `Applier.applyEntries` completes the
+ * pending result.
+ */
 export class Proposer {
   readonly #options: ProposerOptions;
   #incarnation: Omit<CommandId, "sequence">;
@@ -59,9 +68,11 @@ export class Proposer {
   }
 
   /**
-   * The state's answer to the command, or its refusal, or when the outcome is unknown a time-out. `isForLeaderOnly`: it
-   * must not reach the log through another member. Throws stopped, noLeader, requestTooLarge, notLeader and tooManyRequests, and
-   * timeout if `call` is already abandoned.
+   * Proposes a command and returns its pending result: the apply result, the state machine's rejection, or a
+   * timeout if the outcome is unknown. If there is no leader, the command is queued until there is one.
+   * @param isForLeaderOnly - Whether the command must not be forwarded to another member.
+   * @throws RequestError `stopped`, `noLeader`, `requestTooLarge`, `notLeader` or `tooManyRequests`, or
+   *   `timeout` if `call` is already abandoned.
    */
   submitCommand(
     command: Command,
@@ -82,7 +93,7 @@ export class Proposer {
       throw new RequestError("requestTooLarge");
     }
     proposals.assertCapacity(data.length);
-    // A follower would send it on, to a leader that knows better.
+    // On a follower, Raft would forward the command to the leader.
     if (isForLeaderOnly && !raw.isLeader) throw new RequestError("notLeader");
     const isBehind = raw.committed - appliedIndex() > limits.applyLagEntriesMax;
     const mustQueue = raw.leader === 0n || proposals.hasQueued;
@@ -92,7 +103,7 @@ export class Proposer {
         proposals.failedTotal++;
         throw new RequestError("tooManyRequests");
       }
-      // This one hands over: it leads no more, as far as new commands go.
+      // This leader is transferring leadership and accepts no new commands.
       if (isForLeaderOnly) throw new RequestError("notLeader");
       proposals.queueUntilLeader(sequence, data);
       term = 0;
@@ -107,7 +118,7 @@ export class Proposer {
     return pending;
   }
 
-  /** The same as a promise, which all of it rejects. */
+  /** Like `submitCommand`, but returns a promise and reports all errors as rejections. */
   propose(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Promise<unknown> {
     try {
       return this.submitCommand(command, isForLeaderOnly, caller, call).promise();
@@ -116,7 +127,10 @@ export class Proposer {
     }
   }
 
-  /** Resolves with the members after the change. Rejects with stopped, noLeader, memberChangeUnderWay, the state's refusal, a time-out. */
+  /**
+   * Proposes a membership change and resolves with the member list after the change. Rejects with `stopped`,
+   * `noLeader`, `memberChangeUnderWay`, a timeout, or the state machine's rejection.
+   */
   proposeChange(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
     const { raw, proposals, wake, isEnded } = this.#options;
     if (isEnded()) return Promise.reject(new RequestError("stopped"));
@@ -131,21 +145,24 @@ export class Proposer {
     return pending.promise() as Promise<Member[]>;
   }
 
-  /** Whether this member has proposed the command and waits for its answer. */
+  /** Returns whether this incarnation has proposed the command and still awaits its result. */
   isPending({ proposer, incarnationId, sequence }: CommandId): boolean {
     const isOfIncarnation =
       proposer === this.#incarnation.proposer && incarnationId === this.#incarnation.incarnationId;
     return isOfIncarnation && this.#options.proposals.isPending(sequence);
   }
 
-  /** Gives raft what waits for a leader, where there is one. */
+  /** Passes the queued proposals to Raft if there is a leader. */
   proposeQueued(): void {
     const { raw, proposals } = this.#options;
     if (!proposals.hasQueued || raw.leader === 0n) return;
     proposals.flushQueued(raw.term, (data) => raw.propose(data));
   }
 
-  /** Commands are proposed under another run from now on; none of the one before is applied any more. */
+  /**
+   * Switches to a new incarnation. The pending proposals of the previous one fail, because they will not be
+   * applied.
+   */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
     this.#options.proposals.rejectAll(new RequestError("leaderChanged"));
@@ -160,7 +177,10 @@ export class Proposer {
     return Math.max(proposals.nextSequence, lastAppliedSequence(this.#incarnation) + 1);
   }
 
-  /** No leader is known, or this one hands over: commands wait for the next. */
+  /**
+   * Returns whether commands should wait for the next leader, because none is known or leadership is being
+   * transferred.
+   */
   #isLeaderAwaited(): boolean {
     const { raw, proposals } = this.#options;
     return proposals.hasQueued || raw.leader === 0n || raw.status().leadTransferee !== 0n;
@@ -168,8 +188,11 @@ export class Proposer {
 }
 
 /**
- * What the next leader may be given under the same id, where this one has lost `data`. Of what only a leader may propose that is
- * a grant, without its lease time: the next leader's lease clock shows another, and this one's would move it.
+ * Returns the bytes to propose again under the same id if `data` is lost, or undefined if the command must
+ * not be repeated.
+ *
+ * The only repeatable leader-only command is a lease grant. It is repeated without its lease time, which
+ * would shift the next leader's lease clock.
  */
 function retryDataOf(
   { command, ...proposed }: ProposedCommand,
@@ -181,7 +204,10 @@ function retryDataOf(
   return encodeProposed({ ...proposed, command: { ...command, leaseTimeMs: LEASE_TIME_UNKNOWN } });
 }
 
-/** What a client has asked for, as it was decoded: nothing here changes it. */
+/**
+ * Returns whether the command is a client's write. Its decoded request is never modified, so it is safe to
+ * cache.
+ */
 function isClientWrite({ kind }: Command): boolean {
   return kind === "put" || kind === "deleteRange" || kind === "txn";
 }

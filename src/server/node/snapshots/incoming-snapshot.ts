@@ -1,12 +1,12 @@
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 
-/** A snapshot on its way in, for as long as it is needed. */
+/** A snapshot that is being received. Reading it stops as soon as the member no longer needs it. */
 export class IncomingSnapshot {
-  /** Of the leader that sends it. */
+  /** The term of the leader that sends the snapshot. */
   readonly term: number;
   readonly #isNeeded: () => boolean;
   readonly #ended = createDeferred<void>();
-  /** The chunk that is waited for. */
+  /** The pending read of the next chunk. */
   #next: Deferred<IteratorResult<Uint8Array>> | undefined;
   #isReplaced = false;
 
@@ -16,8 +16,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Another leader may send what this one no longer had in its log, and the member catch up by that. Or it has a snapshot too:
-   * raft would throw this one away at its end.
+   * Passes the chunks through, and throws once the snapshot is cancelled or no longer needed. A new leader
+   * may catch this member up from its log, or send its own snapshot. Raft would then discard this one anyway.
    */
   async *chunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
     const iterator = chunks[Symbol.asyncIterator]();
@@ -33,24 +33,26 @@ export class IncomingSnapshot {
       }
       throw notNeeded();
     } finally {
-      // Not waited for: it ends behind a chunk that may never come.
+      // Do not await this, because it settles only after a chunk that may never arrive.
       iterator.return?.().catch(() => undefined);
     }
   }
 
-  /** Resolves when it has ended, at once where it only waits for its sender. */
+  /**
+   * Aborts the transfer, without waiting for the sender's next chunk. Resolves once `end` has been called.
+   */
   cancel(): Promise<void> {
     this.#isReplaced = true;
     this.#next?.reject(notNeeded());
     return this.#ended.promise;
   }
 
-  /** Nothing of it is being written any more. */
+  /** Reports that nothing of this snapshot is being written any more. */
   end(): void {
     this.#ended.resolve();
   }
 }
 
 function notNeeded(): Error {
-  return new Error("the member has caught up by the log, or has another leader");
+  return new Error("snapshot is no longer needed: the member has caught up from the log or has a new leader");
 }

@@ -26,7 +26,7 @@ export interface LogRetentionOptions {
  */
 export class LogRetention {
   readonly #options: LogRetentionOptions;
-  /** Oldest first. */
+  /** The holds by peer id, oldest first. */
   readonly #holds = new Map<bigint, Hold>();
 
   constructor(options: LogRetentionOptions) {

@@ -1,19 +1,25 @@
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 
-/** The chunks with records in an earlier snapshot, to be used once. */
+/**
+ * Copies the record chunks of the previous snapshot file into the next snapshot, which is cheaper than
+ * encoding them again. An instance can be used once.
+ */
 export class ReusableChunks {
-  /** What reading them has ended with, if it failed. */
+  /** The error from reading the previous snapshot, if any. */
   failure: unknown;
   readonly #open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
   readonly #headChunks: number;
 
-  /** `headChunks`: how many chunks of the earlier snapshot come before those with records. */
+  /** @param headChunks - Number of chunks that precede the records in the previous snapshot. */
   constructor(open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>, headChunks: number) {
     this.#open = open;
     this.#headChunks = headChunks;
   }
 
-  /** The chunks of a later snapshot of which these records were left out: they belong behind its first `headChunks`. */
+  /**
+   * Yields the chunks of the new snapshot, and inserts the previous snapshot's record chunks after the first
+   * `headChunks` of them.
+   */
   async *continuedBy(chunks: MaybeAsyncIterable<Uint8Array>, headChunks: number): AsyncGenerator<Uint8Array> {
     let passed = 0;
     for await (const chunk of chunks) {

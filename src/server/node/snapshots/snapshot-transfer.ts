@@ -10,8 +10,12 @@ import type { OpenState, SnapshotLog, SnapshotStore, Snapshotter } from "./snaps
 import { validateChunks } from "./validate-chunks.ts";
 
 /**
- * Snapshots between members. The leader sends its applied state as it is now; the receiver makes the file durable
- * before raft hears of it, and loads it when raft takes it. What raft does not take is removed with the next snapshot.
+ * Sends, receives and installs snapshots for members that are too far behind to catch up from the log (Raft
+ * paper, section 7).
+ *
+ * The leader sends its current applied state. The receiver makes the file durable before passing the message
+ * to Raft, and loads the file if Raft accepts it. A file that Raft does not accept is removed with the next
+ * snapshot.
  */
 export class SnapshotTransfer {
   readonly #log: Logger;
@@ -37,19 +41,22 @@ export class SnapshotTransfer {
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     readonly snapshotter: Snapshotter;
-    /** The applied state now, and where it stands. */
+    /** Opens the current applied state, with its log position. */
     readonly open: () => OpenState;
-    /** The commit index: raft takes no snapshot at or below it. */
+    /** Returns the commit index. Raft ignores snapshots at or below it. */
     readonly committed: () => number;
-    /** Raft's term. */
+    /** Returns the current Raft term. */
     readonly term: () => number;
-    /** Why raft would refuse the message. */
+    /** Returns the reason why Raft would reject the message, or undefined if it is valid. */
     readonly validateMessage: (message: Message) => string | undefined;
-    /** Hands a message to raft. */
+    /** Passes a message to Raft. */
     readonly step: (message: Message) => void;
-    /** Called, synchronously, when the state has become that of a snapshot. */
+    /** Called synchronously after the state has been replaced by a snapshot. */
     readonly onRestored: () => void;
-    /** Resolves when the state in place is durable, where it is kept beside the files. */
+    /**
+     * Resolves once the installed state is durable in the disk engine. Resolves immediately with the memory
+     * engine.
+     */
     readonly sync: () => Promise<void>;
     /** Throws if an incoming snapshot of this size does not fit in memory. */
     readonly checkSize?: (sizeBytes: number) => void;
@@ -70,7 +77,7 @@ export class SnapshotTransfer {
     this.#checkSize = options.checkSize ?? (() => {});
   }
 
-  /** Raft names an index; what goes out is the state now, which is the same or later. */
+  /** Sends the current applied state, which is at or beyond the index in Raft's message. */
   send(message: Message): void {
     const { metadata, state } = this.#open();
     this.#log.info("sending a snapshot", { to: message.to.toString(16), index: metadata.index });
@@ -78,12 +85,12 @@ export class SnapshotTransfer {
     this.#network.sendSnapshot(sent, state, this.#state.contentBytes);
   }
 
-  /** PeerHandler.receiveSnapshot. */
+  /** Stores an incoming snapshot and passes its message to Raft. See `PeerHandler.receiveSnapshot`. */
   async receive(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes = 0): Promise<void> {
     const metadata = message.snapshot?.metadata;
-    if (metadata === undefined) throw new Error("a snapshot message without a snapshot");
+    if (metadata === undefined) throw new Error("snapshot message has no snapshot metadata");
     const reason = this.#validateMessage(message);
-    if (reason !== undefined) throw new DecodeError(`the snapshot message is refused: ${reason}`);
+    if (reason !== undefined) throw new DecodeError(`invalid snapshot message: ${reason}`);
     const isNeeded = (): boolean => metadata.index > this.#committed() && message.term >= this.#term();
     if (isNeeded()) {
       const incoming = await this.#beginReceiving(message.term, isNeeded);
@@ -106,11 +113,14 @@ export class SnapshotTransfer {
         incoming.end();
       }
     }
-    // Where it is not needed, raft will only say how far this member is.
+    // If the snapshot is not needed, Raft only responds with this member's progress.
     this.#step(message);
   }
 
-  /** One at a time; that of a later leader takes the place of one that may have fallen silent with its own. */
+  /**
+   * Starts to receive a snapshot. Only one is received at a time. A snapshot from a later term cancels the
+   * current one, whose sender may have gone silent.
+   */
   async #beginReceiving(term: number, isNeeded: () => boolean): Promise<IncomingSnapshot> {
     while (this.#incoming !== undefined) {
       if (this.#incoming.term >= term) throw new Error("another snapshot is being received");
@@ -121,8 +131,9 @@ export class SnapshotTransfer {
   }
 
   /**
-   * Raft has taken the snapshot: its mark in the log durable, then its state in place of this member's, all at once,
-   * then what is older goes, its files in the background. No snapshot of the old state is taken meanwhile.
+   * Installs a snapshot that Raft has accepted. The steps are: make the WAL's snapshot record durable,
+   * replace the state atomically, release older WAL segments, and remove older snapshot files in the
+   * background. No local snapshot is taken in the meantime.
    */
   async install(metadata: SnapshotMetadata): Promise<void> {
     await this.#snapshotter.pauseFor(async () => {
@@ -134,7 +145,7 @@ export class SnapshotTransfer {
       await restore.prepare();
       restore.finish(metadata);
       this.#onRestored();
-      // Before the file goes, which until then a start would load again.
+      // The state must be durable before the file is removed. Until then, a restart loads the file again.
       await this.#sync();
       this.#wal.release(metadata.index);
       this.#log.info("applied snapshot", { index: metadata.index, term: metadata.term });

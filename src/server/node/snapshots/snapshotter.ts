@@ -7,67 +7,80 @@ import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../state/index.ts";
 import { ReusableChunks } from "./reusable-chunks.ts";
 
-/** Where snapshots are kept. */
+/** Storage for snapshot files. */
 export interface SnapshotStore {
   /**
-   * Resolves with the size in bytes once the whole file is durable; rejects with StorageFailure, and before it reads a chunk
-   * when there is no room for `contentBytes`.
+   * Writes a snapshot and resolves with its size in bytes once it is durable. Rejects with StorageFailure,
+   * and does so before reading any chunk if the disk has no space for `contentBytes`.
    */
   write(
     metadata: SnapshotMetadata,
     chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
     contentBytes?: number,
   ): Promise<number>;
-  /** The chunks of a durable snapshot, each checked; rejects, and iterating rejects, with StorageFailure. */
+  /**
+   * Opens a durable snapshot. Each chunk is verified as it is read. Both the call and the iteration can
+   * reject with StorageFailure.
+   */
   open(metadata: SnapshotMetadata): Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
-  /** Removes the files of snapshots older than `index`, at the pace if there is one. */
+  /** Removes the snapshot files older than `index`, pausing as `throttle` requires. */
   removeBefore(index: number, throttle?: Throttle): Promise<void>;
 }
 
-/** What a snapshot lets the log do. */
+/** The part of the write-ahead log that records snapshots and releases the segments they cover. */
 export interface SnapshotLog {
   appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void>;
   release(index: number): void;
 }
 
-/** The applied state and where it stands. */
+/** The applied state and its log position. */
 export interface OpenState {
   readonly metadata: SnapshotMetadata;
-  /** Without an extent there is nothing in it that a later one could take over. */
+  /** If it has no extent, later snapshots cannot reuse its chunks. */
   readonly state: StateSnapshot & Partial<ContinuableSnapshot>;
 }
 
-/** A snapshot that is durable, and what is in it. */
+/** A durable snapshot and the extent of its contents. */
 interface SavedState {
   readonly metadata: SnapshotMetadata;
   readonly extent: StateExtent;
 }
 
-/** What an entry counts beside its command: replaying one costs about as much as loading so much more snapshot. */
+/**
+ * Bytes that each entry counts in addition to its data. Replaying an entry costs about as much as loading
+ * this much of a snapshot.
+ */
 const ENTRY_OVERHEAD_BYTES = 512;
 /**
- * Log gathers to so many times the size of the last snapshot before the next. More of it costs a start that has to replay it;
- * less of it costs every put: at 16,000 a second of 100,000 keys a snapshot was always being written.
+ * The next snapshot is due when the log has grown to this multiple of the last snapshot's size. A higher
+ * value slows down restarts. A lower value slows down writes: at 16,000 puts per second on 100,000 keys, a
+ * snapshot was always in progress.
  */
 const LOG_PER_SNAPSHOT = 2;
-/** Rest after each chunk, in times of what it took to make and to write. */
+/** Pause after each chunk, as a multiple of the time that it took to encode and write. */
 const CHUNK_PAUSE_FACTOR = 3;
-/** Where a chunk took long it has waited for the disk, not kept requests waiting. */
+/**
+ * Maximum pause after a chunk. A chunk that took very long was waiting for the disk and did not delay
+ * requests.
+ */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
- * After one for which there was no room the next waits a minute, and so many times as long as that took: it would write as
- * much as fits each time.
+ * Minimum delay before retrying a snapshot that ran out of disk space. The delay is also at least
+ * `RETRY_DELAY_FACTOR` times the duration of the attempt, because each attempt fills the disk again.
  */
 const RETRY_MS_MIN = 60_000;
 const RETRY_DELAY_FACTOR = 20;
 
 /**
- * Takes a snapshot of the applied state when enough log has gathered since the last: as much as makes
- * writing the whole state worth it, so that the cost per command stays constant however large the state is. What has
- * not changed since the last one is copied from its file, which costs less than to make it again. It rests longer than
- * it works, so that requests do not queue up behind it. The order is the safety: file durable, then the mark in the log
- * durable, then old files and segments go. One that the disk has no room for is left for later: the log holds all, and
- * the member ends only when that is full.
+ * Takes local snapshots of the applied state, so that the log can be truncated (Raft paper, section 7).
+ *
+ * A snapshot is due once the log has grown in proportion to the state, which keeps the cost per command
+ * constant. Unchanged records are copied from the previous file. Writing is throttled so that it does not
+ * delay requests.
+ *
+ * Crash safety depends on the order: the file becomes durable, then the WAL's snapshot record, and only then
+ * are old segments and files removed. If the disk has no space, the snapshot is postponed. The log still
+ * holds everything, and the member fails only when the log cannot grow.
  */
 export class Snapshotter {
   readonly #clock: Clock;
@@ -85,13 +98,13 @@ export class Snapshotter {
   #entriesSince = 0;
   #logBytesSince = 0;
   #lastSizeBytes = 0;
-  /** There was no room for the last one. */
+  /** Earliest time for the next attempt after a snapshot ran out of disk space. */
   #retryAtMs = 0;
-  /** The last snapshot that this run has taken. */
+  /** The last snapshot that this process has taken. */
   #last: SavedState | undefined;
   #running: Promise<void> | undefined;
   #isPaused = false;
-  /** Settles, and never rejects, with the work that it is or was last paused for. */
+  /** Resolves when the work of the most recent `pauseFor` call has finished. Never rejects. */
   #paused: Promise<unknown> | undefined;
   #isStopped = false;
 
@@ -101,18 +114,24 @@ export class Snapshotter {
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     /**
-     * Entries since the last snapshot, and their size with overhead, below which none is taken; very large entries count as
-     * many.
+     * Minimum number of entries between snapshots. It is waived once the entries add up to
+     * `appliedLogBytesMax`. `logBytesMin` is their minimum size, including overhead.
      */
     readonly entriesMin: number;
     readonly logBytesMin: number;
-    /** As limits has it. */
+    /** See `limits.appliedLogBytesMax`. */
     readonly appliedLogBytesMax: number;
     /** A snapshot is due after this much log however large the state is, because a restart reads the log into memory. */
     readonly logBytesMax?: number | undefined;
-    /** Called when a snapshot begins. `earlier`: what is at hand, and may be left out. */
+    /**
+     * Opens the state when a snapshot starts. `earlier` describes the previous snapshot, whose records may be
+     * omitted.
+     */
     readonly open: (earlier?: StateExtent) => OpenState;
-    /** A snapshot is durable, its mark too, and what is older is gone. The duration is without the latter. */
+    /**
+     * Called once a snapshot and its WAL record are durable and older files are removed. The duration
+     * excludes the removal.
+     */
     readonly onSaved: (durationMs: number) => void;
     readonly onFailure: (error: Error) => void;
   }) {
@@ -141,7 +160,9 @@ export class Snapshotter {
     else if (this.#logBytesSince >= this.#logBytesMax) this.#startIfDue();
   }
 
-  /** The member has started: what it had to apply for that, the next start need not apply again. */
+  /**
+   * Takes a snapshot if startup has replayed many entries, so that the next start need not replay them again.
+   */
   started(): void {
     this.#startIfDue();
   }
@@ -150,11 +171,11 @@ export class Snapshotter {
     if (this.#running !== undefined || this.#isPaused || this.#isStopped) return;
     const isLong = this.#entriesSince >= this.#entriesMin || this.#logBytesSince >= this.#appliedLogBytesMax;
     if (!isLong || this.#clock.nowMs() < this.#retryAtMs) return;
-    // Not within apply: the entries of this batch are answered first.
+    // Yield first, so that the results of the current batch are delivered before the snapshot starts.
     this.#run(() => yieldToEventLoop(this.#clock).then(() => this.#take()));
   }
 
-  /** Work in the background, one after the other. */
+  /** Runs `work` in the background, after any earlier background work. */
   #run(work: () => Promise<void>): void {
     const running = Promise.resolve(this.#running)
       .then(work)
@@ -165,22 +186,33 @@ export class Snapshotter {
     this.#running = running;
   }
 
-  /** Frees the files older than the snapshot at `index` in the background; after a stop the next start does it. */
+  /**
+   * Removes the snapshot files older than `index` in the background. If the snapshotter has stopped, the next
+   * start removes them.
+   */
   removeBefore(index: number): void {
     if (!this.#isStopped) this.#run(() => this.#removeBefore(index));
   }
 
-  /** What stays for want of a file descriptor goes with the next snapshot, or at the next start. */
+  /**
+   * Removes old snapshot files. If file descriptors run out, the files stay until the next snapshot or the
+   * next start.
+   */
   async #removeBefore(index: number): Promise<void> {
     try {
       await this.#store.removeBefore(index, this.#throttle);
     } catch (error) {
       if (!isResourceShortage(error)) throw error;
-      this.#log.warn("older snapshots stay for now", { reason: String(error) });
+      this.#log.warn("failed to remove older snapshots; will retry after the next snapshot", {
+        reason: String(error),
+      });
     }
   }
 
-  /** Runs `work` while no snapshot is being taken; the log counts from its end on, for it brings a snapshot. */
+  /**
+   * Runs `work`, which installs a snapshot, while no local snapshot is being taken. Afterwards the log growth
+   * is counted from zero.
+   */
   async pauseFor(work: () => Promise<void>): Promise<void> {
     this.#isPaused = true;
     const done = Promise.resolve(this.#running).then(() => {
@@ -197,7 +229,10 @@ export class Snapshotter {
     this.#logBytesSince = 0;
   }
 
-  /** Waits for a snapshot that is being written, and for work that it was paused for: both use the log. */
+  /**
+   * Stops taking snapshots. Waits for a snapshot in progress and for the work of `pauseFor`, because both use
+   * the WAL.
+   */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
@@ -235,13 +270,16 @@ export class Snapshotter {
   #postpone(tookMs: number, error: unknown): void {
     const retryMs = Math.max(RETRY_MS_MIN, RETRY_DELAY_FACTOR * tookMs);
     this.#retryAtMs = this.#clock.nowMs() + retryMs;
-    this.#log.warn("no room for a snapshot: the log grows until there is. Free space, or enlarge the disk", {
-      reason: String(error),
-      retryMs: Math.round(retryMs),
-    });
+    this.#log.warn(
+      "not enough disk space or file descriptors for a snapshot; the log grows until one succeeds. Free up space or enlarge the disk",
+      {
+        reason: String(error),
+        retryMs: Math.round(retryMs),
+      },
+    );
   }
 
-  /** Takes over what the last snapshot holds, unless there is none or it cannot be read. */
+  /** Writes a snapshot file. Reuses the records of `last` if it exists and can be read. */
   async #write(last: SavedState | undefined): Promise<SnapshotMetadata> {
     const { metadata, state } = this.#open(last?.extent);
     const { extent, isContinued = false } = state;
@@ -258,8 +296,8 @@ export class Snapshotter {
       state.close();
     }
     if (earlier?.failure !== undefined) {
-      // Damage to the old file is no harm to the new one: the state is in memory.
-      this.#log.error("cannot read the last snapshot; writing all of the next one", {
+      // A corrupt previous file does no harm, because the whole state is in memory.
+      this.#log.error("failed to read the previous snapshot; writing the next snapshot in full", {
         reason: String(earlier.failure),
       });
       return await this.#write(undefined);
@@ -268,7 +306,7 @@ export class Snapshotter {
     return metadata;
   }
 
-  /** After each chunk a rest, unless somebody waits for the end. */
+  /** Passes the chunks through with a pause after each, unless the snapshot has become urgent. */
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#clock.nowMs();
     for await (const chunk of chunks) {

@@ -3,8 +3,12 @@ import { DecodeError } from "../../../lib/errors.ts";
 import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta } from "../../state/index.ts";
 
 /**
- * The chunks of another member's state as they come. Throws DecodeError where beginRestore() would fail over them: that
- * is called when the log says already that this member is at the snapshot, and goes on from no other state.
+ * Validates the chunks of an incoming snapshot and passes them through unchanged.
+ *
+ * Anything that would make `beginRestore()` fail must be caught here. By the time the restore runs, the WAL
+ * already records the snapshot, so the member can no longer fall back to its previous state.
+ * @throws DecodeError if the metadata is missing, repeated or inconsistent, if records are out of order or
+ *   newer than the snapshot, or if a key refers to a lease that the snapshot does not contain.
  */
 export async function* validateChunks(
   chunks: AsyncIterable<Uint8Array>,
@@ -13,24 +17,27 @@ export async function* validateChunks(
   let meta: StateMeta | undefined;
   let last: RecordPosition | undefined;
   const leases = new Set<bigint>();
-  /** Keys with a lease that has not come: leases come first, and those of old records may be gone. */
+  /**
+   * Keys whose newest record so far refers to an unknown lease. That is valid for an old record, whose lease
+   * may have been revoked.
+   */
   const unleased = new Map<ByteString, bigint>();
   for await (const bytes of chunks) {
     const chunk = decodeStateChunk(bytes);
     onChunk?.(chunk);
     if (chunk.meta !== undefined) {
-      if (meta !== undefined) throw new DecodeError("a snapshot of a state has its meta data twice");
+      if (meta !== undefined) throw new DecodeError("snapshot contains its metadata twice");
       meta = chunk.meta;
       checkMeta(meta);
     }
-    if (meta === undefined) throw new DecodeError("a snapshot of a state begins with its meta data");
+    if (meta === undefined) throw new DecodeError("snapshot does not begin with its metadata");
     for (const { id } of chunk.leases) leases.add(id);
     for (const record of chunk.records) {
       if (record.modRevision > meta.currentRevision) {
-        throw new DecodeError("a snapshot of a state has records of its future");
+        throw new DecodeError("snapshot contains a record that is newer than its revision");
       }
       if (last !== undefined && !isBefore(last, record)) {
-        throw new DecodeError("the records of a snapshot of a state are not in order");
+        throw new DecodeError("snapshot records are not in revision order");
       }
       last = record;
       if (record.lease !== 0n && !leases.has(record.lease)) unleased.set(record.key, record.lease);
@@ -38,14 +45,13 @@ export async function* validateChunks(
     }
     yield bytes;
   }
-  if (meta === undefined) throw new DecodeError("a snapshot of a state is empty");
+  if (meta === undefined) throw new DecodeError("snapshot is empty");
   for (const lease of unleased.values()) {
-    if (!leases.has(lease))
-      throw new DecodeError("a snapshot of a state has keys of a lease that it has not");
+    if (!leases.has(lease)) throw new DecodeError("snapshot contains a key whose lease is missing");
   }
 }
 
-/** Where a record stands in the history. */
+/** Position of a record in the revision history. */
 interface RecordPosition {
   readonly modRevision: number;
   readonly sub: number;
@@ -58,9 +64,9 @@ function isBefore(left: RecordPosition, right: RecordPosition): boolean {
 function checkMeta(meta: StateMeta): void {
   const { currentRevision, compactRevision, finishedCompactRevision, clusterVersion } = meta;
   if (clusterVersion > clusterVersionKnown) {
-    throw new DecodeError("a snapshot is of a cluster version that is unknown here");
+    throw new DecodeError("snapshot has a cluster version that this member does not support");
   }
   if (finishedCompactRevision > compactRevision || compactRevision > currentRevision) {
-    throw new DecodeError("the revisions of a snapshot of a state contradict each other");
+    throw new DecodeError("snapshot has inconsistent current and compaction revisions");
   }
 }

@@ -83,7 +83,7 @@ describe("The leader's work over the network", () => {
   it("is no more than members ask each other for", async () => {
     await assert.rejects(
       handlePeerCall({} as PeerRpcHandlers, "shutdown", Buffer.alloc(0)),
-      /do not ask each other/,
+      /unknown peer RPC method/,
     );
   });
 });

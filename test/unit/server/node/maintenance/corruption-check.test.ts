@@ -91,7 +91,7 @@ describe("The comparison of members", () => {
 
   it("keeps a member from serving that holds something else than most, or than the only other one", async () => {
     for (const others of [{ 2: other, 3: other }, { 2: other }]) {
-      await assert.rejects(setUp(others).check.assertMatchesPeers(), /holds other data than the others/);
+      await assert.rejects(setUp(others).check.assertMatchesPeers(), /data differs from its peers'/);
     }
     await setUp({ 2: same, 3: other }).check.assertMatchesPeers();
     await setUp({ 2: undefined, 3: undefined }).check.assertMatchesPeers();
