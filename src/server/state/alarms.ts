@@ -1,14 +1,18 @@
 import { type AlarmMember, type AlarmRequest, alarmAction, alarmType } from "../../codec/index.ts";
 
-/** The replicated alarms: (member, type) pairs, in the order they were raised. */
+/**
+ * The replicated set of active alarms (NOSPACE, CORRUPT), as pairs of member and type in the order in which
+ * they were raised.
+ */
 export class Alarms {
   readonly #active = new Map<string, AlarmMember>();
-  /** Indexed by type, because every write checks for alarms. */
+  /** Number of active alarms of each type. It is kept separately because every write checks for alarms. */
   readonly #counts = new Map<number, number>();
 
   /**
-   * Applies a request and returns what etcd answers: the alarm that was raised or cleared, none when that changed
-   * nothing to clear; for a get all of the type asked for (NONE = all).
+   * Applies an alarm request and returns what etcd returns: the alarm that was raised or cleared, or nothing
+   * if there was no such alarm to clear. A GET returns all alarms of the requested type, or of every type for
+   * NONE.
    */
   apply(request: AlarmRequest): AlarmMember[] {
     const alarm: AlarmMember = { memberId: request.memberId, alarm: request.alarm };

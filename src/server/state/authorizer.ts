@@ -6,41 +6,54 @@ import { AuthStore, type Caller, type KeyRange, type KeyRanges } from "../auth/i
 import type { Lessor } from "../lease/index.ts";
 import type { Command } from "./command.ts";
 
-/** Leases of which something is known, and what is known of each by grants: beyond so many all is looked up again. */
+/**
+ * Maximum number of leases in the permission cache, and below it of permission sets per lease. A cache that
+ * reaches its limit is cleared.
+ */
 const CACHED_LEASES_MAX = 10_000;
 const WRITERS_PER_LEASE_MAX = 100;
-/** Keys that are looked at in one turn: a millisecond or two. */
+/** Number of keys that are checked before yielding to the event loop, which takes one or two milliseconds. */
 const KEYS_PER_SLICE = 5_000;
 
-/** Who may write all keys of a lease: it may have a million, and each put and renewal asks. */
+/**
+ * Caches which permission sets may write all keys of a lease. A lease may have a million keys, and every put
+ * and renewal needs this check.
+ */
 interface LeaseCacheEntry {
   readonly authRevision: number;
-  /** Lessor.lastAttachmentTo: the keys up to there are looked at. */
+  /** The value of `Lessor.lastAttachmentTo` up to which the lease's keys have been checked. */
   attachment: number;
-  /** By what may be written: a key that is not part of it; undefined: there is none. */
+  /**
+   * Maps a set of writable ranges to a key of the lease outside those ranges, or to undefined if they cover
+   * all its keys.
+   */
   readonly unwritable: Map<KeyRanges, ByteString | undefined>;
 }
 
 /**
- * What may be asked for, by whom (semantics-cluster-maintenance-auth C5): users and roles held against commands and reads. While
- * authentication is off it lets all pass. Refusals are RequestErrors userEmpty, userNotFound, permissionDenied and
- * authRevisionOld.
+ * Checks commands and reads against the replicated users and roles, following etcd's permission rules.
+ *
+ * Everything is allowed while authentication is disabled. A failed check throws RequestError `userEmpty`,
+ * `userNotFound`, `permissionDenied` or `authRevisionOld`.
  */
 export class Authorizer {
   readonly users = new AuthStore();
   readonly #lessor: Lessor;
   readonly #leaseCache = new Map<bigint, LeaseCacheEntry>();
-  /** What the command may attach to leases of which all is known up to there. */
+  /** Keys that the current command may attach to leases with a valid cache entry. */
   #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
 
   constructor(lessor: Lessor) {
     this.#lessor = lessor;
   }
 
-  /** For a command of the log, just before it is applied. What only members propose is not looked at. */
+  /**
+   * Checks a command just before it is applied. Internal commands, which only members propose, are not
+   * checked.
+   */
   assertCommand(command: Command, caller: Caller | undefined): void {
     if (this.#attaching.length > 0) this.#attaching = [];
-    // A member asks by itself.
+    // An empty user name means that a member proposed the command on its own behalf.
     if (!this.users.isEnabled || caller?.user === "") return;
     switch (command.kind) {
       case "put":
@@ -69,7 +82,10 @@ export class Authorizer {
     }
   }
 
-  /** The command that was asked for last has been applied: of what it has attached, it is known who may write it. */
+  /**
+   * Updates the lease cache with the keys that the command has attached. Call this after applying the command
+   * last passed to `assertCommand`.
+   */
   applied(): void {
     if (this.#attaching.length === 0) return;
     for (const { lease, key, cached } of this.#attaching) {
@@ -94,12 +110,12 @@ export class Authorizer {
     if (this.users.isEnabled) this.users.assertReads(caller, range);
   }
 
-  /** Over many turns: there may be a million. */
+  /** Checks read permission for each key. Yields periodically, because there may be a million keys. */
   *assertReadKeys(keys: Iterable<ByteString>, caller: Caller | undefined): Steps<void> {
     yield* this.#assertReadLists([keys], caller);
   }
 
-  /** Every key of every one of the leases. */
+  /** Checks read permission for every key of the given leases. */
   *assertReadLeases(ids: Iterable<bigint>, caller: Caller | undefined): Steps<void> {
     yield* this.#assertReadLists(this.#keysOfEach(ids), caller);
   }
@@ -108,7 +124,10 @@ export class Authorizer {
     for (const id of ids) yield this.#lessor.keysOf(id) ?? [];
   }
 
-  /** A list counts as a key: they may all be empty. */
+  /**
+   * Checks read permission for lists of keys. Each list counts towards the time slice, because all of them
+   * may be empty.
+   */
   *#assertReadLists(lists: Iterable<Iterable<ByteString>>, caller: Caller | undefined): Steps<void> {
     if (!this.users.isEnabled || this.users.isRoot(caller)) return;
     let count = 0;
@@ -121,12 +140,15 @@ export class Authorizer {
     }
   }
 
-  /** For one that only reads. */
+  /** Checks a read-only transaction. */
   assertReadTxn(request: TxnRequest, caller: Caller | undefined): void {
     if (this.users.isEnabled) this.#assertTxn(request, caller);
   }
 
-  /** To keep a lease, to end it and to attach a key to it, one has to be able to write all its keys. */
+  /**
+   * Checks that the caller may write all keys of a lease. This is required to renew or revoke the lease, or
+   * to attach a key to it.
+   */
   assertLease(id: bigint, caller: Caller | undefined): void {
     if (!this.users.isEnabled) return;
     const writable = this.users.writable(caller);
@@ -134,7 +156,7 @@ export class Authorizer {
     if (writable === undefined || keys === undefined) return;
     const { unwritable } = this.#validCacheEntry(id) ?? this.#newCacheEntry(id);
     let outside = unwritable.get(writable);
-    // The key may have been deleted since.
+    // The cached key may have been deleted since.
     if (!unwritable.has(writable) || (outside !== undefined && !keys.has(outside))) {
       outside = firstOutside(writable, keys);
       if (unwritable.size >= WRITERS_PER_LEASE_MAX) unwritable.clear();
@@ -143,7 +165,10 @@ export class Authorizer {
     if (outside !== undefined) throw new RequestError("permissionDenied");
   }
 
-  /** Undefined: a key has been attached that was not looked at, or users have changed. */
+  /**
+   * Returns a lease's cache entry, or undefined if there is none, an unchecked key was attached, or users or
+   * roles have changed.
+   */
   #validCacheEntry(id: bigint): LeaseCacheEntry | undefined {
     const cached = this.#leaseCache.get(id);
     const isCurrent =
@@ -173,7 +198,10 @@ export class Authorizer {
     if (request.prevKv) this.users.assertReads(caller, request);
   }
 
-  /** Both branches: which of them is taken would tell something too. */
+  /**
+   * Checks the comparisons and both branches. Checking only the branch that is taken would reveal the outcome
+   * of the comparisons.
+   */
   #assertTxn(request: TxnRequest, caller: Caller | undefined): void {
     this.users.assertKnown(caller);
     for (const condition of request.compare) this.users.assertReads(caller, condition);

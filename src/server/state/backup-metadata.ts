@@ -1,10 +1,10 @@
 /** Metadata that a backup records about its own origin. */
 export interface BackupMetadata {
-  /** The level of the data's meaning, as etcd counts it. */
+  /** The etcd storage version of the data. */
   readonly storageVersion: string;
-  /** The version of MetaStore that made it. */
+  /** The MetaStore version that created the backup. */
   readonly productVersion: string;
-  /** When, by the clock of the member: milliseconds since 1970. */
+  /** Creation time by the member's clock, in milliseconds since the Unix epoch. */
   readonly takenAtMs: number;
   readonly memberName: string;
 }

@@ -1,13 +1,17 @@
 import type { CommandId } from "./command-codec.ts";
 
-/** The mark of a cluster whose first command was proposed under this id: when its proposer's process began is part of it. */
+/**
+ * Returns the fingerprint of a cluster whose first command has this id. It contains the proposer's
+ * incarnation id, which is based on the start time of its process.
+ */
 export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): string {
   return `${proposer.toString(16)}-${incarnationId.toString(36)}`;
 }
 
 /**
- * Tells a cluster from another one that the same flags, or the same backup, have begun: their ids are equal. It is made of the
- * first command that the log holds, so nothing needs to enter the log for it.
+ * Distinguishes clusters that have the same ids because they were bootstrapped with the same flags or
+ * restored from the same backup. The fingerprint is derived from the first command in the log, so it needs no
+ * log entry of its own.
  */
 export class ClusterFingerprint {
   #text = "";
@@ -16,7 +20,7 @@ export class ClusterFingerprint {
     return this.#text;
   }
 
-  /** No command was applied since the cluster began. */
+  /** Whether no command has been applied since the cluster was bootstrapped or restored. */
   get isUnset(): boolean {
     return this.#text === "";
   }
@@ -25,7 +29,10 @@ export class ClusterFingerprint {
     if (this.isUnset) this.#text = clusterFingerprintOf(id);
   }
 
-  /** Sets the mark from a snapshot. It is empty if the cluster is new or was just restored from a backup. */
+  /**
+   * Sets the fingerprint from a snapshot. It is empty if the cluster is new or was just restored from a
+   * backup.
+   */
   restore(text: string): void {
     this.#text = text;
   }

@@ -1,3 +1,8 @@
+/**
+ * The cluster versions that this build supports. They let members with different builds apply the same log
+ * identically during a rolling upgrade.
+ */
+
 import { UsageError } from "../../lib/errors.ts";
 
 /**
@@ -23,11 +28,14 @@ export function clusterVersionText(version: number): string {
   return clusterVersions[index] ?? `later than ${clusterVersions.at(-1)}`;
 }
 
-/** Throws UsageError for a version that came after this build: it would read log and state wrong. */
+/**
+ * Throws UsageError if the version is newer than this build supports, because the build would misread the log
+ * and the state.
+ */
 export function assertClusterVersionKnown(version: number): void {
   if (version <= clusterVersionKnown) return;
   throw new UsageError(
-    `the cluster is at a version that is ${clusterVersionText(version)}, the newest that this MetaStore knows`,
-    "Start the newer MetaStore that this data was written by, or a later one. Going back takes a backup from before the upgrade.",
+    `the cluster version is ${clusterVersionText(version)}, which is the newest version that this MetaStore build supports`,
+    "Start the MetaStore release that wrote this data, or a later one. To downgrade, restore a backup from before the upgrade.",
   );
 }

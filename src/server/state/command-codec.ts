@@ -1,3 +1,8 @@
+/**
+ * Encodes and decodes the commands in Raft log entries. The format is the `Command` message in
+ * `proto/metastore.proto`.
+ */
+
 import {
   encoder,
   Reader,
@@ -21,9 +26,9 @@ import type { Command } from "./command.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
- * Tells a command from every other, so that the member that proposed it finds who waits for its answer: the
- * member, its run (drawn anew when the process starts) and a count within the run. Both numbers are safe integers
- * that are not negative.
+ * Uniquely identifies a command, so that the proposer can find the waiting caller and every member can detect
+ * duplicates. It consists of the proposing member, its incarnation (one process lifetime) and a sequence
+ * number within that incarnation. Both numbers are non-negative safe integers.
  */
 export interface CommandId {
   readonly proposer: bigint;
@@ -31,11 +36,14 @@ export interface CommandId {
   readonly sequence: number;
 }
 
-/** One entry of the log. */
+/** The contents of one log entry. */
 export interface ProposedCommand {
   readonly id: CommandId;
   readonly command: Command;
-  /** Who asks for it; undefined: somebody without credentials, or a member that knows of no authentication. */
+  /**
+   * The user on whose behalf the command runs. Undefined if the client sent no credentials, or if
+   * authentication was disabled on the proposer.
+   */
   readonly caller?: Caller | undefined;
 }
 
@@ -47,7 +55,7 @@ const MEMBER_ATTRIBUTES_TAG = 0x6a;
 type CommandOf<K extends Command["kind"]> = Extract<Command, { kind: K }>;
 type FixedLease = CommandOf<"leaseTick">["fixed"][number];
 
-/** As encodeCommand. */
+/** Encodes a command with its id and caller as the data of a log entry. */
 export const encodeProposed = encoder((writer: Writer, { id, command, caller }: ProposedCommand) => {
   writer.message(0x82, caller, writeCaller);
   writeCommand(writer, command);
@@ -56,14 +64,14 @@ export const encodeProposed = encoder((writer: Writer, { id, command, caller }: 
   writer.bigUint64(PROPOSER_TAG, id.proposer);
 });
 
-/** The bytes of one log entry (proto/metastore.proto, Command). */
+/** Encodes a command that has no caller as the data of a log entry. */
 export function encodeCommand(id: CommandId, command: Command): Buffer {
   return encodeProposed({ id, command });
 }
 
 /**
- * Finds the commands of one run of one member among log entries without decoding them: the function gives the sequence
- * number of one of them, and 0 for any other entry.
+ * Returns a function that recognizes one incarnation's commands without decoding them. That function returns
+ * the sequence number of such an entry, and 0 for any other entry.
  */
 export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
   const prefix = encodeIncarnationPrefix(incarnation).subarray(0, -1);
@@ -82,7 +90,9 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
   };
 }
 
-/** How a command of the run begins: all that is before the value of its sequence number. */
+/**
+ * Encodes the bytes with which every command of an incarnation starts, followed by a sequence number of 0.
+ */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {
     writer.presentInt64(SEQUENCE_TAG, 0);
@@ -148,8 +158,9 @@ function writeCommand(writer: Writer, command: Command): void {
 }
 
 /**
- * Throws DecodeError, also for a field this version does not know: to pass over it would be to apply something
- * else than the member that understands it. Long: a case for each field.
+ * Decodes the data of a log entry. Long: a case for each field.
+ * @throws DecodeError if the data is malformed or has an unknown field. Skipping the field would make this
+ *   member diverge from members that understand it.
  */
 export function decodeCommand(bytes: Uint8Array): ProposedCommand {
   const reader = new Reader(bytes);
@@ -213,7 +224,7 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
         throw new UnknownFieldError("a command", tag);
     }
   }
-  if (command === undefined) throw new DecodeError("a command is of no known kind");
+  if (command === undefined) throw new DecodeError("command has no known kind");
   const id = { proposer, incarnationId, sequence };
   return caller === undefined ? { id, command } : { id, command, caller };
 }
@@ -235,7 +246,7 @@ function readCaller(reader: Reader): Caller {
 }
 
 function unknownChange(tag: number): never {
-  throw new UnknownFieldError("a change of users", tag);
+  throw new UnknownFieldError("an auth change", tag);
 }
 
 function writeLeaseGrant(writer: Writer, command: CommandOf<"leaseGrant">): void {

@@ -1,18 +1,27 @@
 import type { CommandId } from "./command-codec.ts";
 
-/** Stretches of a run that are kept as not applied; what is older counts as applied, and is not done any more. */
+/**
+ * Maximum number of gaps that are tracked per member. Commands in older gaps count as applied, and are
+ * skipped if they arrive later.
+ */
 const MISSING_RANGES_MAX = 1_000;
 
-/** What one member has proposed in its present run: all up to `last` is applied but what is missing. */
+/**
+ * The commands of a member's newest incarnation that have been applied: all up to `last`, except those in
+ * `missing`. Stored in snapshots as the `Session` message.
+ */
 export interface AppliedSequences {
   readonly proposer: bigint;
   readonly incarnationId: number;
   readonly last: number;
-  /** First and last numbers of each stretch that did not come yet, ascending. */
+  /** The gaps, as pairs of first and last sequence number, in ascending order. */
   readonly missing: readonly number[];
 }
 
-/** first: to be applied. repeated: it was. outdated: of an earlier run, whose process is gone and waits for nothing. */
+/**
+ * Whether to apply a command. `first`: apply it. `repeated`: it was already applied. `outdated`: it belongs
+ * to an earlier incarnation, whose process has exited.
+ */
 export type DedupVerdict = "first" | "repeated" | "outdated";
 
 interface MutableSequences {
@@ -22,13 +31,17 @@ interface MutableSequences {
 }
 
 /**
- * What was applied of each member's commands, so that one that comes into the log twice is applied once: members pass on
- * what waits when the leader changes, and what the old leader held may turn up behind it.
+ * Tracks which commands of each member have been applied, so that a command that enters the log twice is
+ * applied once.
+ *
+ * Duplicates arise because members propose pending commands again after a leader change, and the original may
+ * still arrive later. The technique is that of client sessions in the Raft dissertation, section 6.3, with
+ * members as the clients.
  */
 export class CommandDedup {
   readonly #byMember = new Map<bigint, MutableSequences>();
 
-  /** Takes note of a command that is about to be applied. */
+  /** Records a command that is about to be applied, and returns whether to apply it. */
   record(proposer: bigint, incarnationId: number, sequence: number): DedupVerdict {
     const applied = this.#byMember.get(proposer);
     if (applied === undefined || incarnationId > applied.incarnationId) {
@@ -50,23 +63,30 @@ export class CommandDedup {
     return removeMissing(applied.missing, sequence) ? "first" : "repeated";
   }
 
-  /** Of the newest run of the member that has had a command applied; 0: none. */
+  /** Returns the member's newest incarnation that has had a command applied, or 0 if there is none. */
   incarnationOf(proposer: bigint): number {
     return this.#byMember.get(proposer)?.incarnationId ?? 0;
   }
 
-  /** Returns the highest sequence number of the run that has been applied, or 0 if it is not the member's newest run. */
+  /**
+   * Returns the highest applied sequence number of the incarnation, or 0 if it is not the member's newest
+   * incarnation.
+   */
   lastSequenceOf({ proposer, incarnationId }: Omit<CommandId, "sequence">): number {
     const applied = this.#byMember.get(proposer);
     return applied?.incarnationId === incarnationId ? applied.last : 0;
   }
 
-  /** The member was removed, and its id does not come back. */
+  /** Forgets a removed member. Its id is never reused. */
   removeMember(proposer: bigint): void {
     this.#byMember.delete(proposer);
   }
 
-  /** `inProgress`: a command that was admitted, and of whose changes nothing counts yet. */
+  /**
+   * Returns the table for a snapshot, ordered by member id.
+   * @param inProgress - A command that was recorded but whose changes are not visible yet. It is listed as
+   *   missing.
+   */
   list(inProgress?: CommandId): AppliedSequences[] {
     return [...this.#byMember]
       .map(([proposer, { incarnationId, last, missing }]) => ({
@@ -90,7 +110,7 @@ function withMissing(missing: readonly number[], sequence: number): number[] {
   return missing.toSpliced(at < 0 ? missing.length : at, 0, sequence, sequence);
 }
 
-/** False: the number is in none of the stretches. */
+/** Removes a sequence number from the gaps. Returns false if no gap contains it. */
 function removeMissing(missing: number[], sequence: number): boolean {
   for (let at = missing.length - 2; at >= 0; at -= 2) {
     const from = missing[at] as number;

@@ -9,8 +9,10 @@ import type {
 import type { AuthChange } from "../auth/index.ts";
 
 /**
- * What travels through the log. Lease time is the replicated lease clock (lease/DESIGN.md): milliseconds that
- * some leader has counted, never wall time.
+ * An operation that is replicated through the Raft log and applied by the state machine.
+ *
+ * Lease times are readings of the replicated lease clock (see `lease/DESIGN.md`). They count the milliseconds
+ * that leaders have measured, and are never wall-clock times.
  */
 export type Command =
   | { readonly kind: "put"; readonly request: PutRequest }
@@ -19,13 +21,16 @@ export type Command =
   | { readonly kind: "compaction"; readonly request: CompactionRequest }
   | { readonly kind: "leaseGrant"; readonly id: bigint; readonly ttl: number; readonly leaseTimeMs: number }
   | { readonly kind: "leaseRevoke"; readonly request: LeaseRevokeRequest }
-  /** The lease clock advanced; `fixed` leases get a deadline on it again. */
+  /** Advances the lease clock and gives the leases in `fixed` a replicated deadline. */
   | {
       readonly kind: "leaseTick";
       readonly leaseTimeMs: number;
       readonly fixed: readonly { readonly id: bigint; readonly deadlineMs: number }[];
     }
-  /** These leases are renewed in the leader's memory from now on; a new leader gives them their full TTL. */
+  /**
+   * Makes leases floating: their deadlines are kept only in the leader's memory, and a new leader grants them
+   * their full TTL.
+   */
   | { readonly kind: "leaseFloat"; readonly ids: readonly bigint[] }
   | { readonly kind: "alarm"; readonly request: AlarmRequest }
   | {

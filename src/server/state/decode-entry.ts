@@ -6,23 +6,31 @@ import { decodeMemberChange } from "./member-change.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
- * What entries of the log mean that cannot be decoded. No version writes them, but before proposals of others were
- * checked a stranger could bring them into the log, and a log is for ever: they mean nothing, on every member alike. What
- * looks like the work of a newer version is another matter: to pass over it would be to apply something else than the
- * members that understand it, so it stops this one.
+ * Decodes log entries, and decides what happens to those that cannot be decoded.
+ *
+ * No build writes malformed entries, but an untrusted peer could insert them before forwarded proposals were
+ * validated, and log entries are permanent. Every member ignores them. A well-formed entry with an unknown
+ * field is different, because it probably comes from a newer build. Skipping it would make this member
+ * diverge from members that understand it, so it is a fatal error.
  */
 
-/** Undefined: it means nothing. Throws DecodeError for a command of a newer version. */
+/**
+ * Returns the command in an entry, or undefined if the entry is malformed.
+ * @throws DecodeError if the command comes from a newer build.
+ */
 export function decodeCommandEntry(data: Uint8Array): ProposedCommand | undefined {
   return decodeOrIgnore(decodeValidCommand, data, data);
 }
 
-/** Undefined: it means nothing. Throws DecodeError for a change of a newer version. */
+/**
+ * Returns the membership change in an entry, or undefined if the entry is malformed.
+ * @throws DecodeError if the change comes from a newer build.
+ */
 export function decodeConfChangeEntry(data: Uint8Array): ConfChange | undefined {
   return decodeOrIgnore(decodeValidChange, data, data.subarray(CONTEXT_OFFSET));
 }
 
-/** Where raft's part of a membership change ends, and ours begins. */
+/** Offset in an encoded ConfChange at which Raft's fields end and the MemberChange begins. */
 const CONTEXT_OFFSET = 9;
 
 function decodeValidCommand(data: Uint8Array): ProposedCommand {
@@ -54,7 +62,7 @@ function decodeOrIgnore<T>(
   }
 }
 
-/** Whether all of it is fields, as every version writes them. */
+/** Returns whether the bytes are a well-formed sequence of protobuf fields. */
 function isMessage(bytes: Uint8Array): boolean {
   const reader = new Reader(bytes);
   try {

@@ -1,4 +1,7 @@
-/** Deterministic application of the log to MVCC, leases and alarms. */
+/**
+ * The replicated state machine. It applies the log deterministically to keys, leases, alarms, users and
+ * members. See DESIGN.md.
+ */
 export type { Authorizer } from "./authorizer.ts";
 export * from "./backup-metadata.ts";
 export * from "./cluster-version.ts";

@@ -1,25 +1,33 @@
+/**
+ * Encodes and decodes the application data of a membership change, which Raft carries as the context of a
+ * ConfChange.
+ */
+
 import { decoder, encoder, type Reader, type Writer } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, confChangeType, LOCAL_APPEND, LOCAL_APPLY, NONE } from "../raft/index.ts";
 import type { CommandId } from "./command-codec.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
-/** What a membership change of the log says beside its type and the member's id: the context of the ConfChange. */
+/** The details of a membership change, in addition to the type and member id in its ConfChange. */
 export interface MemberChange {
-  /** Who waits for the answer; all zero when nobody does. */
+  /** Identifies the proposal. All fields are zero if no caller waits for the result. */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];
-  /** A voter is made of a learner that is there already. */
+  /** Whether an existing learner becomes a voter. */
   readonly isPromotion: boolean;
-  /** How many learners there may be, as its proposer was told; 0: not checked. In the log, so that all members agree. */
+  /**
+   * The proposer's limit on the number of learners, or 0 for no limit. It is in the log so that all members
+   * reach the same decision.
+   */
   readonly learnersMax: number;
-  /** A learner of which the leader makes a voter by itself, once it has caught up. */
+  /** Whether the leader promotes this learner automatically once it has caught up. */
   readonly isPendingVoter: boolean;
 }
 
 const noCommandId: CommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 
-/** The bytes of a change (proto/metastore.proto, MemberChange). */
+/** Encodes a change as the `MemberChange` message of `proto/metastore.proto`. */
 export const encodeMemberChange = encoder((writer: Writer, change: MemberChange) => {
   writer.bool(0x38, change.isPendingVoter);
   writer.int64(0x30, change.learnersMax);
@@ -30,7 +38,7 @@ export const encodeMemberChange = encoder((writer: Writer, change: MemberChange)
   writer.bigUint64(0x08, change.id.proposer);
 });
 
-/** Throws DecodeError, also for a field this version does not know, as for commands. */
+/** Decodes a change. Throws DecodeError if the data is malformed or has an unknown field. */
 export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
   let proposer = 0n;
   let incarnationId = 0;
@@ -54,27 +62,29 @@ export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
 });
 
 /**
- * The bytes of a change that another member asks for. Throws DecodeError also for what none can have meant: few bytes that a
- * stranger has sent are enough for a change, and a voter that nobody can reach stops the cluster.
+ * Decodes and validates a change that another member has forwarded. A few arbitrary bytes can decode as a
+ * change, and adding an unreachable voter could stop the cluster.
+ * @throws DecodeError if the change is malformed, has a reserved member id, or leaves a member without peer
+ *   URLs.
  */
 export function decodeForwardedChange({ type, nodeId, context }: ConfChange): MemberChange {
   const change = decodeMemberChange(context);
   if (nodeId === NONE || nodeId === LOCAL_APPEND || nodeId === LOCAL_APPLY) {
-    throw new DecodeError("a membership change is of no member");
+    throw new DecodeError("membership change has a reserved member id");
   }
   const isAddressed = type !== confChangeType.removeNode && !change.isPromotion;
   if (isAddressed && change.peerUrls.length === 0) {
-    throw new DecodeError("a membership change leaves a member without peer URLs");
+    throw new DecodeError("membership change leaves a member without peer URLs");
   }
   return change;
 }
 
-/** A change that nobody waits for yet: who puts it into the log says who does. */
+/** Encodes a change without a command id. The member that proposes it assigns the id. */
 export function encodeProposedChange(change: Omit<MemberChange, "id">): Uint8Array {
   return encodeMemberChange({ ...change, id: noCommandId });
 }
 
-/** Of the first members of a cluster. */
+/** Encodes the change that adds one of a cluster's initial members. */
 export function encodePeerUrls(peerUrls: readonly string[]): Uint8Array {
   return encodeProposedChange({ peerUrls, isPromotion: false, learnersMax: 0, isPendingVoter: false });
 }

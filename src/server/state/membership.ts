@@ -1,38 +1,48 @@
+/** The replicated list of cluster members, and the rules for changing it. */
+
 import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { type ConfChange, type ConfState, confChangeType, emptyConfState } from "../raft/index.ts";
 import { decodeMemberChange, type MemberChange } from "./member-change.ts";
 
-/** Members, the ids of those that were removed, and of the learners that are to vote: what a snapshot says of the membership. */
+/**
+ * The membership as it is stored in a snapshot: the members, the ids of removed members, and the ids of
+ * pending voters.
+ */
 export interface MembershipState {
   readonly members: readonly Member[];
   readonly removed: readonly bigint[];
   readonly pendingVoters: readonly bigint[];
 }
 
-/** A member tells its name and client URLs once it serves. */
+/** Returns whether the member has served. It publishes its name and client URLs when it first does. */
 export function hasStarted({ name, clientUrls }: Member): boolean {
   return name !== "" || clientUrls.length > 0;
 }
 
-/** The members and their attributes, as the applied log says; the same on every member. */
+/** The members and their attributes according to the applied log. */
 export class Membership {
   readonly #members = new Map<bigint, Member>();
-  /** An id never comes back: messages of the member that had it may still be under way. */
+  /**
+   * Ids of removed members. An id is never reused, because the old member's messages may still be in flight.
+   */
   readonly #removed = new Set<bigint>();
-  /** Learners that were added as voters: the leader promotes each once it has caught up. */
+  /**
+   * Pending voters: learners that were added as voters, and that the leader promotes once they have caught
+   * up.
+   */
   readonly #pendingVoters = new Set<bigint>();
 
   get size(): number {
     return this.#members.size;
   }
 
-  /** In order of id. */
+  /** Returns the members in order of id. */
   list(): Member[] {
     return [...this.#members.values()].sort((left, right) => (left.id < right.id ? -1 : 1));
   }
 
-  /** Who votes and who learns, as raft has to know it. */
+  /** Returns the voters and learners as a Raft configuration. */
   confState(): ConfState {
     const members = this.list();
     const idsOf = (isLearner: boolean): bigint[] =>
@@ -44,7 +54,7 @@ export class Membership {
     return this.#members.get(id);
   }
 
-  /** In order of id. */
+  /** The ids of the pending voters, in ascending order. */
   get pendingVoters(): bigint[] {
     return ascending(this.#pendingVoters);
   }
@@ -58,9 +68,10 @@ export class Membership {
   }
 
   /**
-   * Applies a membership change of the log. Throws RequestError when the members at this point of the log forbid it
-   * (semantics-cluster A3 to A6): memberNotFound, memberExists, memberNotLearner, memberNotEnoughStarted for the last voter,
-   * peerUrlExists, learnerTooMany. The same answer on every member; raft is then to be told that nothing changes.
+   * Applies a membership change. The outcome is the same on every member. If it throws, the caller must make
+   * Raft ignore the change.
+   * @throws RequestError `memberNotFound`, `memberExists`, `memberNotLearner`, `peerUrlExists`,
+   *   `learnerTooMany`, or `memberNotEnoughStarted` for the removal of the last voter.
    */
   applyConfChange(change: ConfChange): void {
     const { nodeId } = change;
@@ -89,7 +100,7 @@ export class Membership {
     }
   }
 
-  /** Throws what applying the change now would throw. */
+  /** Throws the RequestError that applying the change now would throw. */
   check(type: ConfChange["type"], id: bigint, { peerUrls, isPromotion, learnersMax }: MemberChange): void {
     const known = this.#members.get(id);
     if (this.#removed.has(id)) throw new RequestError("memberNotFound");
@@ -103,7 +114,7 @@ export class Membership {
       return;
     }
     if (type === confChangeType.removeNode) {
-      // Raft cannot be without a voter, and would end each member that applies this.
+      // Raft needs at least one voter, so this change would crash every member that applies it.
       if (this.#isLastVoter(known!)) throw new RequestError("memberNotEnoughStarted");
       return;
     }
@@ -124,7 +135,9 @@ export class Membership {
     return !isLearner && ![...this.#members.values()].some((other) => other.id !== id && !other.isLearner);
   }
 
-  /** A member has told its name and where clients reach it; of a member that is gone it is ignored. */
+  /**
+   * Sets the name and client URLs that a member has published. Does nothing if the member has been removed.
+   */
   setAttributes(id: bigint, name: string, clientUrls: readonly string[]): void {
     const member = this.#members.get(id);
     if (member !== undefined) this.#members.set(id, { ...member, name, clientUrls: [...clientUrls] });

@@ -1,3 +1,8 @@
+/**
+ * Derives the membership and the cluster fingerprint from log entries that have not been applied yet. A
+ * starting member needs both for its identity checks, before it has replayed its log.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { confChangeType, type Entry, entryType } from "../raft/index.ts";
@@ -8,18 +13,22 @@ import { decodeMemberChange } from "./member-change.ts";
 import { Membership } from "./membership.ts";
 import type { StateMachine } from "./state-machine.ts";
 
-/** What a member that starts knows of its cluster before its log is applied, and whatever of it turns out to be committed. */
+/** What a starting member knows about its cluster before it applies its log. */
 export interface RecoveredMembership {
   /**
-   * With the names that the log's end tells: whoever has told one has served, though nobody may know that it is committed. Who is
-   * removed there may stay, and is named.
+   * The members at the end of the log. A member whose name is in the log has served, even if that entry is
+   * not known to be committed. A member whose removal is not known to be committed is still included.
    */
   readonly members: readonly Member[];
-  /** "": none that is sure. */
+  /** The cluster fingerprint, or an empty string if no committed command determines it. */
   readonly clusterFingerprint: string;
 }
 
-/** `entries`: the log behind the snapshot, as it was found; committed up to `commit`, as far as is known. */
+/**
+ * Returns the membership and fingerprint that the recovered log implies.
+ * @param entries - The recovered entries after the snapshot.
+ * @param commit - The highest index that is known to be committed.
+ */
 export function recoverMembership(
   state: StateMachine,
   entries: readonly Entry[],
@@ -38,7 +47,10 @@ export function recoverMembership(
   return { members, clusterFingerprint: firstFingerprintIn(committed) ?? "" };
 }
 
-/** The mark of a cluster whose log begins with these entries; undefined: they hold no command. */
+/**
+ * Returns the fingerprint of a cluster whose log starts with these entries, or undefined if they contain no
+ * command.
+ */
 export function firstFingerprintIn(entries: readonly Entry[]): string | undefined {
   for (const entry of entries) {
     const id = commandIdOf(entry);
@@ -47,7 +59,7 @@ export function firstFingerprintIn(entries: readonly Entry[]): string | undefine
   return undefined;
 }
 
-/** The members as they will be when all of the log is applied. */
+/** Returns the membership as it will be once all of `entries` are applied. */
 export function membershipInLog(
   state: Pick<StateMachine, "membership" | "appliedIndex">,
   entries: readonly Entry[],
@@ -62,7 +74,7 @@ export function membershipInLog(
   return membership;
 }
 
-/** Whose command the entry is; undefined for what no member has proposed. */
+/** Returns the command id of an entry, or undefined if no member has proposed the entry. */
 function commandIdOf({ type, data }: Entry): CommandId | undefined {
   if (data.length === 0) return undefined;
   if (type === entryType.normal) return decodeCommandEntry(data)?.id;

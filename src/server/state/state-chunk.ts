@@ -1,3 +1,8 @@
+/**
+ * Encodes and decodes the chunks that make up a snapshot of the state machine. The format is the `StateChunk`
+ * message in `proto/metastore.proto`.
+ */
+
 import {
   type AlarmMember,
   decoder,
@@ -15,7 +20,7 @@ import type { LeaseRecord } from "../lease/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 import type { AppliedSequences } from "./command-dedup.ts";
 
-/** What a state snapshot says beside leases and records; the first chunk carries it. */
+/** Everything in a snapshot except leases and records. The first chunk carries it. */
 export interface StateMeta {
   readonly currentRevision: number;
   readonly compactRevision: number;
@@ -29,13 +34,13 @@ export interface StateMeta {
   readonly appliedSequences: readonly AppliedSequences[];
   /** ClusterFingerprint; "": none. */
   readonly clusterFingerprint: string;
-  /** Ids of learners that are to vote once they have caught up. */
+  /** Ids of the learners that are promoted automatically once they have caught up. */
   readonly pendingVoters: readonly bigint[];
-  /** AuthRecords, encoded; empty: none. */
+  /** The encoded AuthRecords (users and roles). Empty if there are none. */
   readonly auth: ByteString;
 }
 
-/** One chunk of a state snapshot (proto/metastore.proto, StateChunk). */
+/** One chunk of a snapshot. */
 export interface StateChunk {
   readonly meta: StateMeta | undefined;
   readonly leases: readonly LeaseRecord[];
@@ -48,7 +53,7 @@ export const encodeStateChunk = encoder((writer: Writer, chunk: StateChunk) => {
   writer.message(0x0a, chunk.meta, writeMeta);
 });
 
-/** Throws DecodeError. */
+/** Decodes a chunk. Throws DecodeError if the data is malformed. */
 export const decodeStateChunk = decoder((reader: Reader): StateChunk => {
   let meta: StateMeta | undefined;
   const leases: LeaseRecord[] = [];
@@ -87,7 +92,7 @@ function writeMeta(writer: Writer, meta: StateMeta): void {
   writer.int64(0x08, meta.currentRevision);
 }
 
-/** Long: a case for each field. */
+/** Reads the metadata. Long: a case for each field. */
 function readMeta(reader: Reader): StateMeta {
   const meta = {
     currentRevision: 0,
@@ -188,7 +193,7 @@ function readNumber(reader: Reader): number {
 }
 
 function writeLease(writer: Writer, lease: LeaseRecord): void {
-  // A floating lease leaves its deadline out; a deadline of 0 is written, so the two stay apart.
+  // A floating lease has no deadline field. A deadline of 0 is written explicitly, to keep the two distinct.
   if (lease.deadlineMs !== undefined) writer.presentInt64(0x18, lease.deadlineMs);
   writer.int64(0x10, lease.ttlSeconds);
   writer.bigInt64(0x08, lease.id);

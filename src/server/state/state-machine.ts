@@ -1,3 +1,8 @@
+/**
+ * The replicated state machine: it applies committed commands, and creates and restores snapshots of the
+ * resulting state.
+ */
+
 import { alarmType } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import {
@@ -42,69 +47,84 @@ import { decodeStateChunk, encodeStateChunk, type StateChunk, type StateMeta } f
 
 const CHUNK_BYTES = 262_144;
 const LEASES_PER_CHUNK = 5_000;
-/** About what a record takes in a chunk beyond its key and value. */
+/** Approximate size of a record in a chunk, excluding its key and value. */
 const RECORD_BYTES = 40;
 
 /**
- * What the chunks of a snapshot hold. Up to a compaction, the records of an earlier snapshot are the first ones of each
- * later one, chunk by chunk: whoever has the earlier one need not have them made again.
+ * Describes the contents of a snapshot. Until the next compaction, its record chunks are a prefix of every
+ * later snapshot's records, so they can be copied instead of encoded again.
  */
 export interface StateExtent {
-  /** So many chunks come before those with records. */
+  /** Number of chunks that precede the records. */
   readonly headChunks: number;
-  /** Of the last record, at most. */
+  /** The snapshot's revision. No record is newer. */
   readonly revision: number;
   readonly compactRevision: number;
 }
 
-/** A state as it was at one applied index, to be read at leisure and in this order. */
+/**
+ * A consistent view of the state at one applied index. Later commands do not change it. Read the fields in
+ * the order listed.
+ */
 export interface StateView {
   readonly meta: StateMeta;
   readonly leases: LeaseView;
-  /** In ascending (modRevision, sub). */
+  /** The records, in ascending order of (modRevision, sub). */
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
-  /** Of no fewer records than `pages` has, and of no smaller ones. */
+  /** Upper bounds for the number and size of the records in `pages`. */
   readonly stats: EngineStats;
-  /** Lets compaction go on; to be called once. */
+  /** Releases the view, so that compaction can continue. Call this exactly once. */
   close(): void;
 }
 
-/** The same to be written down. */
+/** A consistent view of the state, encoded for writing to a file or a peer. */
 export interface StateSnapshot {
-  /** Encoded StateChunk messages, the one with `meta` first. */
+  /** Encoded StateChunk messages. The first one contains the metadata. */
   readonly chunks: MaybeAsyncIterable<Buffer>;
-  /** Lets compaction go on; to be called once. */
+  /** Releases the view, so that compaction can continue. Call this exactly once. */
   close(): void;
 }
 
-/** A snapshot that later ones may go on from. */
+/** A snapshot that can reuse the records of an earlier one, and whose records later ones can reuse. */
 export interface ContinuableSnapshot extends StateSnapshot {
-  /** Of the whole state, whatever was left out. */
+  /** The extent of the whole state, including any omitted records. */
   readonly extent: StateExtent;
-  /** The records of the earlier snapshot are left out: they belong behind the first chunks. */
+  /**
+   * Whether the earlier snapshot's records are omitted. The caller must insert them after the first
+   * `extent.headChunks` chunks.
+   */
   readonly isContinued: boolean;
 }
 
-/** Takes the chunks of a snapshot in their order. */
+/** A restore in progress. It takes the chunks of a snapshot in order. */
 export interface StateRestore {
-  /** Throws DecodeError when the bytes are not a chunk. The next call waits for this one. */
+  /**
+   * Loads one chunk. Wait for the result before the next call. Throws DecodeError if the bytes are not a
+   * chunk.
+   */
   load(chunk: Uint8Array): MaybePromise<void>;
-  /** After the last chunk, before finish(): may take long. */
+  /** Does the slow part of the restore. Call this after the last chunk and before `finish`. */
   prepare(): MaybePromise<void>;
-  /** `place`: where the snapshot stands in the log. Throws AssertionError when no chunk held the meta data. */
+  /**
+   * Replaces the state atomically. `position` is the snapshot's log position. Throws AssertionError if no
+   * chunk contained the metadata.
+   */
   finish(position?: LogPosition): void;
 }
 
-/** An entry of the log. */
+/** The index and term of a log entry. */
 export type LogPosition = Pick<SnapshotMetadata, "index" | "term">;
 
 const beforeLog: LogPosition = { index: 0, term: 0 };
 
 /**
- * Everything that the log determines: keys, leases, alarms, members. Commands are applied one after the other, to
- * the end, without looking at clocks or at the disk: the same log gives the same state and the same answers on every
- * member. Where nobody waits for an answer, parts of it may be left out. It alone knows where in the log it stands and who the members and voters are
- * there: whoever keeps or sends the state asks it for all of that at once.
+ * Holds everything that the log determines: keys, leases, alarms, users and members.
+ *
+ * Commands are applied one at a time, without reading a clock or doing I/O, so the same log gives the same
+ * state and results on every member. Parts of a result may be omitted if no caller waits for it.
+ *
+ * This class is the only source for the applied index and for the membership at that index, so that a
+ * snapshot always gets a consistent pair.
  */
 export class StateMachine {
   readonly store: Store;
@@ -115,11 +135,14 @@ export class StateMachine {
   readonly #dedup = new CommandDedup();
   readonly #fingerprint = new ClusterFingerprint();
   #clusterVersion = clusterVersionBaseline;
-  /** The last entry, and the one before it, at which the state stands until a command of many turns has ended. */
+  /**
+   * The entry that was begun last. While a command is applied over several event-loop iterations, the visible
+   * state is still that of `#previousEntry`.
+   */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
   #isTorn = false;
-  /** The last command of a session. */
+  /** The id that was last passed to the deduplication table. */
   #lastRecordedId: CommandId | undefined;
   readonly #markTornUnlessRejection = (error: unknown): void => {
     if (!(error instanceof RequestError)) this.#isTorn = true;
@@ -131,12 +154,12 @@ export class StateMachine {
     this.authorizer = new Authorizer(lessor);
   }
 
-  /** Of the last entry that is applied to its end; 0: none. */
+  /** Index of the last completely applied entry, or 0 if there is none. */
   get appliedIndex(): number {
     return this.#appliedEntry.index;
   }
 
-  /** Where the state stands, and who votes there. */
+  /** The applied index and term, with the Raft configuration at that index. */
   get position(): SnapshotMetadata {
     const { index, term } = this.#appliedEntry;
     return { index, term, confState: this.membership.confState() };
@@ -146,7 +169,10 @@ export class StateMachine {
     return this.store.isWriting ? this.#previousEntry : this.#lastEntry;
   }
 
-  /** A command ended with what is no answer: the state may hold half of it, and must not be kept. */
+  /**
+   * Whether a command has thrown an unexpected error. The state may then contain half of that command, and
+   * must not be persisted.
+   */
   get isTorn(): boolean {
     return this.#isTorn;
   }
@@ -156,22 +182,27 @@ export class StateMachine {
     return this.#clusterVersion;
   }
 
-  /** Tells the cluster from another one with the same ids; "": nothing is known. */
+  /**
+   * Distinguishes this cluster from another one with the same ids. Empty until the first command is applied.
+   */
   get clusterFingerprint(): string {
     return this.#fingerprint.text;
   }
 
-  /** No command was applied since the cluster began, or was restored. */
+  /** Whether no command has been applied since the cluster was bootstrapped or restored. */
   get isBeforeFirstCommand(): boolean {
     return this.#fingerprint.isUnset;
   }
 
-  /** Keys and values with their history. */
+  /** Size of the keys and values, including their history. */
   get contentBytes(): number {
     return contentBytesOf(this.store.stats());
   }
 
-  /** What counts against the quota: the records, with their history, and what is kept beside them without a bound of its own. */
+  /**
+   * Bytes that count against the quota: the records with their history, plus leases and alarms, which have no
+   * limit of their own.
+   */
   get sizeBytes(): number {
     return (
       this.store.stats().sizeBytes + leaseCostBytes * this.lessor.size + alarmCostBytes * this.alarms.size
@@ -183,16 +214,19 @@ export class StateMachine {
     return leaseCostBytes * this.lessor.size + this.lessor.attachedBytes;
   }
 
-  /** Undefined: commands may be applied as they come. */
+  /** The engine's prefetcher, or undefined if commands can be applied without prefetching. */
   get loader(): EngineLoader | undefined {
     return this.store.loader;
   }
 
   /**
-   * What applying the command will touch: to be loaded before, where there is a loader. To be asked when all commands
-   * before it have been applied, but for those whose wants are loaded together with these: a put before a revoke
-   * attaches no other key than it wants itself. `isAwaited`: as for apply. Where there are counts among them, isWithinKeyLimit is
-   * to be asked as soon as these are loaded: what it says no to needs nothing more.
+   * Returns what must be prefetched before a command is applied, if the engine has a loader.
+   *
+   * Call this when all earlier commands are applied, except those in the same prefetch batch. That is safe
+   * because a put that precedes a revoke attaches only the key that it prefetches itself. If the result
+   * includes key counts, load them first and call `isWithinKeyLimit`. A command that exceeds the limit needs
+   * nothing else.
+   * @param isAwaited - See `apply`.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
     switch (command.kind) {
@@ -217,26 +251,32 @@ export class StateMachine {
     }
   }
 
-  /** Whether the command that was proposed under this id is to be applied: it may have been, or come too late. */
+  /**
+   * Records a command id and returns whether to apply the command. It may be a duplicate or come from an
+   * outdated incarnation.
+   */
   recordCommandId(id: CommandId): DedupVerdict {
     this.#fingerprint.setIfUnset(id);
-    // Its session has ended: what comes of it now may have been applied.
+    // A removed member has no deduplication entry any more, so its command might be a duplicate.
     if (this.membership.isRemoved(id.proposer)) return "outdated";
     this.#lastRecordedId = id;
     return this.#dedup.record(id.proposer, id.incarnationId, id.sequence);
   }
 
-  /** The newest run of the member of which a command was applied; 0: none. */
+  /** Returns the member's newest incarnation that has had a command applied, or 0 if there is none. */
   incarnationOf(proposer: bigint): number {
     return this.#dedup.incarnationOf(proposer);
   }
 
-  /** Returns the highest sequence number of the run that has been applied, or 0. */
+  /** Returns the highest applied sequence number of the incarnation, or 0. */
   lastSequenceOf(incarnation: Omit<CommandId, "sequence">): number {
     return this.#dedup.lastSequenceOf(incarnation);
   }
 
-  /** The entry at `place` is applied now, in this turn: whatever it changes belongs to it. */
+  /**
+   * Advances to the entry at `position`. The caller must start to apply that entry synchronously after this
+   * call.
+   */
   beginEntry(position: LogPosition): void {
     this.#previousEntry = this.#lastEntry;
     this.#lastEntry = position;
@@ -248,8 +288,8 @@ export class StateMachine {
   }
 
   /**
-   * Whether the command is too large to be loaded for at once, and loads what it touches as it goes. It is to be applied
-   * alone: what was loaded for others is gone then.
+   * Returns whether a command is too large to prefetch at once, and loads its keys while it is applied. Such
+   * a command needs its own batch, because it evicts what was prefetched for others.
    */
   isAppliedInSlices(command: Command): boolean {
     if (command.kind !== "leaseRevoke") return false;
@@ -257,14 +297,16 @@ export class StateMachine {
   }
 
   /**
-   * Applies one command and returns its answer (ApplyResults of the node, by kind). Throws RequestError: an answer
-   * too, and the same on every member. Anything else it throws must stop the member.
+   * Applies one command and returns its result (see `ApplyResults` in `node/types.ts`).
    *
-   * A promise of the answer where very many keys are deleted, so that others may have turns. Until it resolves the state that
-   * is read, and any snapshot of it, is the one before; nothing else may be applied.
-   *
-   * `isAwaited` false: nobody here waits for the answer, so what it takes work to tell is left out. `isLoaded` false, for a
-   * transaction: what it touches did not fit in memory, and is loaded as it goes on. `caller`: as in ProposedCommand.
+   * If the command deletes very many keys, it yields to the event loop and the result is a promise. Until
+   * that resolves, reads and snapshots see the previous state, and no other command may be applied.
+   * @param isAwaited - False if no caller on this member waits for the result. Its expensive parts are then
+   *   omitted.
+   * @param isLoaded - False for a transaction whose keys did not fit in memory, and are loaded while it runs.
+   * @param caller - See `ProposedCommand.caller`.
+   * @throws RequestError if the command is rejected, which happens identically on every member. Any other
+   *   exception must stop the member.
    */
   apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
     try {
@@ -328,7 +370,7 @@ export class StateMachine {
     if (change.type === confChangeType.removeNode) this.#dedup.removeMember(change.nodeId);
   }
 
-  /** Everything but leases and records. */
+  /** Returns the whole state except leases and records. */
   meta(): StateMeta {
     const { currentRevision, compactRevision, finishedCompactRevision } = this.store;
     return {
@@ -345,7 +387,10 @@ export class StateMachine {
     };
   }
 
-  /** Becomes the state of which the store's engine has the records already. Before anything is applied. */
+  /**
+   * Restores the state around the records that the disk engine already holds. Call this before applying any
+   * entry.
+   */
   recover(
     position: LogPosition,
     meta: StateMeta,
@@ -365,7 +410,7 @@ export class StateMachine {
     this.store.recover(meta);
   }
 
-  /** Without the records up to `afterRevision`. */
+  /** Opens a consistent view of the state, omitting the records up to `afterRevision`. */
   openView(afterRevision = 0): StateView {
     const { pages, close } = this.store.openSnapshot(afterRevision);
     const leases = this.lessor.openSnapshot();
@@ -381,7 +426,10 @@ export class StateMachine {
     };
   }
 
-  /** `earlier`: what the caller has of this state already, if it can be made use of. */
+  /**
+   * Opens the state as snapshot chunks. Omits the records of the `earlier` snapshot if there has been no
+   * compaction since.
+   */
   openSnapshot(earlier?: StateExtent): ContinuableSnapshot {
     const { compactRevision } = this.store;
     const isContinued = earlier !== undefined && earlier.compactRevision === compactRevision;
@@ -401,8 +449,9 @@ export class StateMachine {
   }
 
   /**
-   * Begins to take the state of a snapshot in place of this one. Nothing changes until finish(), which changes all
-   * at once: readers see the one state or the other. `onChunk` sees each chunk first, and may throw to end the restore.
+   * Starts to replace this state with a snapshot. Nothing changes until `finish()`, so readers see either the
+   * old or the new state.
+   * @param onChunk - Sees each chunk before it is loaded, and may throw to abort the restore.
    */
   beginRestore(onChunk?: (chunk: StateChunk) => void): StateRestore {
     let meta: StateMeta | undefined;
@@ -419,12 +468,12 @@ export class StateMachine {
         }
         for (const lease of chunk.leases) leases.push(lease);
         if (chunk.records.length === 0) return undefined;
-        assert(records !== undefined, "a state snapshot begins with its meta data");
+        assert(records !== undefined, "a snapshot must begin with its metadata");
         return records.append(chunk.records);
       },
       prepare: () => records?.prepare(),
       finish: (position = beforeLog) => {
-        assert(meta !== undefined && records !== undefined, "a state snapshot holds its meta data");
+        assert(meta !== undefined && records !== undefined, "a snapshot must contain its metadata");
         this.lessor.restore({ leaseTimeMs: meta.leaseTimeMs, leases });
         this.alarms.restore(meta.alarms);
         this.membership.restore(meta);
@@ -438,7 +487,7 @@ export class StateMachine {
     };
   }
 
-  /** The lease goes when its keys have gone: a snapshot that is taken meanwhile has both. */
+  /** Deletes a lease's keys, then the lease. A snapshot taken in the meantime contains both. */
   #revoke(id: bigint): unknown {
     const keys = this.lessor.keysOf(id);
     if (keys === undefined) throw new RequestError("leaseNotFound");
@@ -466,13 +515,13 @@ export class StateMachine {
   }
 }
 
-/** Makes chunks of a bounded size: meta data, leases, then the records as they come. */
+/** Encodes a state as chunks of bounded size: first the metadata, then the leases, then the records. */
 class ChunkWriter {
   #head: { readonly meta: StateMeta; readonly leases: Iterable<LeaseRecord> } | undefined;
   #records: VersionedRecord[] = [];
   #recordsBytes = 0;
 
-  /** How many chunks come before those with records. */
+  /** Number of chunks that precede the records. */
   readonly headChunks: number;
 
   constructor(meta: StateMeta, { leases, count }: LeaseView) {
@@ -480,7 +529,7 @@ class ChunkWriter {
     this.headChunks = 1 + Math.ceil(count / LEASES_PER_CHUNK);
   }
 
-  /** The chunks that are complete with these records. */
+  /** Adds records and yields the chunks that are now complete. */
   *add(records: readonly VersionedRecord[]): Generator<Buffer> {
     yield* this.#takeHead();
     for (const record of records) {
@@ -490,7 +539,7 @@ class ChunkWriter {
     }
   }
 
-  /** The chunks that are left when there are no more records. */
+  /** Yields the remaining chunks. Call this after the last record. */
   *finish(): Generator<Buffer> {
     yield* this.#takeHead();
     if (this.#records.length > 0) yield this.#encode();
