@@ -35,11 +35,6 @@ import { WriteBuffer } from "./write-buffer.ts";
 const STREAM_WINDOW_BYTES = 262_144;
 /** Receive window of a connection. */
 const CONNECTION_WINDOW_BYTES = 4_194_304;
-/**
- * Number of consecutive checks without progress after which a client counts as not reading. A slow link needs
- * several seconds for the mebibyte that can be queued on the socket.
- */
-const IDLE_CHECKS_MAX = 3;
 
 export interface ConnectionOptions {
   readonly messageBytesMax: number;
@@ -116,7 +111,6 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   #isResumeScheduled = false;
   #partialMessageBytes = 0;
   #tinyFrames = 0;
-  #lastCheck = { unreadBytes: 0, drainedBytes: 0, idleChecks: 0 };
 
   constructor(
     number: number,
@@ -274,22 +268,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     return this.#partialMessageBytes;
   }
 
-  /**
-   * Samples the client's reading progress. Returns the number of unread bytes if the client is too slow, and
-   * 0 otherwise.
-   *
-   * A client is too slow if it has read nothing during the last few checks or, if `isContended`, less than a
-   * tenth of its backlog since the previous check.
-   */
+  /** Samples the client's reading progress. Returns the number of unread bytes if it is too slow, or else 0. */
   checkSlowReader(isContended: boolean): number {
     const unreadBytes = this.#unreadBytes;
-    const { drainedBytes } = this.#output;
-    const before = this.#lastCheck;
-    const readBytes = drainedBytes - before.drainedBytes;
-    const idleChecks = readBytes === 0 && before.unreadBytes > 0 ? before.idleChecks + 1 : 0;
-    this.#lastCheck = { unreadBytes, drainedBytes, idleChecks };
-    const isTooSlow = idleChecks >= IDLE_CHECKS_MAX || (isContended && 10 * readBytes < before.unreadBytes);
-    return isTooSlow ? unreadBytes : 0;
+    return this.#liveness.isSlowReader(unreadBytes, this.#output.drainedBytes, isContended) ? unreadBytes : 0;
   }
 
   /** Closes the connection with ENHANCE_YOUR_CALM to reclaim the memory that it holds. */

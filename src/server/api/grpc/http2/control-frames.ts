@@ -1,15 +1,27 @@
 import type { Clock } from "../../../../lib/clock.ts";
 import type { ConnectionShare } from "./fair-scheduler.ts";
-import { failConnection, frameFlag, type Http2ErrorCode, http2Error, readUint31, setting } from "./frames.ts";
+import {
+  FRAME_PAYLOAD_BYTES_MAX,
+  failConnection,
+  frameFlag,
+  type Http2ErrorCode,
+  http2Error,
+  readUint31,
+  readUint32,
+  setting,
+  WINDOW_BYTES_MAX,
+} from "./frames.ts";
 import { PingPolicy } from "./ping-policy.ts";
 import type { Sender } from "./sender.ts";
-import { readSettings } from "./settings.ts";
 import type { Shutdown } from "./shutdown.ts";
 import type { StreamTable } from "./stream-table.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
 /** Maximum number of unsent bytes for which a PING acknowledgement is still delayed. */
 const DELAYED_ACK_BYTES_MAX = 1_024;
+const SETTING_BYTES = 6;
+/** Largest valid value of SETTINGS_MAX_FRAME_SIZE. */
+const FRAME_BYTES_MAX_MAX = 16_777_215;
 
 /** What `ControlFrames` needs from its connection. */
 export interface ControlFrameHost {
@@ -150,5 +162,30 @@ export class ControlFrames {
     if (stream !== undefined) this.#streams.reset(stream, code);
     // A stream that is not open cannot be reset, so this becomes a connection error (RFC 9113 section 5.4).
     else failConnection(code, "invalid PRIORITY frame");
+  }
+}
+
+/**
+ * Calls `apply` for each setting of a SETTINGS payload (RFC 9113 section 6.5.2). Throws ConnectionError for
+ * an invalid length or value.
+ */
+export function readSettings(
+  source: Buffer,
+  start: number,
+  end: number,
+  apply: (id: number, value: number) => void,
+): void {
+  if ((end - start) % SETTING_BYTES !== 0)
+    failConnection(http2Error.frameSizeError, "SETTINGS payload is not a multiple of 6 bytes");
+  for (let at = start; at < end; at += SETTING_BYTES) {
+    const id = source.readUInt16BE(at);
+    const value = readUint32(source, at + 2);
+    if (id === setting.enablePush && value > 1)
+      failConnection(http2Error.protocolError, `SETTINGS_ENABLE_PUSH ${value}`);
+    if (id === setting.initialWindowSize && value > WINDOW_BYTES_MAX)
+      failConnection(http2Error.flowControlError, `SETTINGS_INITIAL_WINDOW_SIZE ${value}`);
+    if (id === setting.maxFrameSize && (value < FRAME_PAYLOAD_BYTES_MAX || value > FRAME_BYTES_MAX_MAX))
+      failConnection(http2Error.protocolError, `SETTINGS_MAX_FRAME_SIZE ${value}`);
+    apply(id, value);
   }
 }

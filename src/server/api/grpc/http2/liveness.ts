@@ -2,9 +2,12 @@ import { afterIdleTimeout, type Clock, type Timer } from "../../../../lib/clock.
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Detects a client that has disappeared or has stopped reading. The server polls it in a periodic sweep of
- * all connections.
+ * Number of consecutive checks without progress after which a client counts as not reading. A slow link needs
+ * several seconds for the mebibyte that can be queued on the socket.
  */
+const IDLE_CHECKS_MAX = 3;
+
+/** Detects a client that has disappeared, has stopped reading, or reads too slowly. It is polled periodically. */
 export class PeerLiveness {
   readonly #clock: Clock;
   readonly #pingTimeoutMs: number;
@@ -15,6 +18,7 @@ export class PeerLiveness {
   /** How long output has been waiting without progress. Undefined if it was not stalled at the last sweep. */
   #stalledMs: number | undefined;
   #sweptAtMs: number;
+  #lastCheck = { unreadBytes: 0, drainedBytes: 0, idleChecks: 0 };
 
   /** @param onSilent - Called if nothing is received within `pingTimeoutMs` of a PING. */
   constructor(clock: Clock, pingTimeoutMs: number, onSilent: () => void) {
@@ -59,6 +63,18 @@ export class PeerLiveness {
     this.#workFramesAtLast = workFrames;
     this.#sweptAtMs = nowMs;
     return this.#stalledMs !== undefined && this.#stalledMs >= limits.http2StallMsMax;
+  }
+
+  /**
+   * Samples the client's reading progress. Returns true if the client has read nothing during the last few
+   * checks or, if `isContended`, less than a tenth of its backlog since the previous check.
+   */
+  isSlowReader(unreadBytes: number, drainedBytes: number, isContended: boolean): boolean {
+    const before = this.#lastCheck;
+    const readBytes = drainedBytes - before.drainedBytes;
+    const idleChecks = readBytes === 0 && before.unreadBytes > 0 ? before.idleChecks + 1 : 0;
+    this.#lastCheck = { unreadBytes, drainedBytes, idleChecks };
+    return idleChecks >= IDLE_CHECKS_MAX || (isContended && 10 * readBytes < before.unreadBytes);
   }
 
   stop(): void {

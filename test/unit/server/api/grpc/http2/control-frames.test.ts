@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
+import { readSettings } from "../../../../../../src/server/api/grpc/http2/control-frames.ts";
 import { ConnectionError, http2Error, setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
-import { readSettings } from "../../../../../../src/server/api/grpc/http2/settings.ts";
 import { settingsFrame } from "../frame-peer.ts";
 
 type Setting = readonly [id: number, value: number];
