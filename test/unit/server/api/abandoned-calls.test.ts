@@ -9,7 +9,7 @@ import type { ClientCall } from "../../../../src/server/node/index.ts";
 import { transportOptions } from "../../../contract/transport-suite.ts";
 import { FakeApi, until } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
-import { HttpWorld } from "./http/http-fixture.ts";
+import { HttpFixture } from "./http/http-fixture.ts";
 import { putRequest } from "./requests.ts";
 
 /** Makes writes wait for ever, as without a leader. Returns the list of their calls. */
@@ -65,7 +65,7 @@ describe("A write that waits for a leader", () => {
     ["keys", "PUT /a"],
   ] as const) {
     it(`is abandoned after the client of ${requestLine} closes its connection`, async () => {
-      const world = await HttpWorld.start({ surface });
+      const world = await HttpFixture.start({ surface });
       const calls = holdWrites(world.node);
       const socket = connect(world.port, "127.0.0.1");
       try {

@@ -1,52 +1,52 @@
 import assert from "node:assert/strict";
-import { HttpWorld } from "./http-fixture.ts";
+import { HttpFixture } from "./http-fixture.ts";
 
-describe("Cross-origin headers", () => {
-  let world: HttpWorld | undefined;
-  afterEach(() => world?.stop());
+describe("corsHeaders", () => {
+  let fixture: HttpFixture | undefined;
+  afterEach(() => fixture?.stop());
 
-  it("allow every origin by default on the client port, as etcd does", async () => {
-    world = await HttpWorld.start({ surface: "client", corsOrigins: ["*"] });
-    const answer = await world.call("GET", "/nope", { headers: { origin: "http://a" } });
-    assert.equal(answer.headers["access-control-allow-origin"], "*");
-    assert.equal(answer.headers["access-control-allow-methods"], "POST, GET, OPTIONS, PUT, DELETE");
-    assert.equal(answer.headers["access-control-allow-headers"], "accept, content-type, authorization");
+  it('allows every origin if "*" is configured, with the same headers as etcd', async () => {
+    fixture = await HttpFixture.start({ surface: "client", corsOrigins: ["*"] });
+    const response = await fixture.call("GET", "/nope", { headers: { origin: "http://a" } });
+    assert.equal(response.headers["access-control-allow-origin"], "*");
+    assert.equal(response.headers["access-control-allow-methods"], "POST, GET, OPTIONS, PUT, DELETE");
+    assert.equal(response.headers["access-control-allow-headers"], "accept, content-type, authorization");
   });
 
-  it("answer preflights with an empty 200", async () => {
-    world = await HttpWorld.start({ surface: "client", corsOrigins: ["*"] });
-    const answer = await world.call("OPTIONS", "/anything");
-    assert.equal(answer.status, 200);
-    assert.equal(answer.body.length, 0);
-    assert.equal(answer.headers["content-length"], "0");
+  it("responds to a preflight request with an empty 200", async () => {
+    fixture = await HttpFixture.start({ surface: "client", corsOrigins: ["*"] });
+    const response = await fixture.call("OPTIONS", "/anything");
+    assert.equal(response.status, 200);
+    assert.equal(response.body.length, 0);
+    assert.equal(response.headers["content-length"], "0");
   });
 
-  it("name a listed origin and leave others out", async () => {
-    world = await HttpWorld.start({ corsOrigins: ["http://a"] });
-    const listed = await world.call("GET", "/version", { headers: { origin: "http://a" } });
+  it("echoes a listed origin and sends no CORS headers for other origins", async () => {
+    fixture = await HttpFixture.start({ corsOrigins: ["http://a"] });
+    const listed = await fixture.call("GET", "/version", { headers: { origin: "http://a" } });
     assert.equal(listed.headers["access-control-allow-origin"], "http://a");
     assert.equal(listed.headers.vary, "Origin");
-    const other = await world.call("GET", "/version", { headers: { origin: "http://b" } });
+    const other = await fixture.call("GET", "/version", { headers: { origin: "http://b" } });
     assert.equal(other.headers["access-control-allow-origin"], undefined);
     assert.equal(other.headers["access-control-allow-methods"], undefined);
   });
 
-  it("are absent when no origin is listed, so that a web page cannot write keys", async () => {
-    world = await HttpWorld.start({ corsOrigins: [] });
-    const preflight = await world.call("OPTIONS", "/k", { headers: { origin: "http://evil" } });
+  it("sends no CORS headers if no origin is listed, so that web pages cannot write keys", async () => {
+    fixture = await HttpFixture.start({ corsOrigins: [] });
+    const preflight = await fixture.call("OPTIONS", "/k", { headers: { origin: "http://evil" } });
     assert.equal(preflight.headers["access-control-allow-origin"], undefined);
     assert.equal(preflight.headers["access-control-allow-methods"], undefined);
   });
 });
 
-describe("The hosts of the key API", () => {
-  let world: HttpWorld;
+describe("hostCheck on the port of the key API", () => {
+  let fixture: HttpFixture;
   before(async () => {
-    world = await HttpWorld.start({ surface: "keys", hostWhitelist: ["localhost", "member-1"] });
+    fixture = await HttpFixture.start({ surface: "keys", hostWhitelist: ["localhost", "member-1"] });
   });
-  after(() => world.stop());
+  after(() => fixture.stop());
 
-  it("are addresses, which no page of another name can have, and the names that are given", async () => {
+  it("accepts IP addresses and the listed host names", async () => {
     for (const host of [
       "127.0.0.1:8080",
       "[::1]:8080",
@@ -55,11 +55,11 @@ describe("The hosts of the key API", () => {
       "Member-1",
       "localhost.",
     ]) {
-      assert.equal((await world.call("GET", "/version", { headers: { host } })).status, 200, host);
+      assert.equal((await fixture.call("GET", "/version", { headers: { host } })).status, 200, host);
     }
   });
 
-  it("are no others: neither reads nor writes nor health, and the answer names the flag (CVE-2018-1099, CVE-2018-5702)", async () => {
+  it("rejects other host names on every route and names --host-whitelist in the error (CVE-2018-1099, CVE-2018-5702)", async () => {
     for (const [method, path] of [
       ["GET", "/k"],
       ["PUT", "/k"],
@@ -68,32 +68,35 @@ describe("The hosts of the key API", () => {
       ["GET", "/health"],
       ["POST", "/4"],
     ] as const) {
-      const answer = await world.call(method, path, { headers: { host: "rebound.example:8080" } });
-      assert.equal(answer.status, 421, `${method} ${path}`);
-      assert.match(answer.text, /--host-whitelist=rebound\.example/);
+      const response = await fixture.call(method, path, { headers: { host: "rebound.example:8080" } });
+      assert.equal(response.status, 421, `${method} ${path}`);
+      assert.match(response.text, /--host-whitelist=rebound\.example/);
     }
-    assert.equal(world.node.commands.length, 0);
+    assert.equal(fixture.node.commands.length, 0);
   });
 });
 
-describe("The list of hosts", () => {
-  let world: HttpWorld;
+describe("hostCheck on the client port", () => {
+  let fixture: HttpFixture;
   before(async () => {
-    world = await HttpWorld.start({ surface: "client", hostWhitelist: ["localhost", "Example.com", "::1"] });
+    fixture = await HttpFixture.start({
+      surface: "client",
+      hostWhitelist: ["localhost", "Example.com", "::1"],
+    });
   });
-  after(() => world.stop());
+  after(() => fixture.stop());
 
-  it("lets listed names through, with or without a port, in any case", async () => {
+  it("accepts listed names case-insensitively, with or without a port", async () => {
     for (const host of ["localhost", "LOCALHOST:2379", "example.com:80", "[::1]:2379"]) {
-      assert.equal((await world.call("GET", "/version", { headers: { host } })).status, 200, host);
+      assert.equal((await fixture.call("GET", "/version", { headers: { host } })).status, 200, host);
     }
   });
 
-  it("refuses other names with 421 and the reason", async () => {
+  it("rejects other hosts with 421 and an explanation", async () => {
     for (const host of ["evil.example", "127.0.0.1", ""]) {
-      const answer = await world.call("GET", "/version", { headers: { host } });
-      assert.equal(answer.status, 421, host);
-      assert.match(answer.text, /CVE-2018-5702/);
+      const response = await fixture.call("GET", "/version", { headers: { host } });
+      assert.equal(response.status, 421, host);
+      assert.match(response.text, /CVE-2018-5702/);
     }
   });
 });

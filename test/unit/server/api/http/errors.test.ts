@@ -11,8 +11,8 @@ import {
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { badRequest, sendError, toHttpError } from "../../../../../src/server/api/http/errors.ts";
 
-describe("An error within an answer", () => {
-  it("cuts the connection, since the status is out", () => {
+describe("sendError", () => {
+  it("closes the connection if the status line has already been sent", () => {
     const req = new IncomingMessage(new Socket());
     const res = new ServerResponse(req);
     res.assignSocket(new Socket());
@@ -24,8 +24,8 @@ describe("An error within an answer", () => {
   });
 });
 
-describe("HTTP statuses", () => {
-  it("exist for every error a client can see, with etcd's text", () => {
+describe("toHttpError", () => {
+  it("gives every request error an error status, a hint and etcd's message", () => {
     for (const name of Object.keys(errorTable) as ErrorName[]) {
       const error = toHttpError(new RequestError(name), silentLogger);
       assert.ok(error.status >= 400 && error.status < 600, name);
@@ -35,7 +35,7 @@ describe("HTTP statuses", () => {
     }
   });
 
-  it("follow the gateway's table", () => {
+  it("maps gRPC codes to the same HTTP statuses as grpc-gateway", () => {
     const expected: Record<number, number> = {
       [grpcCode.canceled]: 499,
       [grpcCode.unknown]: 500,
@@ -60,7 +60,7 @@ describe("HTTP statuses", () => {
     }
   });
 
-  it("name the code in the words of gRPC", () => {
+  it("reports the error code as a gRPC status name", () => {
     assert.equal(toHttpError(new RequestError("noSpace"), silentLogger).code, "RESOURCE_EXHAUSTED");
     assert.equal(toHttpError(new RequestError("tooManyRequests"), silentLogger).code, "UNAVAILABLE");
   });

@@ -6,94 +6,94 @@ import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
 import { FakeNode } from "../fake-node.ts";
-import { HealthRecorder, HttpWorld } from "./http-fixture.ts";
+import { HealthRecorder, HttpFixture } from "./http-fixture.ts";
 
 describe("GET /health", () => {
-  let world: HttpWorld;
+  let fixture: HttpFixture;
   beforeEach(async () => {
-    world = await HttpWorld.start({ surface: "client" });
+    fixture = await HttpFixture.start({ surface: "client" });
   });
-  afterEach(() => world.stop());
+  afterEach(() => fixture.stop());
 
-  it("answers etcd's JSON without a newline when all is well", async () => {
-    const answer = await world.call("GET", "/health");
-    assert.equal(answer.status, 200);
-    assert.equal(answer.text, '{"health":"true","reason":""}');
-    assert.equal(answer.headers["content-type"], "text/plain; charset=utf-8");
-    assert.equal(world.node.barriers, 1);
-    assert.deepEqual([world.health.healthy, world.health.unhealthy], [1, 0]);
-  });
-
-  it("names the alarm that makes the member unhealthy, with a newline and no sniffing", async () => {
-    world.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
-    const answer = await world.call("GET", "/health");
-    assert.equal(answer.status, 503);
-    assert.equal(answer.text, '{"health":"false","reason":"ALARM NOSPACE"}\n');
-    assert.equal(answer.headers["x-content-type-options"], "nosniff");
-    assert.deepEqual([world.health.healthy, world.health.unhealthy], [0, 1]);
+  it("responds with etcd's JSON and no trailing newline when the member is healthy", async () => {
+    const response = await fixture.call("GET", "/health");
+    assert.equal(response.status, 200);
+    assert.equal(response.text, '{"health":"true","reason":""}');
+    assert.equal(response.headers["content-type"], "text/plain; charset=utf-8");
+    assert.equal(fixture.node.barriers, 1);
+    assert.deepEqual([fixture.health.healthy, fixture.health.unhealthy], [1, 0]);
   });
 
-  it("leaves excluded alarms out, however many", async () => {
-    world.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
-    world.node.activeAlarms.push({ memberId: 2n, alarm: alarmType.corrupt });
-    const one = await world.call("GET", "/health?exclude=NOSPACE");
+  it("responds with 503 and the name of the active alarm", async () => {
+    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
+    const response = await fixture.call("GET", "/health");
+    assert.equal(response.status, 503);
+    assert.equal(response.text, '{"health":"false","reason":"ALARM NOSPACE"}\n');
+    assert.equal(response.headers["x-content-type-options"], "nosniff");
+    assert.deepEqual([fixture.health.healthy, fixture.health.unhealthy], [0, 1]);
+  });
+
+  it("ignores every alarm that is listed in an exclude parameter", async () => {
+    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
+    fixture.node.activeAlarms.push({ memberId: 2n, alarm: alarmType.corrupt });
+    const one = await fixture.call("GET", "/health?exclude=NOSPACE");
     assert.equal(one.text, '{"health":"false","reason":"ALARM CORRUPT"}\n');
-    const both = await world.call("GET", "/health?exclude=NOSPACE&exclude=CORRUPT");
+    const both = await fixture.call("GET", "/health?exclude=NOSPACE&exclude=CORRUPT");
     assert.equal(both.status, 200);
   });
 
-  it("says RAFT NO LEADER without a leader, unless the read may be serializable", async () => {
-    world.node.leaderId = 0n;
-    const answer = await world.call("GET", "/health");
-    assert.equal(answer.status, 503);
-    assert.equal(answer.text, '{"health":"false","reason":"RAFT NO LEADER"}\n');
-    const local = await world.call("GET", "/health?serializable=true");
+  it("reports RAFT NO LEADER without a leader, unless serializable=true is set", async () => {
+    fixture.node.leaderId = 0n;
+    const response = await fixture.call("GET", "/health");
+    assert.equal(response.status, 503);
+    assert.equal(response.text, '{"health":"false","reason":"RAFT NO LEADER"}\n');
+    const local = await fixture.call("GET", "/health?serializable=true");
     assert.equal(local.status, 200);
-    assert.equal(world.node.barriers, 0);
+    assert.equal(fixture.node.barriers, 0);
   });
 
-  it("gives the error of the read", async () => {
-    world.node.barrierError = new RequestError("leaderChanged");
-    const answer = await world.call("GET", "/health");
-    assert.equal(answer.text, '{"health":"false","reason":"RANGE ERROR:etcdserver: leader changed"}\n');
+  it("reports the error of a failed read", async () => {
+    fixture.node.barrierError = new RequestError("leaderChanged");
+    const response = await fixture.call("GET", "/health");
+    assert.equal(response.text, '{"health":"false","reason":"RANGE ERROR:etcdserver: leader changed"}\n');
   });
 
-  it("hangs as long as the linearizable read hangs", async () => {
+  it("does not respond while the linearizable read is blocked", async () => {
     const barrier = createDeferred<void>();
-    world.node.readBarrier = () => barrier.promise;
-    let isAnswered = false;
-    const answer = world.call("GET", "/health").then((got) => {
-      isAnswered = true;
+    fixture.node.readBarrier = () => barrier.promise;
+    let hasResponded = false;
+    const response = fixture.call("GET", "/health").then((got) => {
+      hasResponded = true;
       return got;
     });
     await new Promise((resolve) => setTimeout(resolve, 150));
-    assert.equal(isAnswered, false);
+    assert.equal(hasResponded, false);
     barrier.resolve();
-    assert.equal((await answer).status, 200);
+    assert.equal((await response).status, 200);
   });
 
-  it("refuses other methods in Go's words", async () => {
+  it("rejects methods other than GET with 405, as etcd does", async () => {
     for (const method of ["POST", "PUT", "DELETE"]) {
-      const answer = await world.call(method, "/health");
-      assert.equal(answer.status, 405);
-      assert.equal(answer.headers.allow, "GET");
-      assert.equal(answer.text, "Method Not Allowed\n");
+      const response = await fixture.call(method, "/health");
+      assert.equal(response.status, 405);
+      assert.equal(response.headers.allow, "GET");
+      assert.equal(response.text, "Method Not Allowed\n");
     }
-    assert.equal((await world.call("HEAD", "/health")).status, 405);
+    assert.equal((await fixture.call("HEAD", "/health")).status, 405);
   });
 });
 
 describe("GET /livez and /readyz", () => {
-  let world: HttpWorld;
+  let fixture: HttpFixture;
   beforeEach(async () => {
-    world = await HttpWorld.start({ surface: "metrics" });
+    fixture = await HttpFixture.start({ surface: "metrics" });
   });
-  afterEach(() => world.stop());
+  afterEach(() => fixture.stop());
 
-  it("answer ok, and one line per check when verbose", async () => {
-    assert.equal((await world.call("GET", "/livez")).text, "ok\n");
-    assert.equal((await world.call("GET", "/livez?verbose")).text, "[+]serializable_read ok\nok\n");
-    const ready = await world.call("GET", "/readyz?verbose");
+  it("respond with ok, and with one line per check if verbose is set", async () => {
+    assert.equal((await fixture.call("GET", "/livez")).text, "ok\n");
+    assert.equal((await fixture.call("GET", "/livez?verbose")).text, "[+]serializable_read ok\nok\n");
+    const ready = await fixture.call("GET", "/readyz?verbose");
     assert.equal(ready.status, 200);
     assert.equal(
       ready.text,
@@ -102,11 +102,11 @@ describe("GET /livez and /readyz", () => {
     assert.equal(ready.headers["content-type"], "text/plain; charset=utf-8");
   });
 
-  it("list every check with the reason of the failed ones", async () => {
-    world.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.corrupt });
-    world.node.barrierError = new RequestError("leaderChanged");
-    world.node.isLearner = true;
-    const ready = await world.call("GET", "/readyz");
+  it("list every check, with the reason for each failure", async () => {
+    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.corrupt });
+    fixture.node.barrierError = new RequestError("leaderChanged");
+    fixture.node.isLearner = true;
+    const ready = await fixture.call("GET", "/readyz");
     assert.equal(ready.status, 503);
     assert.equal(
       ready.text,
@@ -114,40 +114,40 @@ describe("GET /livez and /readyz", () => {
         "[-]linearizable_read failed: etcdserver: leader changed\n" +
         "[-]non_learner failed: not supported for learner\n",
     );
-    assert.equal((await world.call("GET", "/livez")).status, 200);
-    assert.ok(world.health.checks.includes("readyz/linearizable_read false"));
-    assert.ok(world.health.checks.includes("livez/serializable_read true"));
+    assert.equal((await fixture.call("GET", "/livez")).status, 200);
+    assert.ok(fixture.health.checks.includes("readyz/linearizable_read false"));
+    assert.ok(fixture.health.checks.includes("livez/serializable_read true"));
   });
 
-  it("do not mind a NOSPACE alarm", async () => {
-    world.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
-    assert.equal((await world.call("GET", "/readyz")).status, 200);
-    assert.equal((await world.call("GET", "/livez")).status, 200);
+  it("succeed despite a NOSPACE alarm", async () => {
+    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
+    assert.equal((await fixture.call("GET", "/readyz")).status, 200);
+    assert.equal((await fixture.call("GET", "/livez")).status, 200);
   });
 
-  it("leave excluded checks out and warn of unknown ones", async () => {
-    world.node.isLearner = true;
-    const ready = await world.call("GET", "/readyz?exclude=non_learner&exclude=nonsense&verbose");
+  it("skip excluded checks and log a warning for unknown ones", async () => {
+    fixture.node.isLearner = true;
+    const ready = await fixture.call("GET", "/readyz?exclude=non_learner&exclude=nonsense&verbose");
     assert.equal(ready.status, 200);
     assert.match(ready.text, /\[\+\]non_learner excluded: ok\n/);
-    assert.ok(world.lines.some(({ message }) => message === "unknown health checks are excluded"));
+    assert.ok(fixture.lines.some(({ message }) => message === "the request excludes unknown health checks"));
   });
 
-  it("serve single checks, and 404 for names that are none", async () => {
-    assert.equal((await world.call("GET", "/livez/serializable_read")).text, "ok\n");
-    world.node.isLearner = true;
-    const single = await world.call("GET", "/readyz/non_learner");
+  it("serve a single check by name, and 404 for an unknown name", async () => {
+    assert.equal((await fixture.call("GET", "/livez/serializable_read")).text, "ok\n");
+    fixture.node.isLearner = true;
+    const single = await fixture.call("GET", "/readyz/non_learner");
     assert.equal(single.status, 503);
     assert.equal(single.text, "[-]non_learner failed: not supported for learner\n");
-    assert.equal((await world.call("GET", "/readyz/linearizable_read")).status, 200);
-    assert.equal((await world.call("GET", "/livez/linearizable_read")).status, 404);
-    assert.equal((await world.call("GET", "/readyz/")).status, 404);
-    assert.equal((await world.call("GET", "/readyz/%zz")).status, 404);
+    assert.equal((await fixture.call("GET", "/readyz/linearizable_read")).status, 200);
+    assert.equal((await fixture.call("GET", "/livez/linearizable_read")).status, 404);
+    assert.equal((await fixture.call("GET", "/readyz/")).status, 404);
+    assert.equal((await fixture.call("GET", "/readyz/%zz")).status, 404);
   });
 });
 
-describe("Health checks", () => {
-  it("let a broken invariant through instead of reporting it", async () => {
+describe("createHealthChecks", () => {
+  it("rethrows an AssertionError instead of reporting it as a failed check", async () => {
     const node = new FakeNode();
     node.readBarrier = () => Promise.reject(new AssertionError("impossible"));
     const checks = createHealthChecks(node, new HealthRecorder(), silentLogger);

@@ -1,3 +1,5 @@
+/** Test fixture that serves a member's HTTP API on a loopback port, backed by a fake node. */
+
 import { type IncomingHttpHeaders, type RequestOptions, request } from "node:http";
 import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
@@ -15,7 +17,7 @@ import { createMethodTable, Operations } from "../../../../../src/server/api/ind
 import { tableOptions } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
@@ -28,7 +30,7 @@ export interface LogLine {
   readonly fields: LogFields;
 }
 
-/** Counts what the health endpoints report. */
+/** Records the outcomes that the health endpoints report. */
 export class HealthRecorder implements HealthObserver {
   healthy = 0;
   unhealthy = 0;
@@ -44,7 +46,7 @@ export class HealthRecorder implements HealthObserver {
   }
 }
 
-export interface WorldOptions {
+export interface FixtureOptions {
   readonly surface?: HttpAppOptions["surface"];
   readonly corsOrigins?: readonly string[];
   readonly hostWhitelist?: readonly string[];
@@ -53,15 +55,15 @@ export interface WorldOptions {
   readonly renderMetrics?: () => Promise<string>;
 }
 
-/** A member with its HTTP face on a free port of the loopback. */
-export class HttpWorld {
+/** A fake member with an HTTP server on a free loopback port. */
+export class HttpFixture {
   readonly node = new FakeNode();
   readonly health = new HealthRecorder();
   readonly lines: LogLine[] = [];
-  readonly endpoint: HttpServer;
+  readonly server: HttpServer;
   port = 0;
 
-  constructor(options: WorldOptions = {}) {
+  constructor(options: FixtureOptions = {}) {
     const record =
       (level: string) =>
       (message: string, fields: LogFields = {}): void => {
@@ -108,7 +110,7 @@ export class HttpWorld {
         : {}),
       log,
     });
-    this.endpoint = new HttpServer({
+    this.server = new HttpServer({
       listener,
       address: { host: "127.0.0.1", port: 0 },
       tls: undefined,
@@ -119,21 +121,21 @@ export class HttpWorld {
     });
   }
 
-  static async start(options?: WorldOptions): Promise<HttpWorld> {
-    const world = new HttpWorld(options);
-    world.port = await world.endpoint.listen();
-    return world;
+  static async start(options?: FixtureOptions): Promise<HttpFixture> {
+    const fixture = new HttpFixture(options);
+    fixture.port = await fixture.server.listen();
+    return fixture;
   }
 
   stop(): Promise<void> {
-    return this.endpoint.close(100);
+    return this.server.close(100);
   }
 
   call(
     method: string,
     path: string,
     options: { body?: Buffer | string; headers?: Record<string, string> } = {},
-  ): Promise<Answer> {
+  ): Promise<HttpResponse> {
     const settings: RequestOptions = {
       host: "127.0.0.1",
       port: this.port,
@@ -162,7 +164,7 @@ export class HttpWorld {
     });
   }
 
-  /** Sends bytes as they are and collects everything until the server closes. */
+  /** Sends raw bytes and returns everything received until the server closes the connection. */
   raw(bytes: string | Buffer): Promise<string> {
     return new Promise((resolve, reject) => {
       const socket = connect(this.port, "127.0.0.1");

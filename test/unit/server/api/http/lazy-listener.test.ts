@@ -16,40 +16,40 @@ function response(): ServerResponse & { wasDestroyed: boolean } {
   return fake as unknown as ServerResponse & { wasDestroyed: boolean };
 }
 
-describe("A late listener", () => {
-  it("is made once, by the first request, and serves all that waited in their order", async () => {
-    const made = createDeferred<(req: IncomingMessage, res: ServerResponse) => void>();
+describe("lazyListener", () => {
+  it("creates the listener once, on the first request, and serves waiting requests in order", async () => {
+    const created = createDeferred<(req: IncomingMessage, res: ServerResponse) => void>();
     const served: object[] = [];
-    let makings = 0;
+    let attempts = 0;
     const { listener } = lazyListener(() => {
-      makings++;
-      return made.promise;
+      attempts++;
+      return created.promise;
     });
     const responses = [response(), response(), response()];
     listener(request, responses[0]!);
     listener(request, responses[1]!);
     await settled();
     assert.equal(served.length, 0);
-    made.resolve((_req, res) => served.push(res));
+    created.resolve((_req, res) => served.push(res));
     await settled();
     listener(request, responses[2]!);
-    assert.equal(makings, 1);
+    assert.equal(attempts, 1);
     assert.equal(served.length, 3);
     for (const [i, res] of responses.entries()) assert.ok(served[i] === res);
   });
 
-  it("serves nobody who has gone while it was made", async () => {
+  it("skips requests whose client disconnected while the listener was being created", async () => {
     const served: object[] = [];
     const { listener } = lazyListener(async () => (_req, res) => served.push(res));
     const gone = Object.assign(response(), { destroyed: true });
-    const there = response();
+    const connected = response();
     listener(request, gone);
-    listener(request, there);
+    listener(request, connected);
     await settled();
-    assert.ok(served.length === 1 && served[0] === there);
+    assert.ok(served.length === 1 && served[0] === connected);
   });
 
-  it("cuts off what waited for one that cannot be made", async () => {
+  it("closes waiting connections if the listener cannot be created", async () => {
     const { listener, load } = lazyListener(() => Promise.reject(new Error("no module")));
     const cut = response();
     listener(request, cut);
@@ -58,11 +58,11 @@ describe("A late listener", () => {
     assert.ok(cut.wasDestroyed);
   });
 
-  it("is made for a later request when it could not be made for the first", async () => {
+  it("retries on a later request after creating the listener has failed", async () => {
     const served: object[] = [];
-    let makings = 0;
+    let attempts = 0;
     const { listener } = lazyListener(async () => {
-      if (++makings === 1) throw new Error("too many open files");
+      if (++attempts === 1) throw new Error("too many open files");
       return (_req, res) => served.push(res);
     });
     listener(request, response());

@@ -8,7 +8,7 @@ import { HttpServer } from "../../../../../src/server/api/http/http-server.ts";
 import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
 import { until } from "../fake-call.ts";
 
-describe("HTTP requests under a stream limit that has room for two", () => {
+describe("HTTP requests under a stream limit that admits two", () => {
   let endpoint: HttpServer;
   let port: number;
   let waiting: ServerResponse[];

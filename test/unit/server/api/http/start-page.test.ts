@@ -1,34 +1,34 @@
 import assert from "node:assert/strict";
-import { HttpWorld } from "./http-fixture.ts";
+import { HttpFixture } from "./http-fixture.ts";
 
-/** What browsers send. */
+/** The Accept header that browsers send. */
 const browser = { accept: "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8" };
 
 describe("The start page", () => {
-  let world: HttpWorld;
-  afterEach(() => world.stop());
+  let fixture: HttpFixture;
+  afterEach(() => fixture.stop());
 
-  it("tells a person with a browser what the port is for, with links that lead somewhere", async () => {
+  it("explains the purpose of the port to a browser and has working links", async () => {
     for (const [surface, purpose] of [
-      ["client", /speaks the etcd API/],
-      ["keys", /serves keys over plain HTTP/],
+      ["client", /serves the etcd v3 API/],
+      ["keys", /serves the HTTP key API/],
     ] as const) {
-      world = await HttpWorld.start({ surface });
-      const page = await world.call("GET", "/", { headers: browser });
+      fixture = await HttpFixture.start({ surface });
+      const page = await fixture.call("GET", "/", { headers: browser });
       assert.deepEqual([page.status, page.headers["content-type"]], [200, "text/html; charset=utf-8"]);
       assert.match(page.text, purpose);
       for (const [, path] of page.text.matchAll(/href="([^"]+)"/g)) {
-        const linked = await world.call("GET", path!.replace("&amp;", "&"), { headers: browser });
+        const linked = await fixture.call("GET", path!.replace("&amp;", "&"), { headers: browser });
         assert.equal(linked.status, 200, path);
       }
-      if (surface === "client") await world.stop();
+      if (surface === "client") await fixture.stop();
     }
   });
 
-  it("is for nobody else, and takes no key's place", async () => {
-    world = await HttpWorld.start({ surface: "keys" });
-    assert.equal((await world.call("GET", "/")).status, 400);
-    assert.equal((await world.call("PUT", "/", { headers: browser, body: "v" })).status, 400);
-    assert.equal((await world.call("GET", "/none", { headers: browser })).status, 404);
+  it("is served only for GET / from a browser and hides no key", async () => {
+    fixture = await HttpFixture.start({ surface: "keys" });
+    assert.equal((await fixture.call("GET", "/")).status, 400);
+    assert.equal((await fixture.call("PUT", "/", { headers: browser, body: "v" })).status, 400);
+    assert.equal((await fixture.call("GET", "/none", { headers: browser })).status, 404);
   });
 });

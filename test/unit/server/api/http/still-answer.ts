@@ -1,29 +1,29 @@
 import { EventEmitter } from "node:events";
 import type { ServerResponse } from "node:http";
 
-/** An answer whose client reads only when it is told to. */
-export class StillAnswer extends EventEmitter {
+/** A fake ServerResponse whose client reads only when the test says so. */
+export class FakeResponse extends EventEmitter {
   readonly written: Buffer[] = [];
   writableLength = 0;
   destroyed = false;
-  readonly #waiting: { readonly bytes: number; readonly onTaken: (() => void) | undefined }[] = [];
+  readonly #waiting: { readonly bytes: number; readonly onRead: (() => void) | undefined }[] = [];
 
   get asResponse(): ServerResponse {
     return this as unknown as ServerResponse;
   }
 
-  write(message: Buffer, onTaken?: () => void): boolean {
-    this.#waiting.push({ bytes: message.length, onTaken });
+  write(message: Buffer, onRead?: () => void): boolean {
+    this.#waiting.push({ bytes: message.length, onRead });
     this.written.push(message);
     this.writableLength += message.length;
     return false;
   }
 
-  /** Takes the first of the messages that wait. */
-  takeOne(): void {
+  /** Lets the client read the oldest unread message. */
+  readOne(): void {
     const first = this.#waiting.shift();
     this.writableLength -= first?.bytes ?? 0;
-    first?.onTaken?.();
+    first?.onRead?.();
   }
 
   read(): void {

@@ -32,7 +32,7 @@ describe("Auth service", () => {
       "UserAdd",
       encodeAuthUserAddRequest({ name, password, options: { noPassword }, hashedPassword: "" }),
     );
-  const signIn = async (name: string, password: string): Promise<string> => {
+  const authenticate = async (name: string, password: string): Promise<string> => {
     const request = encodeAuthenticateRequest({ name, password });
     return decodeAuthenticateResponse(await call("Authenticate", request)).token;
   };
@@ -46,10 +46,10 @@ describe("Auth service", () => {
   });
   afterEach(() => node.watchHub.close());
 
-  it("gives a token for the right password alone, once it is on", async () => {
-    await assert.rejects(signIn("root", "of all"), { code: "authNotEnabled" });
+  it("issues a token only if authentication is enabled and the password is correct", async () => {
+    await assert.rejects(authenticate("root", "of all"), { code: "authNotEnabled" });
     await call("AuthEnable", NOTHING);
-    const token = await signIn("alice", "hers");
+    const token = await authenticate("alice", "hers");
     assert.deepEqual(
       decodeAuthUserGetResponse(await call("UserGet", encodeAuthUserGetRequest({ name: "alice" }), token))
         .roles,
@@ -61,13 +61,13 @@ describe("Auth service", () => {
       ["bob", "hers"],
       ["", ""],
     ] as const)
-      await assert.rejects(signIn(name, password), { code: "authFailed" }, `${name}:${password}`);
+      await assert.rejects(authenticate(name, password), { code: "authFailed" }, `${name}:${password}`);
   });
 
-  it("ends the tokens of who gets another password, or is removed", async () => {
+  it("invalidates a user's tokens when the password changes or the user is deleted", async () => {
     await call("AuthEnable", NOTHING);
-    const root = await signIn("root", "of all");
-    const token = await signIn("alice", "hers");
+    const root = await authenticate("root", "of all");
+    const token = await authenticate("alice", "hers");
     const own = encodeAuthUserGetRequest({ name: "alice" });
     const changed = encodeAuthUserChangePasswordRequest({
       name: "alice",
@@ -76,39 +76,39 @@ describe("Auth service", () => {
     });
     await call("UserChangePassword", changed, root);
     await assert.rejects(call("UserGet", own, token), { code: "authTokenInvalid" });
-    await assert.rejects(signIn("alice", "hers"), { code: "authFailed" });
-    const next = await signIn("alice", "new");
+    await assert.rejects(authenticate("alice", "hers"), { code: "authFailed" });
+    const next = await authenticate("alice", "new");
     await call("UserGet", own, next);
     await call("UserDelete", own, root);
     await assert.rejects(call("UserGet", own, next), { code: "authTokenInvalid" });
   });
 
-  it("lets no password into the log", async () => {
+  it("writes only password hashes to the Raft log", async () => {
     await call("AuthEnable", NOTHING);
-    await signIn("alice", "hers");
+    await authenticate("alice", "hers");
     const id = { proposer: 1n, incarnationId: 1, sequence: 1 };
     const log = Buffer.concat(node.commands.map((command) => encodeCommand(id, command))).toString("latin1");
     assert.match(log, /\$2b\$04\$/);
     assert.doesNotMatch(log, /of all|hers/);
   });
 
-  it("says by etcd's words that a user has no password", async () => {
+  it("returns etcd's error if a user without a password tries to authenticate with one", async () => {
     await add("server", "", true);
     await call("AuthEnable", NOTHING);
-    await assert.rejects(signIn("server", "x"), (error) => {
+    await assert.rejects(authenticate("server", "x"), (error) => {
       assert.ok(error instanceof StatusError);
       return error.message === "auth: authentication failed, password was given for no password user";
     });
   });
 
-  it("tells everybody whether it is on, and how often it was changed", async () => {
-    const ask = async () => decodeAuthStatusResponse(await call("AuthStatus", NOTHING));
-    assert.deepEqual([(await ask()).enabled, (await ask()).authRevision], [false, 4]);
+  it("reports the auth status and revision without requiring credentials", async () => {
+    const status = async () => decodeAuthStatusResponse(await call("AuthStatus", NOTHING));
+    assert.deepEqual([(await status()).enabled, (await status()).authRevision], [false, 4]);
     await call("AuthEnable", NOTHING);
-    assert.deepEqual([(await ask()).enabled, (await ask()).authRevision], [true, 4]);
+    assert.deepEqual([(await status()).enabled, (await status()).authRevision], [true, 4]);
   });
 
-  it("shows the role root as one that may do everything", async () => {
+  it("reports that the root role may read and write all keys", async () => {
     await call("RoleAdd", encodeAuthRoleAddRequest({ name: "root" }));
     const { perm } = decodeAuthRoleGetResponse(
       await call("RoleGet", encodeAuthRoleGetRequest({ role: "root" })),
@@ -119,15 +119,15 @@ describe("Auth service", () => {
     );
   });
 
-  it("makes a key for tokens where users came with a backup that has none", async () => {
+  it("creates a new token key if the users were restored from a backup without one", async () => {
     await call("AuthEnable", NOTHING);
     const { users } = node.authorizer;
-    const token = await signIn("alice", "hers");
+    const token = await authenticate("alice", "hers");
     users.restore(encodeAuthRecords({ ...decodeAuthRecords(users.encoded()), tokenKey: EMPTY }));
     await assert.rejects(call("UserGet", encodeAuthUserGetRequest({ name: "alice" }), token), {
       code: "authTokenInvalid",
     });
-    assert.notEqual(await signIn("alice", "hers"), token);
+    assert.notEqual(await authenticate("alice", "hers"), token);
     assert.notEqual(users.tokenKey, EMPTY);
   });
 });

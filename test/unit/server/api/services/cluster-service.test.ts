@@ -15,16 +15,16 @@ import { FakeNode } from "../fake-node.ts";
 const PATH = "/etcdserverpb.Cluster/MemberList";
 
 describe("Cluster service", () => {
-  it("lists the members by id, with a header that has no revision", async () => {
+  it("lists the members in id order, with a header that has no revision", async () => {
     const node = new FakeNode();
-    const answer = decodeMemberListResponse(
+    const response = decodeMemberListResponse(
       await new FakeApi(node).call(PATH, encodeMemberListRequest({ linearizable: false })),
     );
     assert.deepEqual(
-      answer.members.map((member) => member.id),
+      response.members.map((member) => member.id),
       [2n, 9n, node.memberId],
     );
-    assert.deepEqual(answer.header, {
+    assert.deepEqual(response.header, {
       clusterId: node.clusterId,
       memberId: node.memberId,
       revision: 0,
@@ -33,7 +33,7 @@ describe("Cluster service", () => {
     assert.equal(node.barriers, 0);
   });
 
-  it("reads after a barrier when it is asked to be linearizable", async () => {
+  it("waits for a read barrier if the list must be linearizable", async () => {
     const node = new FakeNode();
     const api = new FakeApi(node);
     await api.call(PATH, encodeMemberListRequest({ linearizable: true }));
@@ -50,19 +50,19 @@ describe("Cluster service", () => {
     ["/etcdserverpb.Cluster/MemberPromote", encodeMemberPromoteRequest({ id: 2n })],
   ];
 
-  it("adds a member and answers with it and with all", async () => {
+  it("adds a member and returns it together with all members", async () => {
     const node = new FakeNode();
-    const answer = decodeMemberAddResponse(await new FakeApi(node).call(...changes[0]!));
+    const response = decodeMemberAddResponse(await new FakeApi(node).call(...changes[0]!));
     assert.deepEqual(node.changes, [["add", newMember.peerUrls, true]]);
-    assert.deepEqual(answer.member, { id: 77n, name: "", clientUrls: [], ...newMember });
+    assert.deepEqual(response.member, { id: 77n, name: "", clientUrls: [], ...newMember });
     assert.deepEqual(
-      answer.members.map((member) => member.id),
+      response.members.map((member) => member.id),
       [2n, 9n, 77n, node.memberId],
     );
-    assert.equal(answer.header?.revision, 0);
+    assert.equal(response.header?.revision, 0);
   });
 
-  it("removes, updates and promotes a member and answers with all that are then", async () => {
+  it("removes, updates and promotes a member and returns the resulting membership", async () => {
     const node = new FakeNode();
     const api = new FakeApi(node);
     for (const [path, request] of changes.slice(1).reverse()) {
@@ -82,7 +82,7 @@ describe("Cluster service", () => {
     ]);
   });
 
-  it("asks the member for nothing when a URL is none", async () => {
+  it("rejects invalid peer URLs without attempting the change", async () => {
     const node = new FakeNode();
     const api = new FakeApi(node);
     for (const peerUrls of [[], ["localhost:2380"], ["http://a"], ["http://a:1/x"]]) {
@@ -94,7 +94,7 @@ describe("Cluster service", () => {
     assert.deepEqual(node.changes, []);
   });
 
-  it("passes on why the cluster refuses a change", async () => {
+  it("returns the node's error if it rejects a change", async () => {
     const node = new FakeNode();
     for (const code of ["unhealthy", "memberNotEnoughStarted", "peerUrlExists", "learnerTooMany"] as const) {
       node.changeError = new RequestError(code);
@@ -102,7 +102,7 @@ describe("Cluster service", () => {
     }
   });
 
-  it("changes nothing on a learner, and does not list there either", async () => {
+  it("rejects changes and MemberList on a learner", async () => {
     const node = new FakeNode();
     node.isLearner = true;
     const api = new FakeApi(node);

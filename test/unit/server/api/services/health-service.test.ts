@@ -14,7 +14,7 @@ const HEALTH = "/grpc.health.v1.Health";
 describe("Health service", () => {
   const api = new FakeApi(new FakeNode());
 
-  it("says that the server as a whole serves", async () => {
+  it("reports SERVING for the whole server", async () => {
     const request = encodeHealthCheckRequest({ service: "" });
     const checked = decodeHealthCheckResponse(await api.call(`${HEALTH}/Check`, request));
     assert.equal(checked.status, servingStatus.serving);
@@ -28,7 +28,7 @@ describe("Health service", () => {
     assert.equal(stream.ended, undefined);
   });
 
-  it("does not know services by name", async () => {
+  it("reports any named service as unknown", async () => {
     const request = encodeHealthCheckRequest({ service: "etcdserverpb.KV" });
     await assert.rejects(api.call(`${HEALTH}/Check`, request), (error) => {
       assert.ok(error instanceof StatusError);

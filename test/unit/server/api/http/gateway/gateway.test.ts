@@ -9,30 +9,30 @@ import { SimpleTokens } from "../../../../../../src/server/api/credentials/simpl
 import { authChange } from "../../../../../../src/server/auth/index.ts";
 import { until } from "../../fake-call.ts";
 import { hasKey, putRequest } from "../../requests.ts";
-import { HttpWorld } from "../http-fixture.ts";
+import { HttpFixture } from "../http-fixture.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 describe("The JSON gateway", () => {
-  let world: HttpWorld;
+  let fixture: HttpFixture;
 
   beforeEach(async () => {
-    world = await HttpWorld.start({ surface: "client", requestBytesMax: 10_000 });
+    fixture = await HttpFixture.start({ surface: "client", requestBytesMax: 10_000 });
   });
-  afterEach(() => world.stop());
+  afterEach(() => fixture.stop());
 
   const post = async (path: string, body: unknown, headers: Record<string, string> = {}) => {
     const text = typeof body === "string" ? body : JSON.stringify(body);
-    const answer = await world.call("POST", path, { body: text, headers });
-    return { status: answer.status, json: JSON.parse(answer.text) as Record<string, unknown> };
+    const response = await fixture.call("POST", path, { body: text, headers });
+    return { status: response.status, json: JSON.parse(response.text) as Record<string, unknown> };
   };
 
-  /** A call whose answer comes line by line; `lines` grows. */
+  /** Starts a streaming call. Each line of the response is parsed and appended to `lines`. */
   const open = (path: string, body: string, headers: Record<string, string> = {}) => {
     const lines: Record<string, unknown>[] = [];
-    const call = request({ port: world.port, method: "POST", path, headers }, (answer) => {
+    const call = request({ port: fixture.port, method: "POST", path, headers }, (response) => {
       let begun = "";
-      answer.setEncoding("utf8").on("data", (text: string) => {
+      response.setEncoding("utf8").on("data", (text: string) => {
         const [rest = "", ...whole] = `${begun}${text}`.split("\n").reverse();
         begun = rest;
         for (const line of whole.reverse()) lines.push(JSON.parse(line) as Record<string, unknown>);
@@ -43,7 +43,7 @@ describe("The JSON gateway", () => {
     return { lines, call };
   };
 
-  it("serves every unary RPC to who has nothing but HTTP, whatever the content type", async () => {
+  it("serves unary RPCs over plain HTTP regardless of the content type", async () => {
     const form = { "content-type": "application/x-www-form-urlencoded" };
     const put = await post("/v3/kv/put", { key: base64("a"), value: base64("1") }, form);
     assert.deepEqual([put.status, (put.json["header"] as Record<string, string>)["revision"]], [200, "2"]);
@@ -54,8 +54,8 @@ describe("The JSON gateway", () => {
     assert.deepEqual((await post("/v3/maintenance/defragment", "")).json, {});
   });
 
-  it("answers errors with gRPC's code and text, and HTTP's status for them", async () => {
-    const refusals: [path: string, body: unknown, status: number, code: number, message: string][] = [
+  it("reports errors with the gRPC code and message and the matching HTTP status", async () => {
+    const rejections: [path: string, body: unknown, status: number, code: number, message: string][] = [
       ["/v3/kv/range", {}, 400, 3, "etcdserver: key is not provided"],
       ["/v3/lease/revoke", { ID: 5 }, 404, 5, "etcdserver: requested lease not found"],
       ["/v3/kv/range", { key: 5 }, 400, 3, "invalid value for key: 5"],
@@ -68,19 +68,19 @@ describe("The JSON gateway", () => {
         "etcdserver: invalid downgrade target version",
       ],
     ];
-    for (const [path, body, status, code, message] of refusals)
+    for (const [path, body, status, code, message] of rejections)
       assert.deepEqual(await post(path, body), { status, json: { code, message } });
     assert.equal((await post("/v3/kv/range", "{bad")).status, 400);
     const latin = Buffer.from('{"name":"Zoë","password":"x"}', "latin1");
-    const refused = await world.call("POST", "/v3/auth/user/add", { body: latin });
-    assert.deepEqual([refused.status, /UTF-8/.test(refused.text)], [400, true]);
-    assert.equal((await world.call("GET", "/v3/kv/range")).status, 501);
+    const rejected = await fixture.call("POST", "/v3/auth/user/add", { body: latin });
+    assert.deepEqual([rejected.status, /UTF-8/.test(rejected.text)], [400, true]);
+    assert.equal((await fixture.call("GET", "/v3/kv/range")).status, 501);
     const large = { key: base64("a"), value: base64("x".repeat(20_000)) };
     assert.equal((await post("/v3/kv/put", large)).status, 429);
-    assert.equal(hasKey(world.node, "a"), false);
+    assert.equal(hasKey(fixture.node, "a"), false);
   });
 
-  it("keeps a watch open behind the end of its request, and closes it with the connection", async () => {
+  it("keeps a watch open after the request body ends, and cancels it when the connection closes", async () => {
     const { lines, call } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     call.end();
     await until(() => lines.length === 1);
@@ -90,28 +90,28 @@ describe("The JSON gateway", () => {
     const [event] = (lines[1]!["result"] as { events: { kv: { key: string } }[] }).events;
     assert.equal(event?.kv.key, base64("a"));
     call.destroy();
-    await until(() => world.node.watchHub.metrics().watchers === 0);
+    await until(() => fixture.node.watchHub.metrics().watchers === 0);
   });
 
-  it("takes a watch and its cancel in one piece, also where it has to find out first who asks", async () => {
+  it("processes pipelined watch create and cancel requests in order while authentication is enabled", async () => {
     for (const change of [
       authChange("userAdd", { name: "root", passwordHash: "$" }),
       authChange("userGrantRole", { name: "root", role: "root" }),
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
-      await world.node.propose({ kind: "auth", change });
-    const tokens = new SimpleTokens(world.node.authorizer.users, new SystemClock(), 300_000);
+      await fixture.node.propose({ kind: "auth", change });
+    const tokens = new SimpleTokens(fixture.node.authorizer.users, new SystemClock(), 300_000);
     const authorization = await tokens.issue({
       user: "root",
-      checkedAt: world.node.authorizer.users.revision,
+      checkedAt: fixture.node.authorizer.users.revision,
     });
     const create = `{"create_request":{"key":"${base64("a")}","watch_id":5}}`;
     const cancel = '{"cancel_request":{"watch_id":5}}';
     const { lines, call } = open("/v3/watch", create + cancel + create, { authorization });
     await until(() => lines.length === 3);
-    const answers = lines.map(({ result }) => result as Record<string, unknown>);
+    const results = lines.map(({ result }) => result as Record<string, unknown>);
     assert.deepEqual(
-      answers.map(({ created, canceled }) => [created, canceled]),
+      results.map(({ created, canceled }) => [created, canceled]),
       [
         [true, undefined],
         [undefined, true],
@@ -121,30 +121,30 @@ describe("The JSON gateway", () => {
     call.destroy();
   });
 
-  it("has TCP look after the client of a watch, which may have gone without a word", async () => {
+  it("enables TCP keepalive for a watch, to detect a client that has disappeared", async () => {
     const { setKeepAlive } = Socket.prototype;
-    const looked: (number | undefined)[] = [];
+    const keepAlivePorts: (number | undefined)[] = [];
     Socket.prototype.setKeepAlive = function (isOn, delayMs) {
-      if (isOn === true) looked.push(this.localPort);
+      if (isOn === true) keepAlivePorts.push(this.localPort);
       return setKeepAlive.call(this, isOn, delayMs);
     };
     const { lines } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     await until(() => lines.length === 1);
     Socket.prototype.setKeepAlive = setKeepAlive;
-    assert.ok(looked.includes(world.port));
+    assert.ok(keepAlivePorts.includes(fixture.port));
   });
 
-  it("ends a watch whose next request it cannot read", async () => {
+  it("ends a watch with an error if a later request is malformed", async () => {
     const { lines, call } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     await until(() => lines.length === 1);
     call.write('{"create_request":5}');
     await until(() => lines.length === 2);
     assert.ok("error" in lines[1]!);
     call.end();
-    await until(() => world.node.watchHub.metrics().watchers === 0);
+    await until(() => fixture.node.watchHub.metrics().watchers === 0);
   });
 
-  it("takes further requests of a stream while it is open, and names what it cannot read", async () => {
+  it("accepts further requests on an open stream and names the field of an invalid one", async () => {
     await post("/v3/lease/grant", { TTL: 100, ID: 7 });
     const { lines, call } = open("/v3/lease/keepalive", '{"ID":"7"}');
     await until(() => lines.length === 1);
@@ -159,43 +159,43 @@ describe("The JSON gateway", () => {
     assert.deepEqual(lines[3], { error: { code: 3, message: 'invalid value for ID: "x"' } });
   });
 
-  it("refuses a time that it cannot read: the caller would wait for longer than he wanted to", async () => {
+  it("rejects a malformed grpc-timeout header instead of ignoring it", async () => {
     const { status, json } = await post("/v3/kv/range", { key: base64("a") }, { "grpc-timeout": "5 s" });
     assert.deepEqual([status, json], [400, { code: 3, message: "invalid grpc-timeout: 5 s" }]);
   });
 
-  it("cancels a call whose time is over, or whose caller has gone", async () => {
+  it("cancels a call when its deadline passes or its client disconnects", async () => {
     await post("/v3/lease/grant", { TTL: 100, ID: 7 });
     await post("/v3/lease/grant", { TTL: 100, ID: 8 });
     const lock = { name: base64("db") };
     await post("/v3/lock/lock", { ...lock, lease: 7 });
     const { status, json } = await post("/v3/lock/lock", { ...lock, lease: 8 }, { "grpc-timeout": "200m" });
     assert.deepEqual([status, json["message"]], [504, "context deadline exceeded"]);
-    await until(() => !hasKey(world.node, "db/8"));
+    await until(() => !hasKey(fixture.node, "db/8"));
     const { call } = open("/v3/lock/lock", JSON.stringify({ ...lock, lease: 8 }));
     call.end();
-    await until(() => hasKey(world.node, "db/8"));
+    await until(() => hasKey(fixture.node, "db/8"));
     call.destroy();
-    await until(() => !hasKey(world.node, "db/8"));
+    await until(() => !hasKey(fixture.node, "db/8"));
   });
 
-  it("answers a client that has shut down its side behind its request, also when that takes a while", async () => {
+  it("sends a large response to a client that half-closed the connection after its request", async () => {
     const value = "x".repeat(700_000);
     for (const key of ["k1", "k2", "k3"])
-      await world.node.propose<"put">({ kind: "put", request: putRequest(key, value) });
+      await fixture.node.propose<"put">({ kind: "put", request: putRequest(key, value) });
     const body = JSON.stringify({ key: base64("k"), range_end: base64("l") });
-    const socket = connect({ port: world.port, host: "127.0.0.1", allowHalfOpen: true });
+    const socket = connect({ port: fixture.port, host: "127.0.0.1", allowHalfOpen: true });
     socket.end(`POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
     const [, json = ""] = (await text(socket)).split("\r\n\r\n");
     assert.equal((JSON.parse(json) as { kvs?: unknown[] }).kvs?.length, 3);
   });
 
-  it("sends the events of a watch in their order, large ones between small ones", async () => {
+  it("keeps watch events in order when large and small events are mixed", async () => {
     const { lines, call } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     await until(() => lines.length === 1);
     const sizes = [1, 100_000, 2, 3, 200_000, 4];
     for (const size of sizes)
-      await world.node.propose<"put">({ kind: "put", request: putRequest("a", "x".repeat(size)) });
+      await fixture.node.propose<"put">({ kind: "put", request: putRequest("a", "x".repeat(size)) });
     const values = () =>
       lines
         .slice(1)
@@ -206,35 +206,35 @@ describe("The JSON gateway", () => {
     call.destroy();
   });
 
-  it("lets others in while a stream sends thousands of requests in one piece (loop-lag)", async () => {
+  it("yields to the event loop while a stream sends thousands of requests in one chunk (loop-lag)", async () => {
     const { lines, call } = open("/v3/watch", "{}".repeat(30_000));
     call.write(`{"create_request":{"key":"${base64("a")}"}}`);
-    let turns = 0;
+    let iterations = 0;
     while (lines.length === 0) {
       await new Promise((resolve) => setImmediate(resolve));
-      turns++;
+      iterations++;
     }
-    assert.ok(turns > 500, `${turns} turns`);
+    assert.ok(iterations > 500, `${iterations} event-loop iterations`);
     call.destroy();
   });
 
-  it("ends a stream whose time is over", async () => {
+  it("ends a stream when its deadline passes", async () => {
     await post("/v3/lease/grant", { TTL: 100, ID: 7 });
     const { lines } = open("/v3/lease/keepalive", '{"ID":"7"}', { "grpc-timeout": "300m" });
     await until(() => lines.length === 2);
     assert.deepEqual(lines[1], { error: { code: 4, message: "context deadline exceeded" } });
   });
 
-  it("refuses a read whose answer would hold the member up (httpGatewayResponseBytesMax), and names the way out", async () => {
+  it("rejects a read whose response exceeds httpGatewayResponseBytesMax and suggests a remedy", async () => {
     const value = "x".repeat(1 << 20);
     const keys = limits.httpGatewayResponseBytesMax / value.length;
     for (let i = 0; i <= keys; i++) {
-      await world.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, value) });
+      await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, value) });
     }
     const all = { key: base64("k"), range_end: base64("l") };
     const { status, json } = await post("/v3/kv/range", all);
     assert.equal(status, 429);
-    assert.match(String(json["message"]), /ask for less at a time/);
+    assert.match(String(json["message"]), /request fewer keys at a time/);
     assert.equal((await post("/v3/kv/range", { ...all, limit: 1 })).status, 200);
     const reads = {
       success: [{ request_range: all }, { request_txn: { success: [{ request_range: all }] } }],
@@ -244,16 +244,16 @@ describe("The JSON gateway", () => {
     assert.equal((await post("/v3/kv/txn", { success: [...reads.success, deletion] })).status, 200);
   });
 
-  it("refuses one with very many keys too (httpGatewayResponseMessagesMax)", async () => {
+  it("rejects a read whose response has more keys than httpGatewayResponseMessagesMax", async () => {
     for (let i = 0; i < limits.httpGatewayResponseMessagesMax; i++) {
-      await world.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, "") });
+      await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, "") });
     }
     const all = { key: base64("k"), range_end: base64("l") };
     assert.equal((await post("/v3/kv/range", all)).status, 429);
     assert.equal((await post("/v3/kv/range", { ...all, limit: 1_000 })).status, 200);
   });
 
-  it("answers a write however long that is, and tells watchers of all its keys", async () => {
+  it("sends the response of a write and its watch events regardless of their size", async () => {
     const value = "x".repeat(1 << 20);
     const fewLarge = limits.httpGatewayResponseBytesMax / value.length + 1;
     const manySmall = limits.httpGatewayResponseMessagesMax;
@@ -267,7 +267,7 @@ describe("The JSON gateway", () => {
       [manySmall, ""],
     ] as const) {
       for (let i = 0; i < count; i++)
-        await world.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, text) });
+        await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, text) });
       const all = { key: base64("k"), range_end: base64("l"), prev_kv: true };
       let deleted = 0;
       const { status, json } = await post("/v3/kv/deleterange", all);
@@ -282,8 +282,8 @@ describe("The JSON gateway", () => {
     }
   });
 
-  it("hands the caller's metadata on", async () => {
-    world.node.leaderId = 0n;
+  it("passes Grpc-Metadata-* headers to the handler as metadata", async () => {
+    fixture.node.leaderId = 0n;
     const { status } = await post(
       "/v3/kv/range",
       { key: base64("a") },

@@ -4,67 +4,71 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { BodyBudget } from "../../../../../../src/server/api/http/io/body-budget.ts";
-import { HttpWorld } from "../http-fixture.ts";
+import { HttpFixture } from "../http-fixture.ts";
 
-describe("HTTP bodies that have not arrived whole", () => {
-  it("give way beyond their bytes: the oldest of the large ones, never a small one or one that is alone", () => {
+describe("BodyBudget", () => {
+  it("evicts the oldest large body when exceeded, but never a small body or the only one", () => {
     const bodies = new BodyBudget(1_000);
-    const refused: string[] = [];
+    const evicted: string[] = [];
     const begin = (name: string, bytes: number) => {
-      const body = bodies.begin(5_000, () => refused.push(name));
+      const body = bodies.begin(5_000, () => evicted.push(name));
       body.add(Buffer.alloc(bytes, name));
       return body;
     };
     const small = begin("small", 10);
     const [first, second] = [begin("first", 400), begin("second", 400)];
-    assert.deepEqual(refused, []);
+    assert.deepEqual(evicted, []);
     const third = begin("third", 400);
-    assert.deepEqual(refused, ["first"]);
+    assert.deepEqual(evicted, ["first"]);
     first.add(Buffer.alloc(9));
     assert.equal(first.length, 0);
     second.end();
     small.add(Buffer.from("!"));
     assert.equal(String(small.end()), "smallsmall!");
     third.add(Buffer.alloc(4_000));
-    assert.deepEqual(refused, ["first"]);
+    assert.deepEqual(evicted, ["first"]);
     begin("fourth", 10);
-    assert.deepEqual(refused, ["first", "third"]);
+    assert.deepEqual(evicted, ["first", "third"]);
   });
 
-  it("count while they are held, and are told when they give way", () => {
+  it("charges a held body until it is released, and notifies its owner on eviction", () => {
     const bodies = new BodyBudget(1_000);
-    const refused: string[] = [];
-    const hold = (name: string, bytes: number) => bodies.hold(bytes, () => refused.push(name));
-    const letGo = hold("taken", 600);
-    letGo();
+    const evicted: string[] = [];
+    const hold = (name: string, bytes: number) => bodies.hold(bytes, () => evicted.push(name));
+    const release = hold("taken", 600);
+    release();
     hold("first", 600);
-    assert.deepEqual(refused, []);
+    assert.deepEqual(evicted, []);
     hold("second", 600);
     hold("small", 10);
-    letGo();
-    assert.deepEqual(refused, ["first"]);
+    release();
+    assert.deepEqual(evicted, ["first"]);
   });
 
-  it("take httpUnfinishedBytesMax of all connections, and who sends quickly does not notice", async () => {
-    const world = await HttpWorld.start();
+  it("evicts slow uploads beyond httpUnfinishedBytesMax while a fast upload succeeds", async () => {
+    const fixture = await HttpFixture.start();
     const part = Buffer.alloc(1_500_000, "x");
     const count = Math.ceil((1.3 * limits.httpUnfinishedBytesMax) / part.length);
     const sockets: Socket[] = [];
-    const answers: string[] = [];
+    const responses: string[] = [];
     for (let i = 0; i < count; i++) {
-      const socket = connect(world.port, "127.0.0.1");
+      const socket = connect(fixture.port, "127.0.0.1");
       sockets.push(socket);
-      socket.on("error", () => undefined).on("data", (answer) => answers.push(String(answer)));
+      socket.on("error", () => undefined).on("data", (response) => responses.push(String(response)));
       await once(socket, "connect");
       socket.write(`PUT /slow HTTP/1.1\r\nHost: x\r\nContent-Length: ${part.length + 1}\r\n\r\n`);
       await new Promise((resolve) => socket.write(part, resolve));
     }
-    const quick = await world.call("PUT", "/quick", { body: part });
-    while (answers.length === 0) await delay(10);
+    const quick = await fixture.call("PUT", "/quick", { body: part });
+    while (responses.length === 0) await delay(10);
     for (const socket of sockets) socket.destroy();
-    await world.stop();
+    await fixture.stop();
     assert.equal(quick.status, 204);
-    assert.ok(answers.length > 0 && answers.length < count / 2, `${answers.length} of ${count} refused`);
-    for (const answer of answers) assert.match(answer, /^HTTP\/1.1 503 [\s\S]*too many unfinished requests/);
+    assert.ok(
+      responses.length > 0 && responses.length < count / 2,
+      `${responses.length} of ${count} uploads were evicted`,
+    );
+    for (const response of responses)
+      assert.match(response, /^HTTP\/1.1 503 [\s\S]*too many uploads in progress/);
   });
 });

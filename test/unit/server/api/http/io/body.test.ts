@@ -15,8 +15,8 @@ const hasStatus =
   (error: unknown): boolean =>
     error instanceof HttpError && error.status === status;
 
-describe("A request's body", () => {
-  it("is the concatenation of its chunks", async () => {
+describe("readBody", () => {
+  it("returns the concatenated chunks", async () => {
     const { req, res } = exchange();
     const body = readBody(req, res, 10);
     req.push("abc");
@@ -25,13 +25,13 @@ describe("A request's body", () => {
     assert.equal((await body).toString(), "abcdef");
   });
 
-  it("is refused by its declared length before a byte is read", async () => {
+  it("rejects a body whose declared length exceeds the limit, without reading it", async () => {
     const { req, res } = exchange({ "content-length": "11" });
     await assert.rejects(readBody(req, res, 10), hasStatus(413));
     assert.equal(res.getHeader("Connection"), "close");
   });
 
-  it("is refused once it is longer than allowed, however it is declared", async () => {
+  it("rejects a body without a declared length as soon as it exceeds the limit", async () => {
     const { req, res } = exchange();
     const body = readBody(req, res, 5);
     req.push("abc");
@@ -39,7 +39,7 @@ describe("A request's body", () => {
     await assert.rejects(body, hasStatus(413));
   });
 
-  it("is refused without harm where the request has been answered already, and goes on", async () => {
+  it("rejects an oversized body without throwing if the response has already been sent", async () => {
     const { req, res } = exchange();
     const body = readBody(req, res, 5);
     res.writeHead(504).end();
@@ -47,7 +47,7 @@ describe("A request's body", () => {
     await assert.rejects(body, hasStatus(413));
   });
 
-  it("is not stored when the client goes away or the stream breaks", async () => {
+  it("rejects with 499 if the client disconnects or the stream fails", async () => {
     const gone = exchange();
     const body = readBody(gone.req, gone.res, 10);
     gone.req.push("abc");
@@ -59,7 +59,7 @@ describe("A request's body", () => {
     await assert.rejects(second, hasStatus(499));
   });
 
-  it("has length 0 when none is declared", () => {
+  it("treats a missing Content-Length as 0", () => {
     assert.equal(declaredLength(exchange().req), 0);
     assert.equal(declaredLength(exchange({ "content-length": "7" }).req), 7);
   });

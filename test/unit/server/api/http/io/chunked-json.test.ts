@@ -3,19 +3,19 @@ import { fromJson } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { chunkedJson } from "../../../../../../src/server/api/http/io/chunked-json.ts";
 
-describe("The JSON of a long message", () => {
-  it("says what the message does, and lets others in while it is made", async () => {
+describe("chunkedJson", () => {
+  it("converts a long message correctly and yields to the event loop meanwhile", async () => {
     const kvs = Array.from({ length: 20_000 }, (_, i) => ({ key: "YQ==", mod_revision: String(i + 1) }));
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
-    let turns = 0;
-    const count = setInterval(() => turns++, 0);
+    let iterations = 0;
+    const count = setInterval(() => iterations++, 0);
     const json = await chunkedJson("etcdserverpb.RangeResponse", message, new SystemClock());
     clearInterval(count);
     assert.deepEqual(JSON.parse(json.toString()), { kvs });
-    assert.ok(turns > 5, `${turns} turns`);
+    assert.ok(iterations > 5, `${iterations} event-loop iterations`);
   });
 
-  it("is made no further when nobody wants it any more", async () => {
+  it("stops early once the result is no longer wanted", async () => {
     const kvs = Array.from({ length: 20_000 }, () => ({ key: "YQ==" }));
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
     const json = await chunkedJson("etcdserverpb.RangeResponse", message, new SystemClock(), () => false);

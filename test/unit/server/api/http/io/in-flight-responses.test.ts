@@ -14,26 +14,26 @@ import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
 const GRACE_MS = 20;
 const LARGE_BYTES = 30_000_000;
 
-/** The time that stopResponsesMsMax names passes when the test says so. */
+/** A clock whose stopResponsesMsMax timer fires only when the test triggers it. */
 class StopClock extends SystemClock {
-  endAnswers: (() => void) | undefined;
+  fireStopTimer: (() => void) | undefined;
 
   override after(delayMs: number, fn: () => void): Timer {
     if (delayMs !== limits.stopResponsesMsMax) return super.after(delayMs, fn);
-    this.endAnswers = fn;
+    this.fireStopTimer = fn;
     return { cancel() {} };
   }
 }
 
-describe("An HTTP server", () => {
+describe("HttpServer's tracking of in-flight responses", () => {
   const clients: Socket[] = [];
   let clock: StopClock;
-  let endpoint: HttpServer;
+  let server: HttpServer;
 
-  async function ask(listener: RequestListener, pipelined = ""): Promise<Socket> {
+  async function startRequest(listener: RequestListener, pipelined = ""): Promise<Socket> {
     clock = new StopClock();
     const address = { host: "127.0.0.1", port: 0 };
-    endpoint = new HttpServer({
+    server = new HttpServer({
       listener,
       address,
       tls: undefined,
@@ -41,7 +41,7 @@ describe("An HTTP server", () => {
       clock,
       log: silentLogger,
     });
-    const client = connect(await endpoint.listen(), address.host);
+    const client = connect(await server.listen(), address.host);
     client.on("error", () => {});
     clients.push(client);
     client.write(`GET / HTTP/1.1\r\nHost: a\r\n\r\n${pipelined}`);
@@ -50,13 +50,13 @@ describe("An HTTP server", () => {
 
   afterEach(async () => {
     for (const client of clients.splice(0)) client.destroy();
-    await endpoint.close(0);
+    await server.close(0);
   });
 
-  it("keeps nothing of pipelined requests whose client has gone before their turn", async () => {
+  it("does not leak pipelined requests whose client disconnected before they started", async () => {
     let first: WeakRef<Socket> | undefined;
     const closed = createDeferred<void>();
-    const client = await ask((req, res) => {
+    const client = await startRequest((req, res) => {
       first = new WeakRef(req.socket.once("close", closed.resolve));
       res.write("it never ends");
     }, "GET / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(3));
@@ -69,10 +69,10 @@ describe("An HTTP server", () => {
     assert.equal(first?.deref() === undefined, true);
   });
 
-  it("begins no pipelined request behind an answer that is still on its way: it would never hear that its client has gone", async () => {
+  it("does not start a pipelined request while the previous response is still being sent", async () => {
     const open = new Set<unknown>();
     const closed = createDeferred<void>();
-    const client = await ask((req, res) => {
+    const client = await startRequest((req, res) => {
       open.add(res.once("close", () => open.delete(res)));
       req.socket.once("close", closed.resolve);
       if (req.url === "/") res.end(Buffer.alloc(LARGE_BYTES));
@@ -84,9 +84,9 @@ describe("An HTTP server", () => {
     assert.equal(open.size, 0);
   });
 
-  it("cuts off who has been reading longest when clients leave more than httpUnreadBytesMax unread", async () => {
-    const answer = Buffer.alloc(LARGE_BYTES);
-    const first = await ask((_req, res) => res.end(answer));
+  it("disconnects the oldest slow reader when unread responses exceed httpUnreadBytesMax", async () => {
+    const response = Buffer.alloc(LARGE_BYTES);
+    const first = await startRequest((_req, res) => res.end(response));
     await once(first, "readable");
     const port = first.remotePort!;
     const others: Socket[] = [];
@@ -109,10 +109,10 @@ describe("An HTTP server", () => {
     for (const client of others) assert.ok((await received(client)) >= LARGE_BYTES);
   });
 
-  it("lets an answer that is whole reach a slow client beyond the grace, when it closes", async () => {
-    const client = await ask((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
+  it("on close, finishes sending an ended response to a slow client even after the grace period", async () => {
+    const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
     await once(client, "readable");
-    const closing = endpoint.close(GRACE_MS);
+    const closing = server.close(GRACE_MS);
     await delay(10 * GRACE_MS);
     let received = 0;
     for await (const chunk of client) received += (chunk as Buffer).length;
@@ -120,47 +120,47 @@ describe("An HTTP server", () => {
     await closing;
   });
 
-  it("that closes answers writes that were begun, though the grace is over", async () => {
+  it("on close, responds to writes that are in flight even after the grace period", async () => {
     const begun = createDeferred<void>();
     const written = createDeferred<void>();
-    const client = await ask((_req, res) => {
+    const client = await startRequest((_req, res) => {
       begun.resolve();
       void written.promise.then(() => res.end("written"));
     });
     await begun.promise;
-    const closing = endpoint.close(GRACE_MS, async () => {
+    const closing = server.close(GRACE_MS, async () => {
       written.resolve();
       await new Promise((resolve) => setImmediate(resolve));
     });
-    let answer = "";
-    for await (const chunk of client) answer += String(chunk);
-    assert.match(answer, /written$/);
+    let response = "";
+    for await (const chunk of client) response += String(chunk);
+    assert.match(response, /written$/);
     await closing;
   });
 
-  it("that closes waits no longer than stopResponsesMsMax for a client that takes nothing", async () => {
-    const client = await ask((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
+  it("on close, waits at most stopResponsesMsMax for a client that reads nothing", async () => {
+    const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
     await once(client, "readable");
-    const closing = endpoint.close(GRACE_MS);
-    while (clock.endAnswers === undefined) await delay(5);
-    clock.endAnswers();
+    const closing = server.close(GRACE_MS);
+    while (clock.fireStopTimer === undefined) await delay(5);
+    clock.fireStopTimer();
     await closing;
   });
 
-  it("that closes answers what runs, and then ends the connection; an idle one it closes at once", async () => {
-    const idle = await ask((_req, res) => res.end("now"));
+  it("on close, closes idle connections immediately and the others after their response", async () => {
+    const idle = await startRequest((_req, res) => res.end("now"));
     await once(idle, "data");
-    await endpoint.close(60_000);
+    await server.close(60_000);
     const begun = createDeferred<void>();
-    const running = await ask((_req, res) => {
+    const running = await startRequest((_req, res) => {
       begun.resolve();
       setTimeout(() => res.end("late"), 50);
     });
     await begun.promise;
-    const closing = endpoint.close(60_000);
-    let answer = "";
-    for await (const chunk of running) answer += String(chunk);
-    assert.match(answer, /late$/);
+    const closing = server.close(60_000);
+    let response = "";
+    for await (const chunk of running) response += String(chunk);
+    assert.match(response, /late$/);
     await closing;
   });
 });

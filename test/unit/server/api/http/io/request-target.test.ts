@@ -8,26 +8,26 @@ import {
   parseRequestTarget,
 } from "../../../../../../src/server/api/http/io/request-target.ts";
 
-describe("A request target", () => {
+describe("Request target parsing", () => {
   it("splits at the first question mark", () => {
     assert.deepEqual(parseRequestTarget("/a?b?c"), { path: "/a", query: "b?c" });
     assert.deepEqual(parseRequestTarget("/a"), { path: "/a", query: "" });
     assert.deepEqual(parseRequestTarget("/?"), { path: "/", query: "" });
   });
 
-  it("loses the scheme and host of the absolute form", () => {
+  it("drops the scheme and host of an absolute-form target", () => {
     assert.deepEqual(parseRequestTarget("http://h:1/a?b"), { path: "/a", query: "b" });
     assert.deepEqual(parseRequestTarget("HTTPS://h"), { path: "/", query: "" });
     assert.deepEqual(parseRequestTarget("http://h?q"), { path: "/", query: "q" });
   });
 
-  it("is nothing when it is no path or has a fragment", () => {
+  it("returns undefined for a target that is not a path or has a fragment", () => {
     for (const url of ["", "a", "*", "http://", "ftp://h/a", "/a#b", "?a"]) {
       assert.equal(parseRequestTarget(url), undefined, url);
     }
   });
 
-  it("keeps any bytes as they are through percent encoding", () => {
+  it("decodes any percent-encoded bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, isUpper) => {
         const escaped = [...bytes].map((byte) => {
@@ -39,7 +39,7 @@ describe("A request target", () => {
     );
   });
 
-  it("decodes whatever encodeURIComponent makes", () => {
+  it("decodes the output of encodeURIComponent", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         assert.equal(decodePercent(encodeURIComponent(text)), fromBytes(Buffer.from(text, "utf8")));
@@ -47,18 +47,18 @@ describe("A request target", () => {
     );
   });
 
-  it("refuses a percent sign without two hexadecimal digits", () => {
+  it("rejects a percent sign that is not followed by two hexadecimal digits", () => {
     for (const text of ["%", "a%2", "%zz", "%%20", "%2x"]) assert.equal(decodePercent(text), undefined, text);
   });
 
-  it("does not read a plus as a space, nor resolve dots and double slashes", () => {
+  it("leaves plus signs, dot segments and double slashes unchanged", () => {
     assert.equal(keyOfPath("/a+b", "/"), "a+b");
     assert.equal(keyOfPath("/a/../b", "/"), "a/../b");
     assert.equal(keyOfPath("//a//b/", "/"), "/a//b/");
     assert.equal(keyOfPath("/v1/keys/", "/v1/keys/"), "");
   });
 
-  it("has options with and without values, the last one counting", () => {
+  it("parses options with and without values, and keeps the last of repeated options", () => {
     assert.deepEqual(
       [...parseOptions("a&b=1&b=2&&c==x")],
       [

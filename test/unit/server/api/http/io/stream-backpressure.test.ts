@@ -10,36 +10,39 @@ import { StreamBackpressure } from "../../../../../../src/server/api/http/io/str
 import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
 import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
-import { StillAnswer } from "../still-answer.ts";
+import { FakeResponse } from "../still-answer.ts";
 
-describe("What a stream over HTTP has for a client that does not read", () => {
+describe("StreamBackpressure", () => {
   const clock = new SimClock();
-  const hoards: StillAnswer[] = [];
+  const stalledResponses: FakeResponse[] = [];
   const open = () => {
-    const answer = new StillAnswer();
-    return { answer, stream: new StreamBackpressure(answer.asResponse, clock, () => hoards.push(answer)) };
+    const res = new FakeResponse();
+    return {
+      answer: res,
+      stream: new StreamBackpressure(res.asResponse, clock, () => stalledResponses.push(res)),
+    };
   };
 
-  it("counts among all unread answers until it is read, or the client has gone", () => {
+  it("charges unread data to the response budget until the client reads it or disconnects", () => {
     const before = responseBudget.bytes;
-    const { answer, stream } = open();
+    const { answer: res, stream } = open();
     stream.write(Buffer.alloc(1_000));
     stream.write(Buffer.alloc(500));
     assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [1_500, 2, 1_500]);
-    answer.read();
+    res.read();
     assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [0, 0, 0]);
     stream.write(Buffer.alloc(700));
-    answer.destroy();
+    res.destroy();
     assert.equal(responseBudget.bytes, before);
   });
 
-  it("costs the client its connection when it takes nothing while there is no room for others", () => {
+  it("disconnects a client that reads nothing while the response budget is exhausted", () => {
     const { answer: small, stream } = open();
     stream.write(Buffer.alloc(10));
     clock.advance(60_000);
     assert.equal(small.destroyed, false);
-    const { answer: large, stream: hoard } = open();
-    hoard.write(Buffer.alloc(limits.unreadResponseBytesMax));
+    const { answer: large, stream: stalled } = open();
+    stalled.write(Buffer.alloc(limits.unreadResponseBytesMax));
     const { answer: reader, stream: read } = open();
     read.write(Buffer.alloc(10));
     clock.advance(5_000);
@@ -47,33 +50,33 @@ describe("What a stream over HTTP has for a client that does not read", () => {
     read.write(Buffer.alloc(10));
     clock.advance(5_500);
     assert.deepEqual([large.destroyed, reader.destroyed], [true, false]);
-    assert.ok(hoards.includes(large));
+    assert.ok(stalledResponses.includes(large));
     for (const each of [small, reader]) each.destroy();
   });
 
-  it("is left to a client with a slow line, for as long as it takes some of it", () => {
-    const { answer, stream } = open();
+  it("keeps a slow client connected for as long as it makes progress", () => {
+    const { answer: res, stream } = open();
     stream.write(Buffer.alloc(limits.unreadResponseBytesMax));
     for (let i = 0; i < 5; i++) {
-      answer.writableLength *= 0.8;
+      res.writableLength *= 0.8;
       clock.advance(10_000);
     }
-    assert.equal(answer.destroyed, false);
+    assert.equal(res.destroyed, false);
     clock.advance(10_000);
-    assert.equal(answer.destroyed, true);
+    assert.equal(res.destroyed, true);
   });
 
-  it("is not left to one who takes next to nothing, one message after the other", () => {
-    const { answer, stream } = open();
+  it("disconnects a client that reads less than a tenth of its backlog per interval", () => {
+    const { answer: res, stream } = open();
     for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
-    for (let i = 0; i < 3 && !answer.destroyed; i++) {
-      answer.takeOne();
+    for (let i = 0; i < 3 && !res.destroyed; i++) {
+      res.readOne();
       clock.advance(10_000);
     }
-    assert.equal(answer.destroyed, true);
+    assert.equal(res.destroyed, true);
   });
 
-  it("is left to one over TLS, too", async () => {
+  it("keeps a slow client connected over TLS while it makes progress", async () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });
@@ -81,17 +84,17 @@ describe("What a stream over HTTP has for a client that does not read", () => {
     await once(server.listen(0, "127.0.0.1"), "listening");
     const client = connect({ port: (server.address() as AddressInfo).port, rejectUnauthorized: false });
     client.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    const [, answer] = (await once(server, "request")) as [unknown, ServerResponse];
+    const [, res] = (await once(server, "request")) as [unknown, ServerResponse];
     const bytes = 32 << 20;
     responseBudget.add(limits.unreadResponseBytesMax);
-    new StreamBackpressure(answer, clock, () => {}).write(Buffer.alloc(bytes));
+    new StreamBackpressure(res, clock, () => {}).write(Buffer.alloc(bytes));
     for await (const _ of client.iterator({ destroyOnReturn: false }))
       if (client.bytesRead > bytes / 2) break;
     clock.advance(10_000);
-    const isLeft = !answer.destroyed;
+    const isConnected = !res.destroyed;
     responseBudget.add(-limits.unreadResponseBytesMax);
     client.destroy();
     server.close();
-    assert.ok(isLeft);
+    assert.ok(isConnected);
   });
 });

@@ -5,27 +5,27 @@ import {
   responseYieldQueue,
 } from "../../../../../../src/server/api/http/io/yield-queue.ts";
 
-describe("Work that asks for a turn of its own", () => {
-  it("gets one after the other, and others are let in between them", async () => {
+describe("YieldQueue", () => {
+  it("runs tasks in order, each in its own event-loop iteration", async () => {
     const clock = new SystemClock();
     const seen: string[] = [];
-    const works = ["a", "b", "c"].map((name) => requestYieldQueue.next(clock).then(() => seen.push(name)));
+    const tasks = ["a", "b", "c"].map((name) => requestYieldQueue.next(clock).then(() => seen.push(name)));
     const others = async () => {
       while (seen.length < 5) {
         await new Promise((resolve) => setImmediate(resolve));
         if (seen.at(-1) !== "-") seen.push("-");
       }
     };
-    await Promise.all([...works, others()]);
+    await Promise.all([...tasks, others()]);
     assert.match(seen.join(""), /a-+b-+c/);
   });
 
-  it("waits with answers for no more than a few of the requests that wait, of however many clients", async () => {
+  it("does not make responses wait behind a backlog of requests", async () => {
     const clock = new SystemClock();
     let read = 0;
     const requests = Array.from({ length: 1_000 }, () => requestYieldQueue.next(clock).then(() => read++));
     for (let i = 0; i < 10; i++) await responseYieldQueue.next(clock);
-    assert.ok(read < 20, `${read} requests were read before`);
+    assert.ok(read < 20, `${read} requests were processed first`);
     await Promise.all(requests);
   });
 });

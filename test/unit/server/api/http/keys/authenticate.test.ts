@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { Passwords } from "../../../../../../src/server/api/credentials/passwords.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
-import { HttpWorld } from "../http-fixture.ts";
+import { HttpFixture } from "../http-fixture.ts";
 
-describe("The plain key API, once authentication is on", () => {
-  let world: HttpWorld;
+describe("The HTTP key API with authentication enabled", () => {
+  let fixture: HttpFixture;
   before(async () => {
-    world = await HttpWorld.start();
+    fixture = await HttpFixture.start();
     const passwords = new Passwords(4);
     const passwordHash = await passwords.hash("hers", { peer: "", isCancelled: false });
     passwords.close();
@@ -21,19 +21,19 @@ describe("The plain key API, once authentication is on", () => {
       authChange("userGrantRole", { name: "alice", role: "r" }),
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
-      await world.node.propose({ kind: "auth", change });
+      await fixture.node.propose({ kind: "auth", change });
   });
-  after(() => world.stop());
+  after(() => fixture.stop());
 
-  const ask = (method: string, path: string, authorization?: string, body?: string): Promise<Response> =>
-    fetch(`http://127.0.0.1:${world.port}${path}`, {
+  const send = (method: string, path: string, authorization?: string, body?: string): Promise<Response> =>
+    fetch(`http://127.0.0.1:${fixture.port}${path}`, {
       method,
       headers: authorization === undefined ? {} : { authorization },
       ...(body === undefined ? {} : { body }),
     });
   const basic = (text: string): string => `Basic ${Buffer.from(text).toString("base64")}`;
 
-  it("asks who calls, for whatever it is asked", async () => {
+  it("responds with 401 and a Basic challenge to every request without credentials", async () => {
     for (const [method, path] of [
       ["GET", "/a"],
       ["GET", "/?prefix"],
@@ -41,20 +41,20 @@ describe("The plain key API, once authentication is on", () => {
       ["DELETE", "/a"],
       ["DELETE", "/2"],
     ] as const) {
-      const response = await ask(method, path);
+      const response = await send(method, path);
       assert.equal(response.status, 401, `${method} ${path}`);
       assert.equal(response.headers.get("www-authenticate"), 'Basic realm="MetaStore"');
     }
-    const added = await ask("POST", "/4", undefined, "http://10.0.0.4:2380");
+    const added = await send("POST", "/4", undefined, "http://10.0.0.4:2380");
     assert.equal(added.status, 401);
   });
 
-  it("takes a name and a password, and lets them do what they may", async () => {
-    assert.equal((await ask("PUT", "/a1", basic("alice:hers"), "1")).status, 204);
-    assert.equal(await (await ask("GET", "/a1", basic("alice:hers"))).text(), "1");
-    assert.equal((await ask("GET", "/b1", basic("alice:hers"))).status, 403);
-    assert.equal((await ask("GET", "/a1", basic("alice:his"))).status, 401);
-    assert.equal((await ask("GET", "/a1", "Bearer made-up")).status, 401);
-    assert.equal((await ask("POST", "/4", basic("alice:hers"), "http://10.0.0.4:2380")).status, 403);
+  it("accepts Basic credentials and enforces the user's permissions", async () => {
+    assert.equal((await send("PUT", "/a1", basic("alice:hers"), "1")).status, 204);
+    assert.equal(await (await send("GET", "/a1", basic("alice:hers"))).text(), "1");
+    assert.equal((await send("GET", "/b1", basic("alice:hers"))).status, 403);
+    assert.equal((await send("GET", "/a1", basic("alice:his"))).status, 401);
+    assert.equal((await send("GET", "/a1", "Bearer made-up")).status, 401);
+    assert.equal((await send("POST", "/4", basic("alice:hers"), "http://10.0.0.4:2380")).status, 403);
   });
 });

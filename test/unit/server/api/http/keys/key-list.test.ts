@@ -25,20 +25,20 @@ const response = (kvs: KeyValue[]): PagedList => ({
   count: kvs.length,
 });
 
-describe("A listing", () => {
-  it("escapes what JSON must escape and keeps text as text", () => {
+describe("Key listings", () => {
+  it("escape JSON special characters and keep UTF-8 keys and values as text", () => {
     const record = JSON.parse(jsonRecord(kv('a"\n', "ключ"), false)) as Record<string, unknown>;
     assert.equal(record["key"], 'a"\n');
     assert.equal(record["value"], "ключ");
     assert.equal(record["lease"], "ffffffffffffffff");
   });
 
-  it("is well-formed JSON with no keys, too", async () => {
+  it("are valid JSON even if there are no keys", async () => {
     const text = await served((res) => sendList(res, response([]), { isObject: true, keysOnly: false }));
     assert.deepEqual(JSON.parse(text), { revision: 9, count: 0, more: false, kvs: [] });
   });
 
-  it("closes the oldest connections that read nothing, where together they keep more than httpUnreadBytesMax", async () => {
+  it("disconnect stalled clients when unread data exceeds httpUnreadBytesMax", async () => {
     const kvs = [kv("a", "\u0001".repeat(4_000_000)), kv("b", "")];
     const server = createServer((_req, res) => {
       void sendList(res, response(kvs), { isObject: false, keysOnly: false });
@@ -61,7 +61,7 @@ describe("A listing", () => {
     server.close();
   });
 
-  it("waits for a slow reader instead of piling up, and stops when it goes", async () => {
+  it("apply backpressure for a slow client and stop when it disconnects", async () => {
     const kvs = Array.from({ length: 64 }, (_, i) => kv(`k${i}`, "x".repeat(1_000_000)));
     let queuedBytesMax = 0;
     let isFinished = false;
@@ -93,8 +93,8 @@ async function served(serve: (res: Parameters<typeof sendList>[0]) => Promise<vo
   const server = createServer((_req, res) => void serve(res));
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  const answer = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
-  const text = await answer.text();
+  const fetched = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
+  const text = await fetched.text();
   server.close();
   return text;
 }

@@ -36,7 +36,7 @@ const range = {
   maxCreateRevision: 0,
 };
 
-describe("Key operations", () => {
+describe("createKeyOperations", () => {
   let node: FakeNode;
   let operations: KeyOperations;
   beforeEach(() => {
@@ -52,7 +52,7 @@ describe("Key operations", () => {
     operations = createKeyOperations(new Operations(node, options), new FakeContext());
   });
 
-  it("write through the KV service and read what was written", async () => {
+  it("puts, reads and deletes keys and runs transactions", async () => {
     assert.equal((await operations.put(put)).header?.revision, 2);
     assert.equal((await operations.range(range)).kvs[0]?.value, "v");
     assert.equal((await operations.deleteRange({ key, rangeEnd: EMPTY, prevKv: false })).deleted, 1);
@@ -73,13 +73,13 @@ describe("Key operations", () => {
     assert.equal(responses[0]?.case, "put");
   });
 
-  it("obey the checks of the service", async () => {
+  it("applies the same request validation as the KV service", async () => {
     await assert.rejects(operations.put({ ...put, key: EMPTY }), { code: "emptyKey" });
     await assert.rejects(operations.range({ ...range, key: EMPTY }), { code: "emptyKey" });
     assert.equal(node.commands.length, 0);
   });
 
-  it("let a learner serve serializable reads alone", async () => {
+  it("allows only serializable reads on a learner", async () => {
     node.isLearner = true;
     await assert.rejects(operations.range(range), { code: "learner" });
     await assert.rejects(operations.put(put), { code: "learner" });

@@ -10,8 +10,8 @@ import {
 
 const is400 = (error: unknown): boolean => error instanceof HttpError && error.status === 400;
 
-describe("Options of the key API", () => {
-  it("are true by name alone, and false by word or absence", () => {
+describe("Query options of the key API", () => {
+  it("are true if given without a value, and false if absent or set to false or 0", () => {
     const options = parseOptions("a&b=true&c=1&d=false&e=0");
     assert.deepEqual(
       ["a", "b", "c", "d", "e", "f"].map((name) => booleanOption(options, name)),
@@ -20,7 +20,7 @@ describe("Options of the key API", () => {
     assert.throws(() => booleanOption(parseOptions("a=yes"), "a"), is400);
   });
 
-  it("are whole numbers within what JavaScript counts exactly", () => {
+  it("accept only safe decimal integers of at least the minimum as numbers", () => {
     assert.equal(integerOption(parseOptions("n=9007199254740991"), "n", 1, 0), Number.MAX_SAFE_INTEGER);
     assert.equal(integerOption(parseOptions(""), "n", 1, 7), 7);
     for (const text of ["", "0", "-1", "1.5", "1e3", "0x10", "%31", "9007199254740993", "NaN"]) {
@@ -28,13 +28,13 @@ describe("Options of the key API", () => {
     }
   });
 
-  it("are keys byte by byte", () => {
+  it("are percent-decoded byte by byte if they hold a key", () => {
     assert.equal(keyOption(parseOptions("after=a%00%ff+"), "after"), "a\0\xff+");
     assert.equal(keyOption(parseOptions(""), "after"), undefined);
     assert.throws(() => keyOption(parseOptions("after=%"), "after"), is400);
   });
 
-  it("are refused when they are unknown", () => {
+  it("are rejected if they are unknown", () => {
     assert.throws(() => assertKnownOptions(parseOptions("prefx"), ["prefix"], "GET"), is400);
     assertKnownOptions(parseOptions("prefix"), ["prefix"], "GET");
   });

@@ -5,25 +5,25 @@ import { alarmType } from "../../../../../../src/codec/index.ts";
 import { fromBytes } from "../../../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { HttpWorld } from "../http-fixture.ts";
+import { HttpFixture } from "../http-fixture.ts";
 
-describe("The plain key API", () => {
-  let world: HttpWorld;
+describe("The HTTP key API", () => {
+  let fixture: HttpFixture;
   beforeEach(async () => {
-    world = await HttpWorld.start({ requestBytesMax: 100_000 });
+    fixture = await HttpFixture.start({ requestBytesMax: 100_000 });
   });
-  afterEach(() => world.stop());
+  afterEach(() => fixture.stop());
 
   const put = (path: string, body: string | Buffer, headers: Record<string, string> = {}) =>
-    world.call("PUT", path, { body, headers });
+    fixture.call("PUT", path, { body, headers });
 
   describe("PUT, GET and DELETE", () => {
-    it("store, answer and remove the body as it is", async () => {
+    it("store, return and delete a value, with revision headers", async () => {
       const stored = await put("/my-key", "value");
       assert.equal(stored.status, 204);
       assert.equal(stored.headers["x-metastore-revision"], "2");
       assert.equal(stored.headers.etag, '"2"');
-      const read = await world.call("GET", "/my-key");
+      const read = await fixture.call("GET", "/my-key");
       assert.equal(read.status, 200);
       assert.equal(read.text, "value");
       assert.equal(read.headers["content-type"], "application/octet-stream");
@@ -33,28 +33,28 @@ describe("The plain key API", () => {
       assert.equal(read.headers["x-metastore-mod-revision"], "2");
       assert.equal(read.headers["x-metastore-version"], "1");
       assert.equal(read.headers.etag, '"2"');
-      const removed = await world.call("DELETE", "/my-key");
+      const removed = await fixture.call("DELETE", "/my-key");
       assert.equal(removed.status, 204);
       assert.equal(removed.headers["x-metastore-revision"], "3");
-      assert.equal((await world.call("GET", "/my-key")).status, 404);
+      assert.equal((await fixture.call("GET", "/my-key")).status, 404);
     });
 
-    it("take the body of a form as bytes, as curl -d sends it", async () => {
+    it("store a form-encoded body, as curl -d sends it, without decoding it", async () => {
       await put("/k", "a=1&b=%20", { "content-type": "application/x-www-form-urlencoded" });
-      assert.equal((await world.call("GET", "/k")).text, "a=1&b=%20");
+      assert.equal((await fixture.call("GET", "/k")).text, "a=1&b=%20");
     });
 
-    it("keep JSON, chunked and empty bodies as they are", async () => {
+    it("store JSON, chunked and empty bodies unchanged", async () => {
       await put("/json", '{ "a" : 1 }', { "content-type": "application/json" });
-      assert.equal((await world.call("GET", "/json")).text, '{ "a" : 1 }');
+      assert.equal((await fixture.call("GET", "/json")).text, '{ "a" : 1 }');
       await put("/chunked", "abc", { "transfer-encoding": "chunked" });
-      assert.equal((await world.call("GET", "/chunked")).text, "abc");
+      assert.equal((await fixture.call("GET", "/chunked")).text, "abc");
       await put("/empty", "");
-      const empty = await world.call("GET", "/empty");
+      const empty = await fixture.call("GET", "/empty");
       assert.deepEqual([empty.status, empty.body.length], [200, 0]);
     });
 
-    it("keep every byte of keys and values", async () => {
+    it("preserve arbitrary bytes in keys and values", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.uint8Array({ minLength: 1, maxLength: 40 }),
@@ -62,10 +62,10 @@ describe("The plain key API", () => {
           async (key, value) => {
             const path = `/v1/keys/${[...key].map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("")}`;
             assert.equal((await put(path, Buffer.from(value))).status, 204);
-            const record = world.node.kv.stats();
+            const record = fixture.node.kv.stats();
             assert.ok(record.liveKeys > 0);
-            assert.deepEqual((await world.call("GET", path)).body, Buffer.from(value));
-            const request = world.node.commands.at(-1);
+            assert.deepEqual((await fixture.call("GET", path)).body, Buffer.from(value));
+            const request = fixture.node.commands.at(-1);
             assert.equal(request?.kind === "put" && request.request.key, fromBytes(key));
           },
         ),
@@ -73,104 +73,107 @@ describe("The plain key API", () => {
       );
     });
 
-    it("hold keys with slashes, dots and escapes literally", async () => {
+    it("do not normalize slashes, dots or plus signs in keys", async () => {
       for (const path of ["/a/b/c", "/a//b", "/a/../b", "/a%2Fb%3Fc", "/a+b", "/a.b;c=d,e"]) {
         assert.equal((await put(path, path)).status, 204);
       }
-      assert.equal((await world.call("GET", "/a/b/c")).text, "/a/b/c");
-      assert.equal((await world.call("GET", "/a/../b")).text, "/a/../b");
-      const keys = world.node.commands.map((command) => command.kind === "put" && command.request.key);
+      assert.equal((await fixture.call("GET", "/a/b/c")).text, "/a/b/c");
+      assert.equal((await fixture.call("GET", "/a/../b")).text, "/a/../b");
+      const keys = fixture.node.commands.map((command) => command.kind === "put" && command.request.key);
       assert.deepEqual(keys, ["a/b/c", "a//b", "a/../b", "a/b?c", "a+b", "a.b;c=d,e"]);
     });
 
-    it("reach keys named like an endpoint under /v1/keys/, and by an escape", async () => {
+    it("reach keys that are named like an endpoint through /v1/keys/ or percent-encoding", async () => {
       for (const name of ["health", "version", "metrics", "v3/kv", "v1/keys/x", "readyz"]) {
         assert.equal((await put(`/v1/keys/${name}`, name)).status, 204);
-        assert.equal((await world.call("GET", `/v1/keys/${name}`)).text, name);
+        assert.equal((await fixture.call("GET", `/v1/keys/${name}`)).text, name);
       }
-      assert.equal((await world.call("GET", "/%68ealth")).text, "health");
+      assert.equal((await fixture.call("GET", "/%68ealth")).text, "health");
     });
 
-    it("are the same keys with and without /v1/keys/", async () => {
+    it("address the same key with and without the /v1/keys/ prefix", async () => {
       await put("/x/y", "1");
-      assert.equal((await world.call("GET", "/v1/keys/x/y")).text, "1");
+      assert.equal((await fixture.call("GET", "/v1/keys/x/y")).text, "1");
     });
 
-    it("answer HEAD like GET without the body", async () => {
+    it("treat HEAD like GET without a body", async () => {
       await put("/k", "value");
-      const head = await world.call("HEAD", "/k");
+      const head = await fixture.call("HEAD", "/k");
       assert.equal(head.status, 200);
       assert.equal(head.headers["content-length"], "5");
       assert.equal(head.body.length, 0);
-      assert.equal((await world.call("HEAD", "/none")).status, 404);
+      assert.equal((await fixture.call("HEAD", "/none")).status, 404);
     });
 
-    it("say clearly that a key is not there", async () => {
+    it("respond with 404 and name the key if it does not exist", async () => {
       for (const method of ["GET", "DELETE"]) {
-        const answer = await world.call(method, "/no%20key");
-        assert.equal(answer.status, 404);
-        assert.match(answer.text, /there is no key "no key" at revision 1\n/);
-        assert.equal(answer.headers["x-metastore-revision"], "1");
+        const response = await fixture.call(method, "/no%20key");
+        assert.equal(response.status, 404);
+        assert.match(response.text, /key "no key" does not exist at revision 1\n/);
+        assert.equal(response.headers["x-metastore-revision"], "1");
       }
     });
 
-    it("explain themselves when no key is named", async () => {
+    it("respond with 400 and a usage hint if the path has no key", async () => {
       for (const [method, path] of [
         ["GET", "/"],
         ["PUT", "/"],
         ["DELETE", "/v1/keys/"],
       ] as const) {
-        const answer = await world.call(method, path, method === "PUT" ? { body: "v" } : {});
-        assert.equal(answer.status, 400);
-        assert.match(answer.text, /PUT \/KEY stores/);
+        const response = await fixture.call(method, path, method === "PUT" ? { body: "v" } : {});
+        assert.equal(response.status, 400);
+        assert.match(response.text, /PUT \/KEY stores/);
       }
     });
 
-    it("refuse invalid escapes with 400", async () => {
-      const answer = await put("/a%zz", "v");
-      assert.equal(answer.status, 400);
-      assert.match(answer.text, /%25/);
+    it("reject invalid percent-encoding with 400", async () => {
+      const response = await put("/a%zz", "v");
+      assert.equal(response.status, 400);
+      assert.match(response.text, /%25/);
     });
 
-    it("refuse other methods and say which there are", async () => {
-      const answer = await world.call("POST", "/k", { body: "v" });
-      assert.equal(answer.status, 405);
-      assert.equal(answer.headers.allow, "GET, HEAD, PUT, DELETE");
+    it("reject other methods with 405 and an Allow header", async () => {
+      const response = await fixture.call("POST", "/k", { body: "v" });
+      assert.equal(response.status, 405);
+      assert.equal(response.headers.allow, "GET, HEAD, PUT, DELETE");
     });
   });
 
   describe("reads", () => {
-    it("are linearizable unless serializable is asked for", async () => {
+    it("are linearizable unless serializable=true is set", async () => {
       await put("/k", "v");
-      await world.call("GET", "/k");
-      assert.equal(world.node.barriers, 1);
-      await world.call("GET", "/k?serializable=true");
-      assert.equal(world.node.barriers, 1);
+      await fixture.call("GET", "/k");
+      assert.equal(fixture.node.barriers, 1);
+      await fixture.call("GET", "/k?serializable=true");
+      assert.equal(fixture.node.barriers, 1);
     });
 
-    it("reach the past by revision, and say what is compacted or future", async () => {
+    it("return the value at an earlier revision, and reject compacted and future revisions", async () => {
       await put("/k", "one");
       await put("/k", "two");
-      assert.equal((await world.call("GET", "/k?revision=2")).text, "one");
-      assert.match((await world.call("GET", "/k?revision=1")).text, /no key "k" at revision 1\n/);
-      const future = await world.call("GET", "/k?revision=99");
+      assert.equal((await fixture.call("GET", "/k?revision=2")).text, "one");
+      assert.match(
+        (await fixture.call("GET", "/k?revision=1")).text,
+        /key "k" does not exist at revision 1\n/,
+      );
+      const future = await fixture.call("GET", "/k?revision=99");
       assert.equal(future.status, 400);
       assert.match(future.text, /future revision/);
-      world.node.kv.compact(3);
-      const compacted = await world.call("GET", "/k?revision=2");
+      fixture.node.kv.compact(3);
+      const compacted = await fixture.call("GET", "/k?revision=2");
       assert.equal(compacted.status, 400);
-      assert.match(compacted.text, /required revision has been compacted\n.*leave \?revision/);
+      assert.match(compacted.text, /required revision has been compacted\n.*omit \?revision/);
     });
 
-    it("refuse revisions that are no whole number", async () => {
+    it("reject a revision that is not a positive integer", async () => {
       for (const revision of ["-1", "0", "x", "1e3", "", "99999999999999999999"]) {
-        assert.equal((await world.call("GET", `/k?revision=${revision}`)).status, 400, revision);
+        assert.equal((await fixture.call("GET", `/k?revision=${revision}`)).status, 400, revision);
       }
     });
 
     it("show the lease of a key in hexadecimal", async () => {
-      await world.node.leaseGrant(0xabcn, 60);
-      world.node.kv.put({
+      await fixture.node.leaseGrant(0xabcn, 60);
+      fixture.node.kv.put({
         key: fromBytes(Buffer.from("k")),
         value: fromBytes(Buffer.from("v")),
         lease: 0xabcn,
@@ -178,17 +181,17 @@ describe("The plain key API", () => {
         ignoreValue: false,
         ignoreLease: false,
       });
-      assert.equal((await world.call("GET", "/k")).headers["x-metastore-lease"], "abc");
+      assert.equal((await fixture.call("GET", "/k")).headers["x-metastore-lease"], "abc");
     });
 
-    it("answer 304 when the client has the value already", async () => {
+    it("respond with 304 if If-None-Match matches the current value", async () => {
       await put("/k", "v");
       for (const tag of ['"2"', "*", '"1", W/"2"']) {
-        const answer = await world.call("GET", "/k", { headers: { "if-none-match": tag } });
-        assert.equal(answer.status, 304, tag);
-        assert.equal(answer.body.length, 0);
+        const response = await fixture.call("GET", "/k", { headers: { "if-none-match": tag } });
+        assert.equal(response.status, 304, tag);
+        assert.equal(response.body.length, 0);
       }
-      const stale = await world.call("GET", "/k", { headers: { "if-none-match": '"1"' } });
+      const stale = await fixture.call("GET", "/k", { headers: { "if-none-match": '"1"' } });
       assert.equal(stale.status, 200);
     });
   });
@@ -210,26 +213,26 @@ describe("The plain key API", () => {
           return record["key"] ?? record["keyB64"];
         });
 
-    it("give one record per line, bytes that are no text as base64", async () => {
-      const answer = await world.call("GET", "/dir/?prefix");
-      assert.equal(answer.status, 200);
-      assert.equal(answer.headers["content-type"], "application/x-ndjson; charset=utf-8");
-      assert.deepEqual(answer.text.split("\n").slice(0, 3), [
+    it("have one JSON record per line, with base64 for bytes that are not UTF-8", async () => {
+      const response = await fixture.call("GET", "/dir/?prefix");
+      assert.equal(response.status, 200);
+      assert.equal(response.headers["content-type"], "application/x-ndjson; charset=utf-8");
+      assert.deepEqual(response.text.split("\n").slice(0, 3), [
         '{"type":"put","key":"dir/a","value":"1","createRevision":2,"modRevision":2,"version":1,"lease":"0"}',
         '{"type":"put","key":"dir/b","value":"2","createRevision":3,"modRevision":3,"version":1,"lease":"0"}',
         '{"type":"put","keyB64":"ZGlyL/8=","valueB64":"/g==","createRevision":4,"modRevision":4,"version":1,"lease":"0"}',
       ]);
-      assert.equal(answer.headers["x-metastore-count"], "3");
-      assert.equal(answer.headers["x-metastore-more"], "false");
-      assert.equal(answer.headers["x-metastore-revision"], "5");
+      assert.equal(response.headers["x-metastore-count"], "3");
+      assert.equal(response.headers["x-metastore-more"], "false");
+      assert.equal(response.headers["x-metastore-revision"], "5");
     });
 
-    it("are one JSON object for those who accept JSON", async () => {
-      const answer = await world.call("GET", "/dir/?prefix&keysOnly&limit=2", {
+    it("are a single JSON object if the client accepts JSON", async () => {
+      const response = await fixture.call("GET", "/dir/?prefix&keysOnly&limit=2", {
         headers: { accept: "application/json" },
       });
-      assert.equal(answer.headers["content-type"], "application/json");
-      const { revision, count, more, kvs } = JSON.parse(answer.text) as {
+      assert.equal(response.headers["content-type"], "application/json");
+      const { revision, count, more, kvs } = JSON.parse(response.text) as {
         revision: number;
         count: number;
         more: boolean;
@@ -246,8 +249,8 @@ describe("The plain key API", () => {
       ]);
     });
 
-    it("hold all keys for the empty prefix", async () => {
-      assert.deepEqual(keysOf((await world.call("GET", "/?prefix")).text), [
+    it("contain all keys for the empty prefix", async () => {
+      assert.deepEqual(keysOf((await fixture.call("GET", "/?prefix")).text), [
         "dir/a",
         "dir/b",
         "ZGlyL/8=",
@@ -255,11 +258,11 @@ describe("The plain key API", () => {
       ]);
     });
 
-    it("go on after a key, page by page", async () => {
+    it("can be paginated with limit and after", async () => {
       const seen: unknown[] = [];
       let after = "";
       for (;;) {
-        const page = await world.call("GET", `/?prefix&limit=1${after}`);
+        const page = await fixture.call("GET", `/?prefix&limit=1${after}`);
         seen.push(...keysOf(page.text));
         if (page.headers["x-metastore-more"] === "false") break;
         const last = JSON.parse(page.text) as { key?: string; keyB64?: string };
@@ -269,14 +272,14 @@ describe("The plain key API", () => {
       assert.deepEqual(seen, ["dir/a", "dir/b", "ZGlyL/8=", "other"]);
     });
 
-    it("start at the prefix when after lies before it, and are empty when it lies behind", async () => {
-      assert.equal(keysOf((await world.call("GET", "/dir/?prefix&after=a")).text).length, 3);
-      assert.equal(keysOf((await world.call("GET", "/dir/?prefix&after=z")).text).length, 0);
+    it("start at the prefix if after precedes it, and are empty if after follows it", async () => {
+      assert.equal(keysOf((await fixture.call("GET", "/dir/?prefix&after=a")).text).length, 3);
+      assert.equal(keysOf((await fixture.call("GET", "/dir/?prefix&after=z")).text).length, 0);
     });
 
-    it("never hold more than httpListKeysMax keys", async () => {
+    it("never contain more than httpListKeysMax keys", async () => {
       for (let i = 0; i < limits.httpListKeysMax + 5; i++) {
-        world.node.kv.put({
+        fixture.node.kv.put({
           key: fromBytes(Buffer.from(`many/${i}`)),
           value: fromBytes(Buffer.from("v")),
           lease: 0n,
@@ -286,17 +289,17 @@ describe("The plain key API", () => {
         });
       }
       for (const limit of ["", "&limit=5000"]) {
-        const answer = await world.call("GET", `/many/?prefix${limit}`);
-        assert.equal(keysOf(answer.text).length, limits.httpListKeysMax);
-        assert.equal(answer.headers["x-metastore-more"], "true");
+        const response = await fixture.call("GET", `/many/?prefix${limit}`);
+        assert.equal(keysOf(response.text).length, limits.httpListKeysMax);
+        assert.equal(response.headers["x-metastore-more"], "true");
       }
     });
 
-    it("reach the past too", async () => {
-      assert.deepEqual(keysOf((await world.call("GET", "/?prefix&revision=3")).text), ["dir/a", "dir/b"]);
+    it("can be read at an earlier revision", async () => {
+      assert.deepEqual(keysOf((await fixture.call("GET", "/?prefix&revision=3")).text), ["dir/a", "dir/b"]);
     });
 
-    it("refuse options that are misspelt, out of place or no number", async () => {
+    it("reject options that are unknown, not applicable or malformed", async () => {
       for (const query of [
         "prefx",
         "keysOnly",
@@ -305,23 +308,23 @@ describe("The plain key API", () => {
         "prefix=maybe",
         "prefix&after=%zz",
       ]) {
-        assert.equal((await world.call("GET", `/dir/?${query}`)).status, 400, query);
+        assert.equal((await fixture.call("GET", `/dir/?${query}`)).status, 400, query);
       }
       assert.equal((await put("/k?ttl=3", "v")).status, 400);
-      assert.equal((await world.call("DELETE", "/dir/?prefix")).status, 400);
-      assert.equal(world.node.kv.stats().liveKeys, 4);
+      assert.equal((await fixture.call("DELETE", "/dir/?prefix")).status, 400);
+      assert.equal(fixture.node.kv.stats().liveKeys, 4);
     });
   });
 
   describe("conditional writes", () => {
-    it("create only with If-None-Match: *", async () => {
+    it("create a key but never overwrite it with If-None-Match: *", async () => {
       assert.equal((await put("/k", "1", { "if-none-match": "*" })).status, 204);
       const second = await put("/k", "2", { "if-none-match": "*" });
       assert.equal(second.status, 412);
-      assert.equal((await world.call("GET", "/k")).text, "1");
+      assert.equal((await fixture.call("GET", "/k")).text, "1");
     });
 
-    it("replace only the value whose tag is given", async () => {
+    it("replace a value only if If-Match has its ETag", async () => {
       const { headers } = await put("/k", "1");
       const tag = headers.etag!;
       const replaced = await put("/k", "2", { "if-match": tag });
@@ -331,106 +334,106 @@ describe("The plain key API", () => {
       assert.equal((await put("/k", "3", { "if-match": replaced.headers.etag! })).status, 204);
     });
 
-    it("need the key to exist with If-Match: *", async () => {
+    it("require the key to exist with If-Match: *", async () => {
       assert.equal((await put("/k", "1", { "if-match": "*" })).status, 412);
       await put("/k", "1");
       assert.equal((await put("/k", "2", { "if-match": "*" })).status, 204);
     });
 
-    it("delete only the value whose tag is given", async () => {
+    it("delete a key only if If-Match has its ETag", async () => {
       const { headers } = await put("/k", "1");
-      const wrong = await world.call("DELETE", "/k", { headers: { "if-match": '"99"' } });
+      const wrong = await fixture.call("DELETE", "/k", { headers: { "if-match": '"99"' } });
       assert.equal(wrong.status, 412);
-      const right = await world.call("DELETE", "/k", { headers: { "if-match": headers.etag! } });
+      const right = await fixture.call("DELETE", "/k", { headers: { "if-match": headers.etag! } });
       assert.equal(right.status, 204);
-      const gone = await world.call("DELETE", "/k", { headers: { "if-match": "*" } });
+      const gone = await fixture.call("DELETE", "/k", { headers: { "if-match": "*" } });
       assert.equal(gone.status, 412);
     });
 
-    it("let exactly one of many competing creations win", async () => {
-      const answers = await Promise.all(
+    it("let exactly one of many concurrent creations succeed", async () => {
+      const responses = await Promise.all(
         Array.from({ length: 20 }, (_, i) => put("/lock", String(i), { "if-none-match": "*" })),
       );
-      assert.equal(answers.filter(({ status }) => status === 204).length, 1);
-      assert.equal(answers.filter(({ status }) => status === 412).length, 19);
+      assert.equal(responses.filter(({ status }) => status === 204).length, 1);
+      assert.equal(responses.filter(({ status }) => status === 412).length, 19);
     });
 
-    it("refuse a tag that is none before anything is stored", async () => {
+    it("reject malformed and unknown entity tags without proposing a write", async () => {
       assert.equal((await put("/k", "1", { "if-match": "2" })).status, 400);
       assert.equal((await put("/k", "1", { "if-match": '"1", "2"' })).status, 400);
       assert.equal((await put("/k", "1", { "if-match": 'W/"2"' })).status, 412);
       assert.equal((await put("/k", "1", { "if-match": '"abc"' })).status, 412);
-      assert.equal(world.node.commands.length, 0);
+      assert.equal(fixture.node.commands.length, 0);
     });
   });
 
   describe("errors", () => {
-    it("are text, or JSON for those who accept JSON", async () => {
-      const text = await world.call("GET", "/none");
+    it("are plain text, or JSON if the client accepts JSON", async () => {
+      const text = await fixture.call("GET", "/none");
       assert.equal(text.headers["content-type"], "text/plain; charset=utf-8");
-      const json = await world.call("GET", "/none", { headers: { accept: "application/json" } });
+      const json = await fixture.call("GET", "/none", { headers: { accept: "application/json" } });
       assert.equal(json.headers["content-type"], "application/json");
       const { error } = JSON.parse(json.text) as { error: { code: string; message: string; hint: string } };
       assert.equal(error.code, "NOT_FOUND");
-      assert.match(error.message, /there is no key/);
-      assert.match(error.hint, /lists the keys/);
+      assert.match(error.message, /key "none" does not exist/);
+      assert.match(error.hint, /list the existing keys/);
     });
 
-    it("are 503 with Retry-After when the member cannot answer now", async () => {
+    it("are 503 with Retry-After if the member is temporarily unavailable", async () => {
       for (const code of ["timeout", "tooManyRequests", "stopped", "noLeader"] as const) {
-        world.node.proposeError = new RequestError(code);
-        const answer = await put("/k", "v");
-        assert.equal(answer.status, 503, code);
-        assert.equal(answer.headers["retry-after"], "1");
+        fixture.node.proposeError = new RequestError(code);
+        const response = await put("/k", "v");
+        assert.equal(response.status, 503, code);
+        assert.equal(response.headers["retry-after"], "1");
       }
-      world.node.barrierError = new RequestError("timeout");
-      assert.equal((await world.call("GET", "/k")).status, 503);
+      fixture.node.barrierError = new RequestError("timeout");
+      assert.equal((await fixture.call("GET", "/k")).status, 503);
     });
 
-    it("say that a timed-out write may have happened", async () => {
-      world.node.proposeError = new RequestError("timeout");
+    it("warn that a timed-out write may have been applied", async () => {
+      fixture.node.proposeError = new RequestError("timeout");
       assert.match((await put("/k", "v")).text, /may or may not have been applied/);
     });
 
-    it("name the way out of a full store, and raise its alarm", async () => {
-      world.node.quotaBytes = 10;
-      const answer = await put("/k", "a value that does not fit");
-      assert.equal(answer.status, 429);
-      assert.match(answer.text, /database space exceeded\n.*compact/);
-      assert.equal(world.node.activeAlarms[0]?.alarm, alarmType.noSpace);
+    it("suggest compaction when the quota is exceeded, and the NOSPACE alarm is raised", async () => {
+      fixture.node.quotaBytes = 10;
+      const response = await put("/k", "a value that does not fit");
+      assert.equal(response.status, 429);
+      assert.match(response.text, /database space exceeded\n.*compact/);
+      assert.equal(fixture.node.activeAlarms[0]?.alarm, alarmType.noSpace);
     });
 
-    it("are 413 for a command that is too large, 503 for a failing disk", async () => {
-      world.node.proposeError = new RequestError("requestTooLarge");
+    it("are 413 for a request that is too large and 503 for a storage failure", async () => {
+      fixture.node.proposeError = new RequestError("requestTooLarge");
       assert.equal((await put("/k", "v")).status, 413);
-      world.node.proposeError = new StorageFailure("sync failed", "replace the disk");
+      fixture.node.proposeError = new StorageFailure("sync failed", "replace the disk");
       assert.equal((await put("/k", "v")).status, 503);
     });
 
-    it("keep what is unforeseen in the log", async () => {
-      world.node.proposeError = new Error("secret detail");
-      const answer = await put("/k", "v");
-      assert.equal(answer.status, 500);
-      assert.ok(!answer.text.includes("secret"));
-      assert.ok(world.lines.some(({ level }) => level === "error"));
+    it("are 500 without details if they are unexpected, and are logged", async () => {
+      fixture.node.proposeError = new Error("secret detail");
+      const response = await put("/k", "v");
+      assert.equal(response.status, 500);
+      assert.ok(!response.text.includes("secret"));
+      assert.ok(fixture.lines.some(({ level }) => level === "error"));
     });
   });
 
-  describe("sizes", () => {
-    // "k", once for the put and once for its condition.
+  describe("size limits", () => {
+    // The key "k" counts as one byte.
     const bytesMax = 100_000 - limits.httpWriteOverheadBytes - 1;
 
-    it("accept a body of exactly the limit and refuse one byte more", async () => {
+    it("accept a body of exactly the limit and reject one byte more", async () => {
       const value = randomBytes(bytesMax);
       assert.equal((await put("/k", value)).status, 204);
-      assert.deepEqual((await world.call("GET", "/k")).body, value);
-      const answer = await put("/k", Buffer.alloc(bytesMax + 1));
-      assert.equal(answer.status, 413);
-      assert.match(answer.text, new RegExp(`larger than ${bytesMax} bytes`));
-      assert.equal(answer.headers.connection, "close");
+      assert.deepEqual((await fixture.call("GET", "/k")).body, value);
+      const response = await put("/k", Buffer.alloc(bytesMax + 1));
+      assert.equal(response.status, 413);
+      assert.match(response.text, new RegExp(`larger than the limit of ${bytesMax} bytes`));
+      assert.equal(response.headers.connection, "close");
     });
 
-    it("count the key in each place where the command holds it", async () => {
+    it("count the key once for the put and once for each condition", async () => {
       const ifNew = { "if-none-match": "*" };
       assert.equal((await put("/k", Buffer.alloc(bytesMax), ifNew)).status, 413);
       assert.equal((await put("/k", Buffer.alloc(bytesMax - 1), ifNew)).status, 204);
@@ -438,16 +441,16 @@ describe("The plain key API", () => {
       assert.equal((await put(`/${"k".repeat(1_001)}`, Buffer.alloc(bytesMax - 1_000))).status, 204);
     });
 
-    it("refuse a key that leaves no room, without reading the body", async () => {
-      const answer = await put(`/${"k".repeat(60_000)}`, "v", { "if-match": '"1"' });
-      assert.equal(answer.status, 413);
-      assert.match(answer.text, /request is too large/);
+    it("reject a key that exceeds the limit on its own", async () => {
+      const response = await put(`/${"k".repeat(60_000)}`, "v", { "if-match": '"1"' });
+      assert.equal(response.status, 413);
+      assert.match(response.text, /request is too large/);
     });
 
-    it("refuse a chunked body as soon as it passes the limit", async () => {
-      const answer = await put("/k", Buffer.alloc(150_000), { "transfer-encoding": "chunked" });
-      assert.equal(answer.status, 413);
-      assert.equal(world.node.commands.length, 0);
+    it("reject a chunked body as soon as it exceeds the limit", async () => {
+      const response = await put("/k", Buffer.alloc(150_000), { "transfer-encoding": "chunked" });
+      assert.equal(response.status, 413);
+      assert.equal(fixture.node.commands.length, 0);
     });
   });
 });

@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../src/lib/errors.ts";
-import { HttpWorld } from "../http-fixture.ts";
+import { HttpFixture } from "../http-fixture.ts";
 
 const json = { accept: "application/json" };
 
-describe("Members over plain HTTP", () => {
-  let world: HttpWorld;
+describe("Membership changes over plain HTTP", () => {
+  let fixture: HttpFixture;
   beforeEach(async () => {
-    world = await HttpWorld.start();
-    world.node.memberList = [
+    fixture = await HttpFixture.start();
+    fixture.node.memberList = [
       member(0x62b0a90d1dbf05en, "1"),
       member(0x9cdbedab9482b298n, "2"),
       member(0xf726241696771d39n, "n3"),
     ];
   });
-  afterEach(() => world.stop());
+  afterEach(() => fixture.stop());
 
   function member(id: bigint, name: string) {
     const peerUrls = [`http://10.0.0.${name.replace("n", "")}:2380`];
@@ -23,22 +23,22 @@ describe("Members over plain HTTP", () => {
   }
 
   const post = (path: string, body: string, headers: Record<string, string> = {}) =>
-    world.call("POST", path, { body, headers });
+    fixture.call("POST", path, { body, headers });
 
   describe("POST /N", () => {
-    it("adds the member with the peer URL of the body, as curl -d sends it", async () => {
+    it("adds a member with the peer URLs in the body, as curl -d sends them", async () => {
       const form = { "content-type": "application/x-www-form-urlencoded" };
       const added = await post("/4", "http://10.0.0.4:2380", form);
       assert.deepEqual([added.status, added.text, added.headers["x-metastore-member"]], [204, "", "4d"]);
       assert.equal((await post("/5?learner", "http://10.0.0.5:1,http://10.0.1.5:1\n")).status, 204);
-      assert.deepEqual(world.node.changes, [
+      assert.deepEqual(fixture.node.changes, [
         ["add", ["http://10.0.0.4:2380"], false],
         ["add", ["http://10.0.0.5:1", "http://10.0.1.5:1"], true],
       ]);
     });
 
-    it("tells who asks for JSON how to start it", async () => {
-      world.node.memberList[2] = member(0xf726241696771d39n, "3");
+    it("returns the command that starts the member if the client accepts JSON", async () => {
+      fixture.node.memberList[2] = member(0xf726241696771d39n, "3");
       const added = await post("/4", "http://10.0.0.4:2380", json);
       assert.equal(added.status, 201);
       assert.deepEqual(JSON.parse(added.text), {
@@ -52,66 +52,66 @@ describe("Members over plain HTTP", () => {
       });
     });
 
-    it("refuses a number that is taken, URLs that are none, other options, and too much", async () => {
+    it("rejects a number that is in use, invalid URLs, unknown options and an oversized body", async () => {
       assert.equal((await post("/2", "http://10.0.0.4:2380")).status, 409);
       for (const body of ["", "10.0.0.4:2380", "http://10.0.0.4:2380/x", "http://a:1,,http://b:1"]) {
         assert.equal((await post("/4", body)).status, 400, body);
       }
       assert.equal((await post("/4?voter", "http://h:4")).status, 400);
       assert.equal((await post("/4", `http://${"h".repeat(5_000)}:4`)).status, 413);
-      assert.deepEqual(world.node.changes, []);
+      assert.deepEqual(fixture.node.changes, []);
     });
 
-    it("is for numbers as --id takes them; other paths have no POST", async () => {
+    it("responds with 405 if the path is not a valid member number", async () => {
       for (const path of ["/0", "/04", "/65536", "/-1", "/a", "/4/", "/v1/keys/4", "/"]) {
-        const answer = await post(path, "http://h:4");
-        assert.deepEqual([answer.status, answer.headers.allow], [405, "GET, HEAD, PUT, DELETE"], path);
+        const response = await post(path, "http://h:4");
+        assert.deepEqual([response.status, response.headers.allow], [405, "GET, HEAD, PUT, DELETE"], path);
       }
-      assert.deepEqual(world.node.changes, []);
+      assert.deepEqual(fixture.node.changes, []);
     });
 
-    it("takes no orders from foreign web pages, which may send a POST without asking (CVE-2018-1098)", async () => {
+    it("rejects requests from web pages whose origin is not allowed by --cors (CVE-2018-1098)", async () => {
       const page = { origin: "http://evil.example" };
       assert.equal((await post("/4", "http://h:4", page)).status, 403);
       assert.equal((await post("/4", "http://h:4", { origin: "null" })).status, 403);
-      assert.deepEqual(world.node.changes, []);
-      await world.stop();
-      world = await HttpWorld.start({ corsOrigins: ["http://admin.example"] });
+      assert.deepEqual(fixture.node.changes, []);
+      await fixture.stop();
+      fixture = await HttpFixture.start({ corsOrigins: ["http://admin.example"] });
       assert.equal((await post("/4", "http://h:4", page)).status, 403);
       assert.equal((await post("/4", "http://h:4", { origin: "http://admin.example" })).status, 204);
     });
   });
 
   describe("DELETE /N", () => {
-    it("removes the member of that number, or of that id in hexadecimal or decimal", async () => {
+    it("removes the member with the given number, hexadecimal id or decimal id", async () => {
       const paths = ["/2", "/62B0A90D1DBF05E", `/${0xf726241696771d39n}`];
       for (const path of paths) {
-        const removed = await world.call("DELETE", path);
+        const removed = await fixture.call("DELETE", path);
         assert.deepEqual([removed.status, removed.text], [204, ""], path);
       }
-      assert.deepEqual(world.node.changes, [
+      assert.deepEqual(fixture.node.changes, [
         ["remove", 0x9cdbedab9482b298n],
         ["remove", 0x62b0a90d1dbf05en],
         ["remove", 0xf726241696771d39n],
       ]);
-      assert.ok(world.node.barriers >= 3, "what is known of the key is linearizable");
+      assert.ok(fixture.node.barriers >= 3, "the check for a key of that name must be linearizable");
     });
 
-    it("removes the key where there is one, and then will not guess", async () => {
-      await world.call("PUT", "/2", { body: "v" });
-      assert.equal((await world.call("DELETE", "/2")).status, 204);
-      assert.equal((await world.call("GET", "/2")).status, 404);
-      // The same DELETE again, as after an answer that was lost.
-      const again = await world.call("DELETE", "/2");
+    it("deletes a key of that name first, and rejects a repeated DELETE as ambiguous", async () => {
+      await fixture.call("PUT", "/2", { body: "v" });
+      assert.equal((await fixture.call("DELETE", "/2")).status, 204);
+      assert.equal((await fixture.call("GET", "/2")).status, 404);
+      // Repeat the DELETE, as a client would after a lost response.
+      const again = await fixture.call("DELETE", "/2");
       assert.equal(again.status, 409);
       assert.match(
         again.text,
-        /^2 was a key until revision 3, and is a member: .*\nDELETE \/v1\/keys\/2 means/,
+        /^2 is ambiguous: .* deleted at revision 3\nuse DELETE \/v1\/keys\/2 for the key/,
       );
-      assert.equal((await world.call("DELETE", "/v1/keys/2")).status, 404);
-      assert.deepEqual(world.node.changes, []);
-      // Once compaction has forgotten the key, the name is the member's alone.
-      world.node.kv.put({
+      assert.equal((await fixture.call("DELETE", "/v1/keys/2")).status, 404);
+      assert.deepEqual(fixture.node.changes, []);
+      // Once compaction has removed the key from the history, the name refers only to the member.
+      fixture.node.kv.put({
         key: EMPTY.concat("other") as typeof EMPTY,
         value: EMPTY,
         lease: 0n,
@@ -119,12 +119,12 @@ describe("Members over plain HTTP", () => {
         ignoreValue: false,
         ignoreLease: false,
       });
-      world.node.kv.compact(4);
-      assert.equal((await world.call("DELETE", "/2")).status, 204);
-      assert.equal(world.node.changes.length, 1);
+      fixture.node.kv.compact(4);
+      assert.equal((await fixture.call("DELETE", "/2")).status, 204);
+      assert.equal(fixture.node.changes.length, 1);
     });
 
-    it("means a key wherever the request has something of keys, or no member has the name", async () => {
+    it("refers to a key if the request has a condition or option, or no member has that number", async () => {
       for (const [path, headers] of [
         ["/2", { "if-match": "*" }],
         ["/2", { "if-none-match": '"7"' }],
@@ -134,31 +134,34 @@ describe("Members over plain HTTP", () => {
         ["/02", {}],
         ["/%32", {}],
       ] as [string, Record<string, string>][]) {
-        const answer = await world.call("DELETE", path, { headers });
-        assert.ok([404, 412].includes(answer.status), `${path}: ${answer.status}`);
+        const response = await fixture.call("DELETE", path, { headers });
+        assert.ok([404, 412].includes(response.status), `${path}: ${response.status}`);
       }
-      assert.equal((await world.call("DELETE", "/2?prefix")).status, 400);
-      assert.deepEqual(world.node.changes, []);
+      assert.equal((await fixture.call("DELETE", "/2?prefix")).status, 400);
+      assert.deepEqual(fixture.node.changes, []);
     });
 
-    it("will not choose between two members", async () => {
-      world.node.memberList.push(member(0x2n, "n9"));
-      const answer = await world.call("DELETE", "/2", { headers: json });
-      assert.equal(answer.status, 409);
-      assert.match(JSON.parse(answer.text).error.message, /2 names 2 members: 9cdbedab9482b298, 2/);
-      assert.deepEqual(world.node.changes, []);
+    it("responds with 409 if the path matches two members", async () => {
+      fixture.node.memberList.push(member(0x2n, "n9"));
+      const response = await fixture.call("DELETE", "/2", { headers: json });
+      assert.equal(response.status, 409);
+      assert.match(
+        JSON.parse(response.text).error.message,
+        /2 is ambiguous: it matches 2 members \(9cdbedab9482b298, 2\)/,
+      );
+      assert.deepEqual(fixture.node.changes, []);
     });
 
-    it("tells the id of a member that has not started, since its number is not known yet", async () => {
+    it("responds with 404 and the member's id if that member has never started", async () => {
       await post("/4", "http://10.0.0.4:2380");
-      const answer = await world.call("DELETE", "/4");
-      assert.equal(answer.status, 404);
-      assert.match(answer.text, /neither a key 4 nor a member 4\n.*4d \(http:\/\/10\.0\.0\.4:2380\)/);
-      assert.equal((await world.call("DELETE", "/4d")).status, 204);
+      const response = await fixture.call("DELETE", "/4");
+      assert.equal(response.status, 404);
+      assert.match(response.text, /no key or member named 4 exists\n.*4d \(http:\/\/10\.0\.0\.4:2380\)/);
+      assert.equal((await fixture.call("DELETE", "/4d")).status, 204);
     });
   });
 
-  it("answer refusals of the cluster with what to do", async () => {
+  it("map rejected changes to an HTTP status and include the error message", async () => {
     const expected = [
       ["memberNotEnoughStarted", 409],
       ["peerUrlExists", 409],
@@ -167,15 +170,15 @@ describe("Members over plain HTTP", () => {
       ["unhealthy", 503],
     ] as const;
     for (const [code, status] of expected) {
-      world.node.changeError = new RequestError(code);
-      for (const answer of [await post("/4", "http://h:4"), await world.call("DELETE", "/2")]) {
-        assert.equal(answer.status, status, code);
-        assert.equal(answer.text.split("\n")[0], world.node.changeError.message);
+      fixture.node.changeError = new RequestError(code);
+      for (const response of [await post("/4", "http://h:4"), await fixture.call("DELETE", "/2")]) {
+        assert.equal(response.status, status, code);
+        assert.equal(response.text.split("\n")[0], fixture.node.changeError.message);
       }
     }
-    world.node.changeError = undefined;
-    world.node.isLearner = true;
+    fixture.node.changeError = undefined;
+    fixture.node.isLearner = true;
     assert.equal((await post("/4", "http://h:4")).status, 400);
-    assert.equal((await world.call("DELETE", "/2")).status, 400);
+    assert.equal((await fixture.call("DELETE", "/2")).status, 400);
   });
 });

@@ -6,14 +6,17 @@ import { listInPages } from "../../../../../../src/server/api/http/keys/paginati
 
 const names = Array.from({ length: 50 }, (_, i) => `k${String(i).padStart(2, "0")}`);
 
-const asked: RangeRequest = {
+const listRequest: RangeRequest = {
   ...{ key: fromUtf8("k"), rangeEnd: fromUtf8("l"), limit: 40, revision: 0, sortOrder: 0, sortTarget: 0 },
   ...{ serializable: false, keysOnly: false, countOnly: false },
   ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
 };
 
-/** A member at revision 9 that has the names as keys, all with the same value, and what it was asked for. */
-function memberWith(valueBytes: number, isAtHand = false) {
+/**
+ * Returns a fake member at revision 9 with the keys `names`, all with the same value, and the list of
+ * requests it receives.
+ */
+function memberWith(valueBytes: number, isInMemory = false) {
   const value = "x".repeat(valueBytes) as ByteString;
   const requests: RangeRequest[] = [];
   const range = async (request: RangeRequest): Promise<RangeResponse> => {
@@ -25,7 +28,7 @@ function memberWith(valueBytes: number, isAtHand = false) {
     const header = { clusterId: 0n, memberId: 0n, revision: 9, raftTerm: 1 };
     return { header, kvs, more: found.length > kvs.length, count: found.length };
   };
-  return { operations: { isAtHand, range } as unknown as KeyOperations, requests };
+  return { operations: { isInMemory, range } as unknown as KeyOperations, requests };
 }
 
 async function keysOf(pages: Awaited<ReturnType<typeof listInPages>>["pages"]): Promise<string[]> {
@@ -34,32 +37,32 @@ async function keysOf(pages: Awaited<ReturnType<typeof listInPages>>["pages"]): 
   return keys;
 }
 
-describe("A list of keys that are on disk", () => {
-  it("is whole, of one revision, and reads a page when the one before is sent", async () => {
+describe("listInPages", () => {
+  it("lists all keys at one revision and reads each page only on demand", async () => {
     const { operations, requests } = memberWith(400_000);
-    const { more, count, pages } = await listInPages(operations, asked);
+    const { more, count, pages } = await listInPages(operations, listRequest);
     assert.deepEqual([more, count, requests.length], [true, 50, 1]);
     assert.deepEqual(await keysOf(pages), names.slice(0, 40));
     assert.ok(requests.every(({ limit }) => limit <= 4));
     assert.ok(requests.slice(1).every(({ revision, serializable }) => revision === 9 && serializable));
   });
 
-  it("stays at the revision that was asked for", async () => {
+  it("reads every page at the requested revision", async () => {
     const { operations, requests } = memberWith(400_000);
-    await keysOf((await listInPages(operations, { ...asked, revision: 5 })).pages);
+    await keysOf((await listInPages(operations, { ...listRequest, revision: 5 })).pages);
     assert.ok(requests.length > 1 && requests.every(({ revision }) => revision === 5));
   });
 
-  it("takes many small keys at once", async () => {
+  it("uses large pages if the values are small", async () => {
     const { operations, requests } = memberWith(10);
-    const { pages } = await listInPages(operations, { ...asked, limit: 1_000 });
+    const { pages } = await listInPages(operations, { ...listRequest, limit: 1_000 });
     assert.deepEqual(await keysOf(pages), names);
     assert.equal(requests.length, 2);
   });
 
-  it("is read at once where all records are in memory", async () => {
+  it("reads everything in one request if the engine keeps all data in memory", async () => {
     const { operations, requests } = memberWith(400_000, true);
-    const { pages } = await listInPages(operations, asked);
+    const { pages } = await listInPages(operations, listRequest);
     assert.deepEqual(await keysOf(pages), names.slice(0, 40));
     assert.equal(requests.length, 1);
   });

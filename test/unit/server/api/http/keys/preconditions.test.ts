@@ -16,7 +16,7 @@ const shape = (headers: Parameters<typeof conditionsOf>[1]): [number, number | u
   ]);
 
 describe("Preconditions", () => {
-  it("are none without headers", () => {
+  it("are empty without conditional headers", () => {
     assert.deepEqual(conditionsOf(key, {}), []);
   });
 
@@ -31,11 +31,11 @@ describe("Preconditions", () => {
     ]);
   });
 
-  it("hold at once for a foreign tag that must not match", () => {
+  it("need no comparison if If-None-Match has a tag that this server cannot have issued", () => {
     assert.deepEqual(shape({ "if-none-match": '"abc"' }), []);
   });
 
-  it("fail at once for a tag that was never issued", () => {
+  it("fail with 412 if If-Match has a tag that this server cannot have issued", () => {
     for (const tag of ['"abc"', '"0"', '"07"', 'W/"7"', '""', '"9007199254740993"']) {
       assert.throws(
         () => conditionsOf(key, { "if-match": tag }),
@@ -45,7 +45,7 @@ describe("Preconditions", () => {
     }
   });
 
-  it("are refused when they are no single tag", () => {
+  it("are rejected with 400 unless the header is a single well-formed tag", () => {
     for (const tag of ["7", "", "abc", '"1","2"', '"1']) {
       assert.throws(
         () => conditionsOf(key, { "if-match": tag }),
@@ -55,7 +55,7 @@ describe("Preconditions", () => {
     }
   });
 
-  it("know a read whose value the client has", () => {
+  it("detect that If-None-Match matches the current value of a read", () => {
     assert.equal(isUnchanged(undefined, 7), false);
     assert.equal(isUnchanged(entityTag(7), 7), true);
     assert.equal(isUnchanged('"6", W/"7"', 7), true);

@@ -22,8 +22,8 @@ const headers = [
   { "if-none-match": "*" },
 ];
 
-describe("The largest value of a PUT", () => {
-  it("makes a command that fits in max-request-bytes, whatever key and conditions it has", () => {
+describe("valueBytesMax", () => {
+  it("keeps the command within --max-request-bytes for any key and conditions", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: limits.requestSizeBytesMin, max: 3_000_000 }),
@@ -48,14 +48,17 @@ describe("The largest value of a PUT", () => {
             compare.length === 0 ? { kind: "put", request } : { kind: "txn", request: txn };
           const { length } = encodeCommand(longestId, command);
           assert.ok(length <= requestBytesMax, `${length} of ${requestBytesMax}`);
-          assert.ok(length > requestBytesMax - limits.httpWriteOverheadBytes, "little is given away");
+          assert.ok(
+            length > requestBytesMax - limits.httpWriteOverheadBytes,
+            "the limit must not be much lower than necessary",
+          );
         },
       ),
       { numRuns: 100 },
     );
   });
 
-  it("leaves room for key and value at the smallest max-request-bytes", () => {
+  it("leaves space for a key and a value at the smallest --max-request-bytes", () => {
     assert.equal(
       valueBytesMax(limits.requestSizeBytesMin, fromUtf8("key"), 0),
       limits.requestSizeBytesMin - limits.httpWriteOverheadBytes - 3,

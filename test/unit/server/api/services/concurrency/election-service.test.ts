@@ -40,10 +40,10 @@ describe("Election service", () => {
     api.call(`${ELECTION}/Proclaim`, encodeProclaimRequest({ leader, value: fromUtf8(value) }));
   const resign = (leader: LeaderKey | undefined) =>
     api.call(`${ELECTION}/Resign`, encodeResignRequest({ leader }));
-  const refused = (message: string) => ({ grpc: grpcCode.unknown, message });
+  const rejection = (message: string) => ({ grpc: grpcCode.unknown, message });
 
-  it("makes the first candidate leader, and the next one when it resigns", async () => {
-    await assert.rejects(leaderNow(), refused("election: no leader"));
+  it("elects the first candidate, and the next one when the leader resigns", async () => {
+    await assert.rejects(leaderNow(), rejection("election: no leader"));
     const first = await campaign(0xa1n, "n1");
     assert.deepEqual(first, { name, key: "primary/a1", rev: 2, lease: 0xa1n });
     const second = campaign(0xb2n, "n2");
@@ -54,30 +54,34 @@ describe("Election service", () => {
     assert.equal(await leaderNow(), "n2");
   });
 
-  it("does not make a leader of one whose lease has ended while it waited", async () => {
+  it("does not elect a candidate whose lease ended while it was waiting", async () => {
     const first = await campaign(0xa1n, "n1");
     const second = campaign(0xb2n, "n2");
     await until(() => hasKey(node, "primary/b2"));
     await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
-    const isRefused = assert.rejects(second, refused("election: session is expired"));
+    const rejected = assert.rejects(second, rejection("election: session is expired"));
     await resign(first);
-    await isRefused;
+    await rejected;
   });
 
-  it("lets a leader say something new, and nobody who leads no more", async () => {
+  it("lets only the current leader proclaim a new value", async () => {
     const leader = await campaign(0xa1n, "n1");
     await proclaim(leader, "moved");
     assert.equal(await leaderNow(), "moved");
-    assert.deepEqual(await campaign(0xa1n, "again"), leader, "who leads and stands again proclaims");
+    assert.deepEqual(
+      await campaign(0xa1n, "again"),
+      leader,
+      "a repeated Campaign by the leader must act like Proclaim",
+    );
     assert.equal(await leaderNow(), "again");
     await resign(leader);
     await resign(leader);
-    await assert.rejects(proclaim(leader, "late"), refused("election: not leader"));
+    await assert.rejects(proclaim(leader, "late"), rejection("election: not leader"));
     for (const call of [proclaim(undefined, "x"), resign(undefined)])
-      await assert.rejects(call, refused('"leader" field must be provided'));
+      await assert.rejects(call, rejection('"leader" field must be provided'));
   });
 
-  it("tells who watches each leader and each value, in order, also before there is one", async () => {
+  it("reports every leader and value to an observer in order, even if it starts before the first leader", async () => {
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     const values = () => stream.sent.map((message) => decodeLeaderResponse(message).kv?.value);
     const first = await campaign(0xa1n, "n1");
@@ -95,18 +99,18 @@ describe("Election service", () => {
     assert.equal(node.watchHub.metrics().streams, 0);
   });
 
-  it("keeps nothing for a watcher of the leaders that have gone", async () => {
+  it("does not accumulate cancel listeners on an observer as leaders change", async () => {
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     for (let i = 1; i <= 20; i++) {
       const leader = await campaign(0xa1n, `${i}`);
       await until(() => stream.sent.length === i);
       await resign(leader);
     }
-    assert.ok(stream.context.listeners < 5, `${stream.context.listeners} wait for it to go`);
+    assert.ok(stream.context.listeners < 5, `${stream.context.listeners} cancel listeners are registered`);
     stream.context.cancel();
   });
 
-  it("holds what a slow watcher does not take in history, and not in memory", async () => {
+  it("leaves the updates for a slow observer in the history instead of buffering them", async () => {
     const leader = await campaign(0xa1n, "0");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }), false);
     await until(() => stream.queuedMessages === 1);
@@ -182,7 +186,7 @@ describe("Election service", () => {
 
   it("does not create a key for a Proclaim request with revision 0", async () => {
     const leader = { name, key: fromUtf8("primary/a1"), rev: 0, lease: 0n };
-    await assert.rejects(proclaim(leader, "A"), refused("election: not leader"));
+    await assert.rejects(proclaim(leader, "A"), rejection("election: not leader"));
     assert.equal(hasKey(node, leader.key), false);
   });
 });

@@ -36,14 +36,14 @@ describe("Lock service", () => {
     );
   const holds = (key: string) => hasKey(node, key);
 
-  it("gives the lock at once where nobody has it, by the key that etcd's clients would use", async () => {
+  it("grants a free lock immediately, using the same key as etcd's clients", async () => {
     const { key, header } = await lock(0xa1n);
     assert.equal(key, "db/a1");
     assert.deepEqual([header?.revision, header?.memberId], [2, node.memberId]);
-    assert.equal((await lock(0xa1n)).key, "db/a1", "and again to who has it");
+    assert.equal((await lock(0xa1n)).key, "db/a1", "the holder must get the lock again");
   });
 
-  it("gives it to one after the other, in the order in which they came", async () => {
+  it("grants the lock to waiters in order of arrival", async () => {
     const order: string[] = [];
     const first = await lock(0xa1n);
     const others = [0xb2n, 0xc3n].map((id) => lock(id).then(({ key }) => order.push(key)));
@@ -57,7 +57,7 @@ describe("Lock service", () => {
     assert.deepEqual(order, ["db/b2", "db/c3"]);
   });
 
-  it("stands in one queue with clients that keep it by themselves", async () => {
+  it("shares the queue with clients that implement the lock themselves", async () => {
     await node.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
     let isGiven = false;
     const given = lock(0xa1n).then(() => {
@@ -69,7 +69,7 @@ describe("Lock service", () => {
     await given;
   });
 
-  it("takes back the place of a caller that goes while it waits", async () => {
+  it("removes the key of a waiter that cancels its call", async () => {
     await lock(0xa1n);
     const context = new FakeContext();
     const waiting = lock(0xb2n, context);
@@ -130,30 +130,33 @@ describe("Lock service", () => {
     await failure;
   });
 
-  it("is not given to one whose lease has ended meanwhile", async () => {
+  it("does not grant the lock to a waiter whose lease has ended", async () => {
     await lock(0xa1n);
     const waiting = lock(0xb2n);
     await until(() => holds("db/b2"));
     await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
-    const refused = assert.rejects(waiting, { grpc: grpcCode.unknown, message: "mutex: session is expired" });
+    const rejected = assert.rejects(waiting, {
+      grpc: grpcCode.unknown,
+      message: "mutex: session is expired",
+    });
     await unlock("db/a1");
-    await refused;
+    await rejected;
   });
 
-  it("grants a lease to who has none, and refuses one that there is not", async () => {
+  it("grants a lease if the request has none, and rejects an unknown lease", async () => {
     const { key } = await lock(0n);
     assert.equal(key, `db/${4_242n.toString(16)}`);
     assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 60);
     await assert.rejects(lock(0xddn), { code: "leaseNotFound" });
   });
 
-  it("takes that lease back where the lock is refused", async () => {
+  it("revokes the lease that it granted if the lock request is rejected", async () => {
     node.quotaBytes = node.usedBytes + 2_000;
     await assert.rejects(lock(0n, new FakeContext(), "x".repeat(5_000)), { code: "noSpace" });
     assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
   });
 
-  it("unlocks what is not locked without a word", async () => {
+  it("succeeds when unlocking a key that does not exist", async () => {
     assert.equal((await unlock("db/none")).header?.revision, 1);
   });
 

@@ -20,12 +20,12 @@ const VALUE_BYTES = 100_000;
 const KEYS = 20;
 const list = (more: Partial<RangeRequest> = {}) => rangeRequest("k", { rangeEnd: fromUtf8("l"), ...more });
 
-describe("Answers from records on disk", () => {
+describe("Reads from the disk engine", () => {
   let engine: DiskEngine;
   let node: FakeNode;
   let api: FakeApi;
-  /** Of what the store has read and nobody has encoded yet; and how many reads are under way. */
-  let most: { keptBytes: number; reads: number };
+  /** Peak values: bytes that have been read but not yet encoded, and reads in flight. */
+  let peak: { keptBytes: number; reads: number };
 
   beforeEach(async () => {
     const database = new SimDiskDatabase({ seed: 1, delay: yieldControl });
@@ -38,12 +38,15 @@ describe("Answers from records on disk", () => {
     }
     await node.propose({ kind: "put", request: putRequest("small", "1") });
     await engine.sync();
-    most = watched(node);
+    peak = instrument(node);
   });
   afterEach(() => engine.isConsistent());
 
-  /** An answer is kept until the turn after the one in which it was read: that is when it is encoded, or waits. */
-  function watched({ kv }: FakeNode): typeof most {
+  /**
+   * Instruments range reads. A result counts as held until the next event-loop iteration, by when it has been
+   * encoded or queued.
+   */
+  function instrument({ kv }: FakeNode): typeof peak {
     const found = { keptBytes: 0, reads: 0 };
     let [keptBytes, reads] = [0, 0];
     const range = kv.range.bind(kv);
@@ -65,40 +68,40 @@ describe("Answers from records on disk", () => {
     return found;
   }
 
-  const ask = async (request: RangeRequest) =>
+  const read = async (request: RangeRequest) =>
     decodeRangeResponse(await api.call("/etcdserverpb.KV/Range", encodeRangeRequest(request)));
 
-  it("bring one large list at a time into memory, however many ask and whatever their limit", async () => {
+  it("load only one large range into memory at a time, whatever the number of requests and their limits", async () => {
     for (const more of [{}, { limit: KEYS - 1 }, { revision: KEYS }]) {
-      const answers = await Promise.all(Array.from({ length: 8 }, () => ask(list(more))));
-      for (const { kvs } of answers) assert.ok(kvs.length >= KEYS - 1);
+      const results = await Promise.all(Array.from({ length: 8 }, () => read(list(more))));
+      for (const { kvs } of results) assert.ok(kvs.length >= KEYS - 1);
     }
-    assert.ok(most.keptBytes <= KEYS * VALUE_BYTES, `${most.keptBytes} bytes`);
+    assert.ok(peak.keptBytes <= KEYS * VALUE_BYTES, `${peak.keptBytes} bytes`);
   });
 
-  it("answer transactions that read much as those that read little", async () => {
+  it("return complete results for concurrent transactions that read large ranges", async () => {
     const success = [{ case: "range", request: list() } as const];
     const txn = encodeTxnRequest(txnRequest({ success }));
-    const answers = await Promise.all(Array.from({ length: 5 }, () => api.call("/etcdserverpb.KV/Txn", txn)));
-    for (const answer of answers) {
-      const { header, responses } = decodeTxnResponse(answer);
+    const results = await Promise.all(Array.from({ length: 5 }, () => api.call("/etcdserverpb.KV/Txn", txn)));
+    for (const result of results) {
+      const { header, responses } = decodeTxnResponse(result);
       assert.equal(header?.memberId, node.memberId);
       assert.ok(responses[0]?.case === "range" && responses[0].response.kvs.length === KEYS);
     }
   });
 
-  it("wait for each other beyond loadedResponseBytesMax, and all come", async () => {
+  it("are limited in concurrency by loadedResponseBytesMax and all complete", async () => {
     const count = 300;
-    const answers = await Promise.all(Array.from({ length: count }, () => ask(rangeRequest("small"))));
-    assert.ok(answers.every(({ kvs }) => kvs.length === 1));
-    assert.equal(most.reads, Math.floor(limits.loadedResponseBytesMax / limits.requestSizeBytesMax));
+    const results = await Promise.all(Array.from({ length: count }, () => read(rangeRequest("small"))));
+    assert.ok(results.every(({ kvs }) => kvs.length === 1));
+    assert.equal(peak.reads, Math.floor(limits.loadedResponseBytesMax / limits.requestSizeBytesMax));
   });
 
-  it("come for one key while many lists wait", async () => {
+  it("serve a single key while many range reads are waiting", async () => {
     let listed = 0;
-    const lists = Array.from({ length: 20 }, () => ask(list()).then(() => listed++));
-    await ask(rangeRequest("small"));
-    assert.ok(listed < 5, `${listed} lists came before`);
+    const lists = Array.from({ length: 20 }, () => read(list()).then(() => listed++));
+    await read(rangeRequest("small"));
+    assert.ok(listed < 5, `${listed} range reads finished first`);
     await Promise.all(lists);
   });
 });

@@ -33,7 +33,7 @@ describe("KV service", () => {
 
   const put = (key: string, value: string) => api.call(`${KV}/Put`, encodePutRequest(putRequest(key, value)));
 
-  it("puts through the log and answers with a complete header", async () => {
+  it("proposes a put and responds with a complete header", async () => {
     const { header } = decodePutResponse(await put("a", "1"));
     assert.deepEqual(header, {
       clusterId: node.clusterId,
@@ -54,7 +54,7 @@ describe("KV service", () => {
     decodeTxnResponse(await txn(limits.txnDepthMax));
   });
 
-  it("asks a quorum before it calls the revision of a serializable read a future one", async () => {
+  it("waits for a read barrier before it rejects a serializable read for a future revision", async () => {
     await put("a", "1");
     const future = encodeRangeRequest(rangeRequest("a", { serializable: true, revision: 3 }));
     await assert.rejects(api.call(`${KV}/Range`, future), { code: "futureRevision" });
@@ -77,7 +77,7 @@ describe("KV service", () => {
     assert.equal(decodeTxnResponse(await api.call(`${KV}/Txn`, txn)).header?.revision, 4);
   });
 
-  it("reads after a read barrier, and without one when serializable", async () => {
+  it("waits for a read barrier unless the read is serializable", async () => {
     await put("a", "1");
     const linearizable = decodeRangeResponse(
       await api.call(`${KV}/Range`, encodeRangeRequest(rangeRequest("a"))),
@@ -94,22 +94,22 @@ describe("KV service", () => {
     assert.equal(node.barriers, 2);
   });
 
-  it("deletes a range and reports how many", async () => {
+  it("deletes a range and reports the number of deleted keys", async () => {
     await put("a", "1");
     await put("b", "2");
-    const answer = decodeDeleteRangeResponse(
+    const response = decodeDeleteRangeResponse(
       await api.call(
         `${KV}/DeleteRange`,
         encodeDeleteRangeRequest({ key: fromUtf8("a"), rangeEnd: OPEN_END, prevKv: true }),
       ),
     );
-    assert.equal(answer.deleted, 2);
-    assert.equal(answer.prevKvs.length, 2);
-    assert.equal(answer.header?.revision, 4);
-    assert.equal(answer.header?.raftTerm, 3);
+    assert.equal(response.deleted, 2);
+    assert.equal(response.prevKvs.length, 2);
+    assert.equal(response.header?.revision, 4);
+    assert.equal(response.header?.raftTerm, 3);
   });
 
-  it("sends a transaction that writes through the log, and reads one that only reads locally", async () => {
+  it("proposes a transaction that writes and runs a read-only transaction locally", async () => {
     const write = txnRequest({ success: [{ case: "put", request: putRequest("a", "1") }] });
     const written = decodeTxnResponse(await api.call(`${KV}/Txn`, encodeTxnRequest(write)));
     assert.equal(written.header?.revision, 2);
@@ -117,8 +117,8 @@ describe("KV service", () => {
     assert.equal(node.commands.length, 1);
 
     const read = txnRequest({ success: [{ case: "range", request: rangeRequest("a") }] });
-    const answer = decodeTxnResponse(await api.call(`${KV}/Txn`, encodeTxnRequest(read)));
-    assert.equal(answer.succeeded, true);
+    const response = decodeTxnResponse(await api.call(`${KV}/Txn`, encodeTxnRequest(read)));
+    assert.equal(response.succeeded, true);
     assert.equal(node.commands.length, 1);
     assert.equal(node.barriers, 1);
 
@@ -132,7 +132,7 @@ describe("KV service", () => {
     assert.equal(node.commands.length, 1);
   });
 
-  it("refuses malformed shapes before anything is proposed", async () => {
+  it("rejects invalid requests without proposing them", async () => {
     await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("", "x")), "emptyKey");
     await api.rejects(
       `${KV}/Put`,
@@ -159,13 +159,13 @@ describe("KV service", () => {
     assert.equal(node.commands.length, 0);
   });
 
-  it("refuses bytes that are no request as undecodable", async () => {
+  it("rejects malformed protobuf with DecodeError", async () => {
     for (const method of ["Range", "Put", "DeleteRange", "Txn", "Compact"]) {
       await assert.rejects(api.call(`${KV}/${method}`, Buffer.from([0x0a, 0xff])), DecodeError, method);
     }
   });
 
-  it("refuses a million operations, and a transaction nested a thousand deep, quickly", async () => {
+  it("quickly rejects a transaction with a million operations or a thousand nesting levels", async () => {
     const million = txnRequest({
       success: new Array(1_000_000).fill({ case: "range", request: rangeRequest("k") }),
     });
@@ -180,7 +180,7 @@ describe("KV service", () => {
     assert.equal(node.commands.length, 0);
   });
 
-  it("limits the operations of a transaction by its option", async () => {
+  it("limits the operations of a transaction to txnOpsMax", async () => {
     const small = new FakeApi(node, { txnOpsMax: 2 });
     const three: TxnRequest = txnRequest({
       success: ["a", "b", "c"].map((key) => ({ case: "put", request: putRequest(key, "") })),
@@ -189,13 +189,13 @@ describe("KV service", () => {
     await api.call(`${KV}/Txn`, encodeTxnRequest(three));
   });
 
-  describe("beyond the quota", () => {
+  describe("when the quota is exceeded", () => {
     beforeEach(() => {
       node.quotaBytes = 0;
     });
 
-    it("raises the alarm once through the log and refuses, before it looks at the request", async () => {
-      const refusals = [
+    it("proposes the NOSPACE alarm once and rejects writes before validating them", async () => {
+      const rejections = [
         api.rejects(`${KV}/Put`, encodePutRequest(putRequest("", "x")), "noSpace"),
         api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace"),
         api.rejects(
@@ -204,7 +204,7 @@ describe("KV service", () => {
           "noSpace",
         ),
       ];
-      await Promise.all(refusals);
+      await Promise.all(rejections);
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
       assert.deepEqual(node.commands, [
         { kind: "alarm", request: { action: 1, memberId: node.memberId, alarm: alarmType.noSpace } },
@@ -212,7 +212,7 @@ describe("KV service", () => {
       assert.deepEqual(node.activeAlarms, [{ memberId: node.memberId, alarm: alarmType.noSpace }]);
     });
 
-    it("refuses with noSpace even when the alarm cannot be raised, and tries again next time", async () => {
+    it("rejects writes with noSpace even if proposing the alarm fails, and proposes it again on the next write", async () => {
       node.proposeError = new RequestError("timeout");
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
@@ -220,7 +220,7 @@ describe("KV service", () => {
       assert.equal(node.activeAlarms.length, 1);
     });
 
-    it("still deletes, reads and compacts", async () => {
+    it("still serves deletes and reads", async () => {
       await api.call(
         `${KV}/DeleteRange`,
         encodeDeleteRangeRequest({ key: fromUtf8("a"), rangeEnd: EMPTY, prevKv: false }),
@@ -235,18 +235,18 @@ describe("KV service", () => {
     const compact = (revision: number, physical: boolean) =>
       api.call(`${KV}/Compact`, encodeCompactionRequest({ revision, physical }));
 
-    it("answers at once, and after the removal when it is asked to be physical", async () => {
+    it("responds immediately, or after the old revisions are removed if physical is set", async () => {
       await put("a", "1");
       await put("a", "2");
-      const answer = decodeCompactionResponse(await compact(2, false));
-      assert.equal(answer.header?.revision, 3);
-      assert.equal(answer.header?.memberId, node.memberId);
+      const response = decodeCompactionResponse(await compact(2, false));
+      assert.equal(response.header?.revision, 3);
+      assert.equal(response.header?.memberId, node.memberId);
       assert.equal(node.compactionWaits, 0);
       await compact(3, true);
       assert.equal(node.compactionWaits, 1);
     });
 
-    it("waits for the removal also when the request is refused", async () => {
+    it("waits for the removal even if a physical request is rejected", async () => {
       await put("a", "1");
       await compact(2, false);
       await api.rejects(
@@ -259,7 +259,7 @@ describe("KV service", () => {
   });
 });
 
-/** A length-delimited field. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, content: Buffer): Buffer {
   const head = [number * 8 + 2];
   let rest = content.length;

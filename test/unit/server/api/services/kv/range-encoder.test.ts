@@ -18,7 +18,7 @@ import { responseBudget } from "../../../../../../src/server/api/transport/respo
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
 const header = { clusterId: 7n, memberId: 8n, revision: 9, raftTerm: 3 };
-const goingOn = { isCancelled: false };
+const activeCall = { isCancelled: false };
 
 const keyValue = (i: number, valueBytes: number): KeyValue => ({
   key: fromUtf8(`key ${i}`),
@@ -36,28 +36,28 @@ const responseOf = (keys: number, valueBytes: number, more = true): RangeRespons
   count: keys + 5,
 });
 
-/** Lets turns pass until it is made; how many passed. */
-async function turnsUntil(clock: SimClock, made: Promise<unknown>): Promise<number> {
-  let isMade = false;
-  void made.then(() => {
-    isMade = true;
+/** Advances the event loop until `promise` resolves, and returns the number of iterations. */
+async function iterationsUntil(clock: SimClock, promise: Promise<unknown>): Promise<number> {
+  let isDone = false;
+  void promise.then(() => {
+    isDone = true;
   });
-  for (let turns = 0; ; turns++) {
+  for (let iterations = 0; ; iterations++) {
     await new Promise((resolve) => setImmediate(resolve));
-    if (isMade) return turns;
+    if (isDone) return iterations;
     clock.runDeferred();
   }
 }
 
-describe("Answers of Range", () => {
-  it("are there at once up to a mebibyte", () => {
-    const answers = new RangeEncoder(new SimClock());
+describe("RangeEncoder", () => {
+  it("encodes a response synchronously if it fits in one batch", () => {
+    const encoder = new RangeEncoder(new SimClock());
     for (const response of [responseOf(0, 0, false), responseOf(1, 5_000_000), responseOf(1_000, 900)]) {
-      assert.deepEqual(answers.encode(response, goingOn), encodeRangeResponse(response));
+      assert.deepEqual(encoder.encode(response, activeCall), encodeRangeResponse(response));
     }
   });
 
-  it("are the same bytes when they are made over many turns", async () => {
+  it("produces the same bytes incrementally as in one step", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.integer({ min: 2, max: 40 }),
@@ -66,33 +66,39 @@ describe("Answers of Range", () => {
         async (keys, valueBytes, more) => {
           const clock = new SimClock();
           const response = responseOf(keys, valueBytes, more);
-          const answer = Promise.resolve(new RangeEncoder(clock).encode(response, goingOn));
-          await turnsUntil(clock, answer);
-          assert.ok((await answer).equals(encodeRangeResponse(response)));
+          const encoded = Promise.resolve(new RangeEncoder(clock).encode(response, activeCall));
+          await iterationsUntil(clock, encoded);
+          assert.ok((await encoded).equals(encodeRangeResponse(response)));
         },
       ),
       { numRuns: 10 },
     );
   });
 
-  it("of many keys take a turn for each mebibyte, and wait for those that were asked for before", async () => {
+  it("yields once per mebibyte and encodes long responses in request order", async () => {
     const clock = new SimClock();
-    const answers = new RangeEncoder(clock);
-    const first = answers.encode(responseOf(40_000, 200), goingOn) as Promise<Buffer>;
-    const second = answers.encode(responseOf(40_000, 200), goingOn) as Promise<Buffer>;
+    const encoder = new RangeEncoder(clock);
+    const first = encoder.encode(responseOf(40_000, 200), activeCall) as Promise<Buffer>;
+    const second = encoder.encode(responseOf(40_000, 200), activeCall) as Promise<Buffer>;
     const order: string[] = [];
     void first.then(() => order.push("first"));
     void second.then(() => order.push("second"));
-    const firstTurns = await turnsUntil(clock, first);
+    const firstIterations = await iterationsUntil(clock, first);
     assert.deepEqual(order, ["first"]);
-    const secondTurns = await turnsUntil(clock, second);
-    assert.ok(firstTurns >= 9 && firstTurns <= 12, `${firstTurns} turns for 10.5 MiB`);
-    assert.ok(Math.abs(secondTurns - firstTurns) <= 2, `${secondTurns} turns for as much`);
+    const secondIterations = await iterationsUntil(clock, second);
+    assert.ok(
+      firstIterations >= 9 && firstIterations <= 12,
+      `${firstIterations} event-loop iterations for 10.5 MiB`,
+    );
+    assert.ok(
+      Math.abs(secondIterations - firstIterations) <= 2,
+      `${secondIterations} event-loop iterations for the same size`,
+    );
   });
 
-  it("to transactions and deletions are the same bytes when they are made over many turns", async () => {
+  it("produces the same bytes incrementally for transactions and deletions", async () => {
     const clock = new SimClock();
-    const answers = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(clock);
     const long = responseOf(10_000, 200);
     const deletion = { header, deleted: 10_000, prevKvs: long.kvs };
     const put = { header, prevKv: long.kvs[0] };
@@ -110,83 +116,83 @@ describe("Answers of Range", () => {
         { case: "put", response: { header: undefined, prevKv: undefined } },
       ],
     };
-    const made = answers.encodeTxn(txn, goingOn) as Promise<Buffer>;
-    assert.ok((await turnsUntil(clock, made)) >= 4);
+    const made = encoder.encodeTxn(txn, activeCall) as Promise<Buffer>;
+    assert.ok((await iterationsUntil(clock, made)) >= 4);
     assert.ok((await made).equals(encodeTxnResponse(txn)));
-    const deleted = answers.encodeDeleteRange(deletion, goingOn) as Promise<Buffer>;
-    assert.ok((await turnsUntil(clock, deleted)) >= 2);
+    const deleted = encoder.encodeDeleteRange(deletion, activeCall) as Promise<Buffer>;
+    assert.ok((await iterationsUntil(clock, deleted)) >= 2);
     assert.ok((await deleted).equals(encodeDeleteRangeResponse(deletion)));
   });
 
-  it("of long lists are read one at a time, and not while unreadResponseBytesMax wait to be read", async () => {
+  it("reads long ranges one at a time, and not while unread responses exceed unreadResponseBytesMax", async () => {
     const clock = new SimClock();
-    const answers = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(clock);
     let reads = 0;
     const read = (): RangeResponse => {
       reads++;
       return responseOf(20_000, 200);
     };
-    const first = answers.readAndEncode(read, goingOn);
-    const second = answers.readAndEncode(read, goingOn);
+    const first = encoder.readAndEncode(read, activeCall);
+    const second = encoder.readAndEncode(read, activeCall);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
     responseBudget.add(limits.unreadResponseBytesMax);
-    await turnsUntil(clock, first);
+    await iterationsUntil(clock, first);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
     responseBudget.add(-limits.unreadResponseBytesMax);
-    await turnsUntil(clock, second);
+    await iterationsUntil(clock, second);
     assert.equal(reads, 2);
     assert.ok((await second).equals(await first));
   });
 
-  it("of few keys are given at once, but large ones wait while unreadResponseBytesMax wait to be read", async () => {
+  it("defers a large response with few keys while unread responses exceed unreadResponseBytesMax", async () => {
     const clock = new SimClock();
-    const answers = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(clock);
     const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];
-    assert.ok(Buffer.isBuffer(answers.encode(large, goingOn)));
+    assert.ok(Buffer.isBuffer(encoder.encode(large, activeCall)));
     responseBudget.add(limits.unreadResponseBytesMax);
-    assert.ok(Buffer.isBuffer(answers.encode(small, goingOn)));
-    const waiting = answers.encode(large, goingOn) as Promise<Buffer>;
-    let isMade = false;
+    assert.ok(Buffer.isBuffer(encoder.encode(small, activeCall)));
+    const waiting = encoder.encode(large, activeCall) as Promise<Buffer>;
+    let isDone = false;
     void waiting.then(() => {
-      isMade = true;
+      isDone = true;
     });
     await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(isMade, false);
+    assert.equal(isDone, false);
     responseBudget.add(-limits.unreadResponseBytesMax);
-    await turnsUntil(clock, waiting);
+    await iterationsUntil(clock, waiting);
     assert.ok((await waiting).equals(encodeRangeResponse(large)));
   });
 
-  it("do not stay in memory once they are given", async () => {
+  it("does not retain a response after returning it", async () => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc") as () => void;
     const clock = new SimClock();
-    const answers = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(clock);
     const give = async (): Promise<WeakRef<Buffer>> => {
-      const answer = answers.encode(responseOf(20_000, 200), goingOn) as Promise<Buffer>;
-      await turnsUntil(clock, answer);
-      return new WeakRef(await answer);
+      const encoded = encoder.encode(responseOf(20_000, 200), activeCall) as Promise<Buffer>;
+      await iterationsUntil(clock, encoded);
+      return new WeakRef(await encoded);
     };
     const given = await give();
     await new Promise((resolve) => setImmediate(resolve));
     collect();
     assert.equal(given.deref(), undefined);
-    assert.ok(answers.encode(responseOf(1, 1), goingOn) instanceof Buffer);
+    assert.ok(encoder.encode(responseOf(1, 1), activeCall) instanceof Buffer);
   });
 
-  it("are not made to the end for a call that is cancelled, and the next one is", async () => {
+  it("stops encoding for a cancelled call and continues with the next", async () => {
     const clock = new SimClock();
-    const answers = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(clock);
     const call = { isCancelled: false };
-    const cancelled = answers.encode(responseOf(40_000, 200), call) as Promise<Buffer>;
+    const cancelled = encoder.encode(responseOf(40_000, 200), call) as Promise<Buffer>;
     const response = responseOf(20_000, 200);
-    const next = answers.encode(response, goingOn) as Promise<Buffer>;
+    const next = encoder.encode(response, activeCall) as Promise<Buffer>;
     call.isCancelled = true;
-    assert.ok((await turnsUntil(clock, cancelled)) <= 1);
+    assert.ok((await iterationsUntil(clock, cancelled)) <= 1);
     assert.equal((await cancelled).length, 0);
-    await turnsUntil(clock, next);
+    await iterationsUntil(clock, next);
     assert.ok((await next).equals(encodeRangeResponse(response)));
   });
 });

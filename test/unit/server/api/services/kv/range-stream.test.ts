@@ -50,12 +50,16 @@ describe("KV.RangeStream", () => {
     return stream.ended instanceof RequestError ? stream.ended.code : stream.ended;
   }
 
-  it("puts header, more and count on the last chunk only, and grows and shrinks its chunks", async () => {
+  it("sets header, more and count only on the last chunk, and adapts the chunk size", async () => {
     fill(300);
     const chunks = await read(rangeRequest("k", { rangeEnd: OPEN_END }));
     assert.ok(chunks.length > 5);
     assert.equal(chunks[0]?.kvs.length, 10);
-    assert.equal(chunks[1]?.kvs.length, 20, "a chunk below half of the request size doubles the next");
+    assert.equal(
+      chunks[1]?.kvs.length,
+      20,
+      "the chunk size must double after a chunk below half of the request limit",
+    );
     for (const chunk of chunks.slice(0, -1)) {
       assert.deepEqual([chunk.header, chunk.more, chunk.count], [undefined, false, 0]);
     }
@@ -69,21 +73,21 @@ describe("KV.RangeStream", () => {
     assert.deepEqual([last?.more, last?.count], [false, 300]);
   });
 
-  it("answers an empty range with one message", async () => {
+  it("sends one message for an empty range", async () => {
     const chunks = await read(rangeRequest("none", { rangeEnd: OPEN_END }));
     assert.equal(chunks.length, 1);
     assert.deepEqual(chunks[0]?.kvs, []);
     assert.equal(chunks[0]?.header?.revision, 1);
   });
 
-  it("answers count_only with one message of header and count", async () => {
+  it("sends one message with the header and count for count_only", async () => {
     fill(30);
     const chunks = await read(rangeRequest("k", { rangeEnd: OPEN_END, countOnly: true }));
     assert.equal(chunks.length, 1);
     assert.deepEqual([chunks[0]?.count, chunks[0]?.kvs.length], [30, 0]);
   });
 
-  it("gives, put together, what the unary call gives", async () => {
+  it("returns chunks that together equal the response of Range", async () => {
     fill(120, 30);
     await fc.assert(
       fc.asyncProperty(
@@ -108,14 +112,14 @@ describe("KV.RangeStream", () => {
     );
   });
 
-  it("reads all chunks at the revision of the first", async () => {
+  it("reads all chunks at the revision of the first chunk", async () => {
     fill(3_000);
     const stream = api.stream(PATH, encodeRangeRequest(rangeRequest("k", { rangeEnd: OPEN_END })), false);
     await until(() => stream.queuedMessages > 0);
     const before = stream.queuedMessages;
     node.kv.put(putRequest("k99999", "late"));
     node.kv.deleteRange({ key: fromUtf8("k02999"), rangeEnd: EMPTY, prevKv: false });
-    assert.ok(before < 300, "the peer does not read, so most of the range is not read either");
+    assert.ok(before < 300, "most of the range must stay unread while the client is not reading");
     while (stream.ended === undefined) {
       stream.take();
       await new Promise((resolve) => setImmediate(resolve));
@@ -126,7 +130,7 @@ describe("KV.RangeStream", () => {
     assert.equal(chunks.flatMap((chunk) => chunk.kvs).length, 3_000);
   });
 
-  it("ends with compacted when its revision is compacted between chunks", async () => {
+  it('fails with "compacted" if its revision is compacted between chunks', async () => {
     fill(3_000);
     const stream = api.stream(PATH, encodeRangeRequest(rangeRequest("k", { rangeEnd: OPEN_END })), false);
     await until(() => stream.queuedMessages > 0);
@@ -140,7 +144,7 @@ describe("KV.RangeStream", () => {
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "compacted");
   });
 
-  it("stops reading when the caller has gone", async () => {
+  it("stops reading when the call is cancelled", async () => {
     fill(3_000);
     const stream = api.stream(PATH, encodeRangeRequest(rangeRequest("k", { rangeEnd: OPEN_END })), false);
     await until(() => stream.queuedMessages > 0);
@@ -149,7 +153,7 @@ describe("KV.RangeStream", () => {
     assert.deepEqual(stream.sent, []);
   });
 
-  it("refuses what it cannot stream, and what Range refuses", async () => {
+  it("rejects sorting, revision filters and requests that Range rejects", async () => {
     await api.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "")));
     assert.equal(await endOf(rangeRequest("k", { sortOrder: 2 })), "rangeStreamSort");
     assert.equal(await endOf(rangeRequest("k", { sortOrder: 1, sortTarget: 1 })), "rangeStreamSort");

@@ -5,12 +5,12 @@ import { LeaseListEncoder } from "../../../../../../src/server/api/services/leas
 import { LargeResponseQueue } from "../../../../../../src/server/api/services/shared/large-response-queue.ts";
 
 describe("LeaseListEncoder", () => {
-  it("encode all ids in their order, behind the header, over several turns", async () => {
+  it("encodes the header and all ids in order, across several batches", async () => {
     const ids = Array.from({ length: 5_000 }, (_, i) => BigInt(i + 1));
     const header = { clusterId: 1n, memberId: 2n, revision: 3, raftTerm: 4 };
     const clock = new SystemClock();
-    const listings = new LeaseListEncoder(clock, new LargeResponseQueue(clock));
-    const answer = decodeLeaseLeasesResponse(await listings.encode(header, ids, { isCancelled: false }));
-    assert.deepEqual(answer, { header, leases: ids.map((id) => ({ id })) });
+    const encoder = new LeaseListEncoder(clock, new LargeResponseQueue(clock));
+    const response = decodeLeaseLeasesResponse(await encoder.encode(header, ids, { isCancelled: false }));
+    assert.deepEqual(response, { header, leases: ids.map((id) => ({ id })) });
   });
 });
