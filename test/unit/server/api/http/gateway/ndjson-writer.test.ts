@@ -4,7 +4,7 @@ import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { lineOf, NdjsonWriter } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
 import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { until } from "../../fake-call.ts";
-import { FakeResponse } from "../still-answer.ts";
+import { FakeResponse } from "../fake-response.ts";
 
 const TYPE = "etcdserverpb.LeaseKeepAliveResponse";
 const small = encodeLeaseKeepAliveResponse({ header: undefined, id: 5n, ttl: 7 });

@@ -10,7 +10,7 @@ import { StreamBackpressure } from "../../../../../../src/server/api/http/io/str
 import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
 import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
-import { FakeResponse } from "../still-answer.ts";
+import { FakeResponse } from "../fake-response.ts";
 
 describe("StreamBackpressure", () => {
   const clock = new SimClock();
