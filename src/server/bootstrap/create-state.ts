@@ -142,7 +142,7 @@ export async function openDurableState(
     const state = createStateMachine(engine, options);
     const durable = new DurableState(state, engine);
     durable.recover();
-    return { state, durable, close: (isKept = true) => engine.isConsistent(isKept && !state.isTorn) };
+    return { state, durable, close: (isKept = true) => engine.close(isKept && !state.isTorn) };
   } catch (error) {
     await database.close();
     throw error;

@@ -8,7 +8,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
 import { recoveryHint } from "./recovery-hint.ts";
-import { removeSnapshotDrafts } from "./snapshot/index.ts";
+import { removeTempSnapshots } from "./snapshot/index.ts";
 
 /**
  * The range of data directory formats that this build reads. There is one format for each cluster version, so that a
@@ -292,7 +292,7 @@ async function takeLock(fs: Fs, path: string): Promise<FsLock> {
       // Unfinished snapshot files may be what fills the disk. Startup normally removes them, but only after
       // taking the lock.
       await fs.assertUnlocked(lock);
-      await removeSnapshotDrafts(fs, pathsIn(join(path, "member")).snapshots);
+      await removeTempSnapshots(fs, pathsIn(join(path, "member")).snapshots);
       return await fs.lock(lock);
     });
   } catch (error) {
@@ -374,7 +374,7 @@ function decodeMetadata(text: string, path: string): Metadata {
   if (format > dataDirFormats.last) {
     throw new StorageFailure(
       `${path} has format ${format}, but this version of MetaStore reads only formats up to ${dataDirFormats.last}`,
-      "A newer MetaStore wrote this data directory. Start that version or a later one. The directory was not changed.",
+      "The data was written by a newer MetaStore. Start that version or a later one. The directory was not changed.",
     );
   }
   if (format < dataDirFormats.first) throw unreleasedFormat(path, format);

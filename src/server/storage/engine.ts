@@ -1,9 +1,16 @@
+/**
+ * The interface between the MVCC store (mvcc/) and the storage engines. An engine holds every version of
+ * every key. MemoryEngine keeps them in memory. DiskEngine keeps them in RocksDB and must prefetch what a
+ * command reads, because commands run synchronously.
+ */
+
 import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 
 /**
- * One change of one key: what etcd stores under (main, sub), where main is modRevision. `tombstone` records carry no
- * value, version, createRevision or lease. Records are immutable: an answer has them as its KeyValues, not copies.
+ * One change to one key. etcd stores the same under the revision (main, sub), where main is `modRevision`. A
+ * tombstone has no value, version, createRevision or lease. Records are immutable, so responses use them as
+ * KeyValues without copying.
  */
 export interface VersionedRecord {
   readonly key: ByteString;
@@ -16,20 +23,26 @@ export interface VersionedRecord {
   readonly tombstone: boolean;
 }
 
-/** What a range read returns: keys in byte order, and how many keys there are beyond the limit. */
+/**
+ * Result of a range read: the records in key order, and the total number of keys in the range regardless of
+ * the limit.
+ */
 export interface RangeRead {
   readonly records: VersionedRecord[];
   readonly count: number;
 }
 
-/** The first live keys of an interval, as they are now: at least one, unless there is none. */
+/** The first live keys of an interval in the current state. Empty only if the interval has no keys. */
 export interface KeyPage {
   readonly records: readonly VersionedRecord[];
-  /** There are no more behind them. */
+  /** True if the interval has no further keys. */
   readonly isLast: boolean;
 }
 
-/** A half-open interval of keys in etcd's notation: end "" = exactly start, end "\0" = open. */
+/**
+ * A key range [start, end) in etcd's notation. An empty `end` means the single key `start`, and "\0" means no
+ * upper bound.
+ */
 export interface KeyInterval {
   readonly start: ByteString;
   readonly end: ByteString;
@@ -39,38 +52,40 @@ export function isBeforeEnd(key: ByteString, end: ByteString): boolean {
   return end === OPEN_END || key < end;
 }
 
-/** So many keys are read, copied or sorted in one turn of the event loop: some milliseconds. */
+/** Number of keys that are read, copied or sorted in one time slice, which takes a few milliseconds. */
 export const keysPerSliceMax = 10_000;
 
-/** Reads that are answered at once. */
+/** Synchronous reads from an engine, or from data that was prefetched from it. */
 export interface EngineView {
-  /** Whoever goes through more of its keys lets others have a turn after so many. */
+  /** A caller that processes more keys than this yields to the event loop after each such batch. */
   readonly keysPerSlice: number;
-  /** The newest record of `key` when it is alive. */
+  /** Returns the newest record of `key`, or undefined if the key does not exist. */
   latest(key: ByteString): VersionedRecord | undefined;
-  /** The record of `key` alive at `revision`. */
+  /** Returns the record of `key` at `revision`, or undefined if the key did not exist then. */
   at(key: ByteString, revision: number): VersionedRecord | undefined;
-  /** The newest record of `key` with modRevision <= revision, tombstones included. */
+  /** Returns the newest record of `key` with modRevision <= revision, which may be a tombstone. */
   newest(key: ByteString, revision: number): VersionedRecord | undefined;
   /**
-   * Live keys of the interval at `revision` in byte order, at most `limit` of them (0 = all); `count` is the
-   * total, whatever the limit.
+   * Returns the live keys of the interval at `revision` in key order, at most `limit` of them (0 means all).
+   * `count` is the total number regardless of the limit.
    */
   range(interval: KeyInterval, revision: number, limit: number): RangeRead;
-  /** How many keys are alive in the interval at `revision`. */
+  /** Returns the number of live keys in the interval at `revision`. */
   count(interval: KeyInterval, revision: number): number;
   /**
-   * range() and count() in bites, of the content as it is at the first: what is appended meanwhile changes nothing, and
-   * whoever reads keeps compactions above `revision` away. There in an engine without a loader, and only there: what was
-   * loaded is no more than an answer may be. `isCounted` as in Want.
+   * Time-sliced versions of range() and count(). They read the state as of the first slice and ignore later
+   * appends. The caller must prevent compactions above `revision` meanwhile. Only an engine without a loader
+   * has them, since prefetched data is already limited in size. For `isCounted`, see PrefetchRequest.
    */
   rangeSliced?(interval: KeyInterval, revision: number, limit: number, isCounted?: boolean): Steps<RangeRead>;
   countSliced?(interval: KeyInterval, revision: number): Steps<number>;
 }
 
 /**
- * A read that will be made. `revision` undefined: at the newest one, whatever that is by then; of a key that was removed
- * newest() may tell nothing then. `limit` as in EngineView.range; a count has neither.
+ * Describes a read in advance, so that its data can be prefetched. A list of these is called a read set.
+ *
+ * An undefined `revision` means the current state; newest() may then return undefined instead of a deleted
+ * key's tombstone. `limit` is as in EngineView.range.
  */
 export type PrefetchRequest =
   | { readonly kind: "key"; readonly key: ByteString; readonly revision: number | undefined }
@@ -79,13 +94,18 @@ export type PrefetchRequest =
       readonly interval: KeyInterval;
       readonly revision: number | undefined;
       readonly limit: number;
-      /** Values may be left out (empty). Only for a view, or where nothing is appended before the range is read. */
+      /**
+       * Allows values to be left empty. Valid only for a view, or if nothing is appended before the range is
+       * read.
+       */
       readonly isKeysOnly?: boolean;
-      /** False: nobody asks how many keys there are beyond the limit. Only for a view. */
+      /**
+       * False if the caller does not need the total number of keys beyond the limit. Valid only for a view.
+       */
       readonly isCounted?: boolean;
     }
   | { readonly kind: "count"; readonly interval: KeyInterval; readonly revision: number | undefined }
-  /** For Engine.page: `limit` keys at most, and fewer where they are large. */
+  /** A page for Engine.page, with at most `limit` keys, or fewer if they are large. */
   | {
       readonly kind: "page";
       readonly interval: KeyInterval;
@@ -95,130 +115,167 @@ export type PrefetchRequest =
 
 export type KeyPrefetchRequest = PrefetchRequest & { readonly kind: "key" };
 
-/** So many keys that are named one by one are loaded at once, however large: each may have a value of a megabyte and more. */
+/** Number of single keys that a load always prefetches, even if their values exceed its memory budget. */
 export const keysLoadedMin = 32;
 
-/** How an engine whose content is not all in memory is asked: what will be read is named first. */
+/** Prefetches data for an engine that does not keep everything in memory. */
 export interface EngineLoader {
   /**
-   * Brings the wants within reach of the engine's own reads, until the next load(): for commands, which read and
-   * append in turn. Every key to be appended must be among them, by itself, in a page, or in a range without limit.
+   * Makes the read set available to the engine's synchronous reads until the next load(). This is for
+   * commands, which mix reads and appends. Every key that will be appended must be in the read set: as a
+   * single key, in a page, or in an unlimited range.
    *
-   * Answers how many of them are, from the first on. What would not fit in memory is left out: of keys alone those behind the
-   * first keysLoadedMin, where they are large; of a mixture all.
+   * @returns How many entries were loaded, counted from the first. If the data does not fit in memory, that
+   *   is at least keysLoadedMin for a read set of single keys, and 0 for any other.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
-  /** One command goes on over many turns. To be called within the turn of its first append. */
+  /**
+   * Starts a write that spans several time slices. Call this before yielding after the write's first append.
+   */
   beginIncrementalWrite(): IncrementalWrite;
-  /** What one answer may bring into memory, in bytes. */
+  /** Maximum number of bytes that one response may load into memory. */
   readonly responseBytesMax: number;
   /**
-   * The content as it is at this moment, for the wants and for no other reads. Ranges of more than `bytesMax`, which is
-   * responseBytesMax at most and when left out, are refused (responseTooLarge); for an answer keys that are named one by one too.
+   * Returns a view of the current state that serves only the given read set.
+   *
+   * Rejects with a RequestError if the ranges exceed `bytesMax`, whose default and upper bound is
+   * responseBytesMax. With `isForResponse`, single keys count towards that limit too.
    */
   view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;
   /**
-   * view() for who goes through history page by page: of the first keys, of which `count` tells how many they are, and as
-   * many as load() would bring.
+   * Like view(), for callers that page through history. Loads as many keys as load() would, and returns their
+   * number as `count`.
    */
   viewKeys(
     readSet: readonly KeyPrefetchRequest[],
   ): Promise<{ readonly view: EngineView; readonly count: number }>;
 }
 
-/** What one command appends over many loads, of any size: a crash before its end leaves nothing of it. */
+/**
+ * A command of any size that alternates between loading and appending. A crash before end() leaves none of
+ * its changes.
+ */
 export interface IncrementalWrite {
   /**
-   * EngineLoader.load, for what it goes on with: a page, no more than keysLoadedMin keys, or a range. To read one that is
-   * larger than an answer may be throws responseTooLarge.
+   * Prefetches the data for the next slice: a page, a range, or at most keysLoadedMin keys. If a range
+   * exceeds responseBytesMax, reading it throws a RequestError.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<void>;
-  /** To be called when it is whole and all who stand beside the engine know that it has been applied. */
+  /**
+   * Completes the write. Call this once all records are appended and the state machine has recorded the
+   * command as applied.
+   */
   end(): void;
-  /** It stays half done: the engine is of no use any more. */
+  /** Abandons a partly applied write. The engine is unusable afterwards. */
   fail(error: Error): void;
 }
 
-/** Reads history from one record to the next. */
+/** Reads records in revision order. */
 export interface RecordCursor {
   /**
-   * The next records, at least one and about `countMax` at most; none at the end. A promise where the disk must be
-   * asked; not to be called again before that is settled.
+   * Returns the next records, at most about `countMax`, or none at the end. Returns a promise if it must read
+   * from disk. Calls must not overlap.
    */
   next(countMax: number): readonly VersionedRecord[] | Promise<readonly VersionedRecord[]>;
-  /** To be called once, whatever became of the reading. */
+  /** Releases the cursor. Call this exactly once, also after an error. */
   close(): void;
 }
 
-/** Reads what is kept of history, in bites. */
+/** Reads, in batches, the records that survive a compaction. */
 export interface KeptCursor {
-  /** What is kept of the next `scannedMax` records. To be called until the last. */
+  /** Scans up to `scannedMax` records and returns those that survive. Call this until `isLast` is true. */
   next(scannedMax: number): { readonly records: readonly VersionedRecord[]; readonly isLast: boolean };
 }
 
 /**
- * The versioned store under MVCC. It sits at versioned records rather than raw bytes, so that a memory engine
- * and a disk engine can each be good at it.
+ * Stores the versioned records underneath the MVCC store. The interface deals in records rather than raw
+ * bytes, so that the memory engine and the disk engine can each use the layout that suits them.
  *
- * Law (test/contract/engine-suite.ts):
- *  E1 append() takes records in ascending (modRevision, sub) and makes them visible at once to every read.
- *  E2 reads at revision R see, for each key, its newest record with modRevision <= R; a tombstone reads as absent.
- *  E3 compact removes exactly: records with modRevision <= R that are not the newest <= R of their key, and
- *     tombstones with modRevision < R. Reads at or above R never change by it.
- *  E4 records() runs in ascending (modRevision, sub), also while append and compact go on.
- *  E5 where there is a loader, reads answer for what was loaded last; any other read is a programmer's error.
+ * Contract (tested by test/contract/engine-suite.ts):
+ * - E1: append() takes records in ascending (modRevision, sub) order and makes them visible to all reads
+ *   immediately.
+ * - E2: A read at revision R sees each key's newest record with modRevision <= R. A tombstone reads as a
+ *   missing key.
+ * - E3: Compaction at R removes exactly the records that a newer record with modRevision <= R supersedes, and
+ *   the tombstones with modRevision < R. It never changes the result of a read at or above R.
+ * - E4: records() returns ascending (modRevision, sub) order, also during appends and compaction.
+ * - E5: An engine with a loader serves only the most recently loaded read set. Any other read is a
+ *   programming error.
  */
 export interface Engine extends EngineView {
-  /** Undefined: everything is in memory, and every read is answered at once. */
+  /** Undefined if all data is in memory and nothing needs prefetching. */
   readonly loader: EngineLoader | undefined;
   /**
-   * How many keys a read of the interval, or one of its past, would visit: told at once, without loading, and where there
-   * is a loader at least so many. Members may differ in it.
+   * Returns how many keys a read of the interval would visit, at a past revision if `isHistorical` is set.
+   * Loads nothing, so for an engine with a loader the result is a lower bound. Members may get different
+   * results.
    */
   countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number;
-  /** What a write that changes key after key goes on with. `limit`: at least 1. */
+  /**
+   * Returns the first `limit` (at least 1) live keys of the interval, for a write that processes a range page
+   * by page.
+   */
   page(interval: KeyInterval, limit: number): KeyPage;
   /** Appends the records of one write transaction. */
   append(records: readonly VersionedRecord[]): void;
   /**
-   * Records with fromRevision <= modRevision <= toRevision in order. A cursor opened before compactStep may or may not
-   * give the records that it removes; it goes on with what is appended after it had come to the end, and ends when the
-   * content is replaced.
+   * Returns a cursor over the records with fromRevision <= modRevision <= toRevision. The cursor may or may
+   * not return records that a concurrent compaction removes. After reaching the end, it continues with
+   * records appended later. It ends when the engine's contents are replaced.
    */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * records() without those that a compaction at `revision` removes, which may go on meanwhile. There where there is
-   * no loader, and only there.
+   * Like records(), but omits the records that a compaction at `revision` removes. That compaction may run
+   * concurrently. Only an engine without a loader has this method.
    */
   kept?(fromRevision: number, toRevision: number, revision: number): KeptCursor;
   /**
-   * Starts or goes on with the removal up to `revision`; one bite that looks at about `recordsMax` records. True
-   * when finished. A higher revision than the one under way starts anew, a lower one goes on with it.
+   * Runs one batch of the compaction at `revision`, examining about `recordsMax` records. Returns true when
+   * the compaction is finished. A higher revision than that of the running compaction restarts it; a lower
+   * one continues it.
    */
   compactStep(revision: number, recordsMax: number): boolean | Promise<boolean>;
-  /** Number of live keys, of all records, and the sizes quota and status report. */
+  /** Returns the key and record counts, and the sizes that the quota and the Status RPC use. */
   stats(): EngineStats;
-  /** Bytes that the records take where they are kept: on disk those of the files, in memory stats().sizeBytes. */
+  /**
+   * Returns the storage used, in bytes: the size of the files for the disk engine, stats().sizeBytes for the
+   * memory engine.
+   */
   storedBytes(): number;
-  /** Begins to gather other content; this engine's is as it was until commit(). */
+  /** Starts loading a snapshot. The engine's contents stay unchanged until commit(). */
   beginReplacement(): EngineReplacement;
 }
 
-/** The content of a snapshot on its way in; dropped when it is not committed. */
+/**
+ * Receives the records of a snapshot that will replace the engine's contents. They are discarded unless
+ * commit() is called.
+ */
 export interface EngineReplacement {
-  /** In ascending (modRevision, sub), over all calls. A promise when the next call must wait for it. */
+  /**
+   * Adds records, in ascending (modRevision, sub) order across all calls. If a promise is returned, await it
+   * before the next call.
+   */
   append(records: readonly VersionedRecord[]): void | Promise<void>;
-  /** After the last append, before commit(): may take long, and ends turns with `yieldControl` then. */
+  /**
+   * Finishes loading. Call this after the last append() and before commit(). Long work is interrupted with
+   * `yieldControl`.
+   */
   prepare(yieldControl: () => Promise<void>): Promise<void>;
-  /** Takes the place of the engine's content, at once. To be called once. */
+  /** Atomically replaces the engine's contents. Call this only once. */
   commit(): void;
 }
 
 export interface EngineStats {
   readonly liveKeys: number;
   readonly records: number;
-  /** Bytes of all records held, reclaimable ones included: what the quota counts, the same for every engine. */
+  /**
+   * Size of all records, including those that compaction could reclaim. The quota uses this. It is the same
+   * for every engine.
+   */
   readonly sizeBytes: number;
-  /** Bytes of the records that a finished compaction at the newest revision would keep: one for each live key. */
+  /**
+   * Size of the newest record of each live key, which is what a compaction at the current revision would
+   * keep.
+   */
   readonly sizeInUseBytes: number;
 }

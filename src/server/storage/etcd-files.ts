@@ -1,12 +1,17 @@
+/**
+ * Recognizes etcd data directories, and replaces etcd's `member` directory with MetaStore's in a crash-safe
+ * way. The conversion of the data itself is in server/backup/.
+ */
+
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 
-/** Ours is whole, and waits for etcd's `member` to make way. */
+/** Name of MetaStore's complete member directory until etcd's `member` has been moved aside. */
 const SUCCESSOR = "member.next";
 const ASIDE = "member.etcd";
 
-/** What an etcd keeps in its data directory. */
+/** Returns the paths of etcd's database file and write-ahead log in the data directory `path`. */
 export function etcdPathsIn(path: string): { readonly database: string; readonly wal: string } {
   return { database: join(path, "member", "snap", "db"), wal: join(path, "member", "wal") };
 }
@@ -15,38 +20,43 @@ export async function holdsEtcd(fs: Fs, path: string): Promise<boolean> {
   return (await fs.stat(etcdPathsIn(path).database)) !== undefined;
 }
 
-/** Whether the files of an etcd lie beside the member's, since the directory was taken over. */
+/** Returns whether the directory was converted from an etcd directory, whose files it then still contains. */
 export async function wasTakenOver(fs: Fs, path: string): Promise<boolean> {
   return (await fs.stat(join(path, ASIDE))) !== undefined;
 }
 
-/** `why`: what keeps a server from taking it over. */
+/**
+ * Returns the error for a data directory that belongs to etcd. `why` is the reason that it cannot be
+ * converted.
+ */
 export function usedByEtcd(path: string, why?: string): UsageError {
   return new UsageError(
-    `${path} is a data directory of etcd${why === undefined ? "" : `, and ${why}`}`,
-    "A server takes over only what etcdutl snapshot restore has just made. To move the data of an etcd: etcdctl snapshot save " +
-      "FILE while it runs, then metastore snapshot restore FILE --data-dir NEW-DIRECTORY, and start on that.",
+    `${path} is an etcd data directory${why === undefined ? "" : `, and ${why}`}`,
+    "MetaStore converts only a directory that etcdutl snapshot restore has just created. To migrate from etcd, run etcdctl snapshot save FILE against the running etcd, then metastore snapshot restore FILE --data-dir NEW-DIRECTORY, and start on the new directory.",
   );
 }
 
 /**
- * Puts `draft`, which is whole and durable, in the place of etcd's `member`, and keeps that beside it. One rename decides: while
- * etcd's has its name an etcd may run on it, and ours counts for nothing; once it has lost it, finishTakeOver() does the rest.
+ * Replaces etcd's `member` with `staging`, which must be complete and durable, and keeps etcd's files under
+ * another name.
+ *
+ * Renaming etcd's directory is the commit point. Before it, etcd can still run on the directory and the
+ * converted copy is discarded after a crash. After it, finishTakeOver() completes the replacement.
  */
-export async function replaceEtcd(fs: Fs, path: string, draft: string): Promise<void> {
+export async function replaceEtcd(fs: Fs, path: string, staging: string): Promise<void> {
   let aside = join(path, ASIDE);
   for (let i = 2; (await fs.stat(aside)) !== undefined; i++) aside = join(path, `${ASIDE}.${i}`);
-  await renameDurably(fs, path, draft, join(path, SUCCESSOR));
+  await renameDurably(fs, path, staging, join(path, SUCCESSOR));
   await renameDurably(fs, path, join(path, "member"), aside);
   await finishTakeOver(fs, path);
 }
 
-/** Whether a member's data is there that has yet to get its name. */
+/** Returns whether a converted member directory exists that has not been renamed to `member` yet. */
 export async function holdsSuccessor(fs: Fs, path: string): Promise<boolean> {
   return (await fs.stat(join(path, SUCCESSOR))) !== undefined;
 }
 
-/** Ends what replaceEtcd() has begun, or takes it back. */
+/** Completes an interrupted replaceEtcd(), or rolls it back if it had not reached its commit point. */
 export async function finishTakeOver(fs: Fs, path: string): Promise<void> {
   if (!(await holdsSuccessor(fs, path))) return;
   const [successor, member] = [join(path, SUCCESSOR), join(path, "member")];

@@ -1,4 +1,7 @@
-/** What is kept and how: the versioned engine, the write-ahead log, snapshot files, the data directory. */
+/**
+ * Persistent state of a member: the data directory, the write-ahead log, snapshot files and the storage
+ * engines.
+ */
 
 export {
   DataDir,

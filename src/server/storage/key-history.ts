@@ -1,14 +1,14 @@
 import type { VersionedRecord } from "./engine.ts";
 
 /**
- * As many are kept in an array of just their size: one that V8 lets grow, by push or by a spread, has room for sixteen
- * more, for each key.
+ * Up to this many older records are kept in an exactly sized array. When V8 grows an array, by push or
+ * spread, it reserves sixteen extra slots, which would be wasted for every key.
  */
 const FEW_RECORDS = 8;
 
 /**
- * The records of one key, oldest first; the newest one apart, because most keys have only one and most reads
- * want only that.
+ * All records of one key in the memory engine, oldest first. The newest record is stored separately, because
+ * most keys have only one record and most reads need only the newest.
  */
 export class KeyHistory {
   #latest: VersionedRecord;
@@ -33,22 +33,22 @@ export class KeyHistory {
     this.#latest = record;
   }
 
-  /** The newest record with modRevision <= revision, tombstones included. */
+  /** Returns the newest record with modRevision <= revision, which may be a tombstone. */
   newest(revision: number): VersionedRecord | undefined {
     if (this.#latest.modRevision <= revision) return this.#latest;
     if (this.#older === undefined) return undefined;
     return this.#older[countUpTo(this.#older, revision) - 1];
   }
 
-  /** Whether a compaction at `revision` keeps the record, which is one of these, or was before another compaction. */
+  /** Returns whether a compaction at `revision` keeps `record`, which is or once was part of this history. */
   keeps(record: VersionedRecord, revision: number): boolean {
     if (record.modRevision > revision) return true;
     return !isDroppedTombstone(record, revision) && this.newest(revision) === record;
   }
 
   /**
-   * Forgets what a compaction at `revision` removes: what is older than the newest record up to it, and that one
-   * too when it is a tombstone below `revision`. False when nothing is left.
+   * Drops the records that a compaction at `revision` removes: everything before the newest record at that
+   * revision, and that record too if it is a tombstone below `revision`. Returns false if no record is left.
    */
   compact(revision: number): boolean {
     if (this.#latest.modRevision <= revision) {
@@ -78,7 +78,7 @@ function isDroppedTombstone(record: VersionedRecord, revision: number): boolean 
   return record.tombstone && record.modRevision < revision;
 }
 
-/** How many of the records, which are in ascending order, have modRevision <= revision. */
+/** Returns how many of the records have modRevision <= revision. `records` must be in ascending order. */
 function countUpTo(records: readonly VersionedRecord[], revision: number): number {
   let low = 0;
   let high = records.length;

@@ -4,39 +4,41 @@ import type { VersionedRecord } from "./engine.ts";
 import type { KeyHistory } from "./key-history.ts";
 import { costOf } from "./record-cost.ts";
 
-/** So many are sorted, or merged, in one turn: some milliseconds. */
+/** Number of histories that are sorted or merged in one time slice, which takes a few milliseconds. */
 const RUN_HISTORIES = 8_192;
 
-/** Those of keys that are alive, and of those that are not. */
+/** The histories of live keys and of deleted keys, each in key order. */
 export interface OrderedHistories {
   readonly live: SortedMap<KeyHistory>;
   readonly dead: SortedMap<KeyHistory>;
-  /** Sum of the costs of the newest records of live keys. */
+  /** Total size of the newest records of all live keys, as computed by costOf(). */
   readonly latestBytes: number;
 }
 
 /**
- * Makes the histories of a whole store from its records, in byte order of their keys, without ever taking long at a
- * time: runs are sorted while they gather, and merged at the end over many turns. One sort of a million keys would stop
- * the process for a second, and to look up the key of each record takes longer than to meet it here.
+ * Builds the memory engine's sorted key index from a snapshot's records without blocking the event loop.
+ *
+ * It is a merge sort: runs are sorted as records arrive, and merged in time slices at the end. A single sort
+ * of a million keys would block for a second. Records of the same key meet during the merge, which is faster
+ * than looking up each record's key.
  */
 export class KeyOrder {
   #gathered: KeyHistory[] = [];
   readonly #runs: Run[] = [];
   readonly #onJoined: (record: VersionedRecord, history: KeyHistory) => void;
 
-  /** `onJoined`: the record has come into the history of an older one of its key. */
+  /** `onJoined` is called when a record is merged into the history of an older record of the same key. */
   constructor(onJoined: (record: VersionedRecord, history: KeyHistory) => void) {
     this.#onJoined = onJoined;
   }
 
-  /** The history of one record. Those of a key come in the order of their revisions. */
+  /** Adds a history that holds a single record. Records of the same key must be added in revision order. */
   add(history: KeyHistory): void {
     this.#gathered.push(history);
     if (this.#gathered.length === RUN_HISTORIES) this.#endRun();
   }
 
-  /** To be called once; histories must not change until it resolves. */
+  /** Merges all runs. Call this only once, and do not modify the histories until it resolves. */
   async order(yieldControl: () => Promise<void>): Promise<OrderedHistories> {
     if (this.#gathered.length > 0) this.#endRun();
     const live = new SortedMapBuilder<KeyHistory>();
@@ -79,15 +81,15 @@ export class KeyOrder {
 
 const keyOf = (history: KeyHistory): ByteString => history.latest.key;
 
-/** Histories in order, and how many of them are merged. */
+/** A sorted run of histories and the merge's position in it. */
 class Run {
   readonly #histories: readonly KeyHistory[];
   #index = 0;
   readonly number: number;
-  /** The key of the next one; at hand, since it is compared more often than the run moves on. */
+  /** Key of the next history. It is cached because it is compared more often than the run advances. */
   key: ByteString;
 
-  /** Of one history at least. */
+  /** `histories` must not be empty. */
   constructor(histories: readonly KeyHistory[], number: number) {
     this.number = number;
     this.#histories = histories;
@@ -98,7 +100,7 @@ class Run {
     return this.#histories[this.#index] as KeyHistory;
   }
 
-  /** False when this was the last one. */
+  /** Moves to the next history. Returns false if the run is exhausted. */
   advance(): boolean {
     this.#index++;
     const next = this.#histories[this.#index];
@@ -108,12 +110,12 @@ class Run {
   }
 }
 
-/** Of the same key the older record comes first. */
+/** Orders runs by their next key. For equal keys the earlier run, which has the older record, comes first. */
 function isFirst(left: Run, right: Run): boolean {
   return left.key < right.key || (left.key === right.key && left.number < right.number);
 }
 
-/** Takes from many runs the history with the least key: a heap of runs. */
+/** A k-way merge of sorted runs, implemented as a min-heap. */
 class Merge {
   readonly #heap: Run[];
 

@@ -4,8 +4,8 @@ import type { KeyHistory } from "./key-history.ts";
 const SHARD_COUNT = 256;
 
 /**
- * Finds the history of a key by the key alone. Many small maps in place of one: a Map doubles all at once, which
- * for a million keys stops the process for a fifth of a second, and ends at 16.7 million entries.
+ * A hash table from key to history, sharded over many small Maps. A single Map rehashes in one step, which
+ * blocks for about 200 ms at a million keys, and cannot hold more than 16.7 million entries.
  */
 export class KeyTable {
   readonly #shards: Map<ByteString, KeyHistory>[] = Array.from({ length: SHARD_COUNT }, () => new Map());
@@ -22,10 +22,12 @@ export class KeyTable {
     this.#shardOf(key).delete(key);
   }
 
-  /** Keys that are close to each other differ in their last bytes. */
+  /**
+   * Picks a shard from the key's length and last four bytes, because similar keys usually differ at the end.
+   */
   #shardOf(key: ByteString): Map<ByteString, KeyHistory> {
     const last = key.length - 1;
-    // charCodeAt before the start is NaN, which the bit operations turn into 0.
+    // For a short key, charCodeAt returns NaN, which the integer operations treat as 0.
     const mixed =
       Math.imul(key.charCodeAt(last), 31) ^
       Math.imul(key.charCodeAt(last - 1), 131) ^

@@ -2,16 +2,20 @@ import { basename, join } from "node:path";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { parseSegmentName } from "./wal/index.ts";
 
+/** The paths of a member's files within its data directory. */
 export interface MemberPaths {
-  /** The folder of all that follows. */
+  /** The `member` directory, which contains all the other paths. */
   readonly member: string;
   readonly wal: string;
   readonly snapshots: string;
-  /** Of the engine on disk, if that is what the member has. */
+  /** The RocksDB directory. It exists only with the disk engine. */
   readonly database: string;
-  /** There while the storage quota counts as full (server/runtime/quota-marker.ts). */
+  /** Marker file that exists while the storage quota counts as exceeded (server/runtime/quota-marker.ts). */
   readonly quotaMarker: string;
-  /** There when the member has begun anew after its disk was lost, and was told so (server/bootstrap/data-loss-marker.ts). */
+  /**
+   * Marker file that exists once the member has learned that it restarted after losing its data
+   * (server/bootstrap/data-loss-marker.ts).
+   */
   readonly dataLossMarker: string;
 }
 
@@ -27,8 +31,9 @@ export function pathsIn(member: string): MemberPaths {
 }
 
 /**
- * Whether somebody has put files of theirs into the folder of a member that has no snapshot yet: whoever removes that folder asks
- * before. The database's folder is the engine's alone.
+ * Returns whether the directory of a member without snapshots contains files that MetaStore did not create.
+ * Check this before removing the directory. The database directory is not inspected, because only the engine
+ * uses it.
  */
 export async function holdsForeignFiles(fs: Fs, paths: MemberPaths): Promise<boolean> {
   const own = new Set(["metadata", ...Object.values(paths).map((path: string) => basename(path))]);

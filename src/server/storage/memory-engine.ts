@@ -23,24 +23,29 @@ import { costOf } from "./record-cost.ts";
 import { RecordLog } from "./wal/index.ts";
 
 /**
- * The keys of a longer range are counted, not each compared with its end, which takes twice as long; a short one is read
- * in less than it takes to count.
+ * The first this many keys of a range are each compared with the range's end. For a longer range the keys are
+ * counted instead, which halves the time. For a short range, counting would cost more than it saves.
  */
 const COMPARED_KEYS_MAX = 64;
 
-/** So many keys of a replacement the table learns with each append: some microseconds. */
-const LEARNT_KEYS = 2;
+/**
+ * Number of records whose keys each append() adds to the hash table after a restore. This takes a few
+ * microseconds.
+ */
+const BACKFILL_KEYS = 2;
 
-/** Up to where the table has learnt the keys of a replacement. */
-interface Learning {
+/** Progress of filling the hash table after a restore. */
+interface TableBackfill {
   readonly newestRevision: number;
   after: VersionedRecord | undefined;
 }
 
 /**
- * The engine that keeps all in memory; durable through the log and snapshots above it. Every key has its history,
- * found by the key (KeyTable) and in byte order (SortedMap): live keys and dead keys in two maps, so that the
- * newest state is read and counted without stepping over what was deleted.
+ * The storage engine that keeps all records in memory. The write-ahead log and snapshots make them durable.
+ *
+ * Each key has a KeyHistory, which is indexed by a hash table (KeyTable) and in key order (SortedMap). Live
+ * and deleted keys are in separate sorted maps, so reading and counting the current state never has to skip
+ * deleted keys.
  */
 export class MemoryEngine implements Engine {
   readonly loader = undefined;
@@ -50,13 +55,14 @@ export class MemoryEngine implements Engine {
   #dead = new SortedMap<KeyHistory>();
   readonly #log = new RecordLog();
   #sizeInUseBytes = 0;
-  /** Undefined when the table knows all keys. */
-  #learning: Learning | undefined = undefined;
-  /** The compaction under way or done last, and the last record it has passed (undefined: at its start or done). */
+  /** Undefined once the hash table contains all keys. */
+  #backfill: TableBackfill | undefined = undefined;
+  /** Revision of the running or most recent compaction. */
   #compactTarget = -1;
+  /** The last record that the running compaction has examined. Undefined at its start and when it is done. */
   #compactedUpTo: VersionedRecord | undefined = undefined;
   #isCompacted = true;
-  /** Of the last compaction that has removed all it can; what is older than this has one record of a key at most. */
+  /** Revision of the last finished compaction. Each key has at most one record older than this. */
   #compactedRevision = -1;
 
   constructor(keysPerSlice = keysPerSliceMax) {
@@ -65,7 +71,7 @@ export class MemoryEngine implements Engine {
 
   append(records: readonly VersionedRecord[]): void {
     for (const record of records) this.#appendOne(record);
-    if (this.#learning !== undefined) this.#learn(this.#learning);
+    if (this.#backfill !== undefined) this.#backfillTable(this.#backfill);
   }
 
   latest(key: ByteString): VersionedRecord | undefined {
@@ -106,7 +112,7 @@ export class MemoryEngine implements Engine {
       rest++;
       const isWanted = limit <= 0 || records.length < limit;
       if (isWanted) records.push(record);
-      // How many keys there are in the past is known when all have been visited.
+      // At a past revision, the total count is known only after visiting all keys.
       return isWanted || (isCounted && !isLatest);
     });
     return { records, count: isLatest ? count : rest };
@@ -133,9 +139,9 @@ export class MemoryEngine implements Engine {
     return count;
   }
 
-  countVisitedKeys(interval: KeyInterval, isPast: boolean): number {
+  countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number {
     if (interval.end === EMPTY) return 1;
-    return countIn(this.#live, interval) + (isPast ? countIn(this.#dead, interval) : 0);
+    return countIn(this.#live, interval) + (isHistorical ? countIn(this.#dead, interval) : 0);
   }
 
   records(fromRevision: number, toRevision: number): RecordCursor {
@@ -145,9 +151,9 @@ export class MemoryEngine implements Engine {
   kept(fromRevision: number, toRevision: number, revision: number): KeptCursor {
     let after: VersionedRecord | undefined;
     return {
-      next: (lookedAtMax) => {
+      next: (scannedMax) => {
         const records: VersionedRecord[] = [];
-        after = this.#log.visit(fromRevision, toRevision, after, lookedAtMax, (record, history) => {
+        after = this.#log.visit(fromRevision, toRevision, after, scannedMax, (record, history) => {
           if (history.keeps(record, revision)) records.push(record);
         });
         return { records, isLast: after === undefined };
@@ -172,7 +178,8 @@ export class MemoryEngine implements Engine {
       (record, history) => {
         const { oldest } = history;
         if (!this.#survives(record, history, target)) removed.push(record);
-        // Kept by the last compaction, and superseded since: no visit comes to it.
+        // The previous compaction kept this record and it has been superseded since. It is too old for this
+        // scan to visit.
         if (oldest.modRevision < from && oldest !== history.oldest) removed.push(oldest);
       },
     );
@@ -209,7 +216,7 @@ export class MemoryEngine implements Engine {
         isPrepared = true;
       },
       commit: () => {
-        assert(isPrepared, "a replacement is prepared before it is committed");
+        assert(isPrepared, "prepare() must complete before commit()");
         this.#adopt(next);
       },
     };
@@ -220,7 +227,7 @@ export class MemoryEngine implements Engine {
     this.#live = next.#live;
     this.#dead = next.#dead;
     this.#log.replaceBy(next.#log);
-    this.#learning = { newestRevision: this.#log.newestRevision, after: undefined };
+    this.#backfill = { newestRevision: this.#log.newestRevision, after: undefined };
     this.#sizeInUseBytes = next.#sizeInUseBytes;
     this.#compactTarget = -1;
     this.#compactedUpTo = undefined;
@@ -230,27 +237,28 @@ export class MemoryEngine implements Engine {
 
   #find(key: ByteString): KeyHistory | undefined {
     const known = this.#table.get(key);
-    if (known !== undefined || this.#learning === undefined) return known;
+    if (known !== undefined || this.#backfill === undefined) return known;
     const found = this.#live.get(key) ?? this.#dead.get(key);
     if (found !== undefined) this.#table.set(key, found);
     return found;
   }
 
   /**
-   * To fill the table takes a second for a million keys: too long for a start to wait, and for one turn. Until it is
-   * full, #find pays for what it does not know.
+   * Adds a few more keys to the hash table. Filling it takes a second per million keys, which is too long to
+   * delay startup or block the event loop. Until it is complete, #find falls back to the sorted maps.
    */
-  #learn(learning: Learning): void {
-    // A compaction under way leaves records whose key is gone, or has come back with another history.
+  #backfillTable(backfill: TableBackfill): void {
+    // During a compaction the log can hold records whose key was removed, or was recreated with a new
+    // history.
     if (!this.#isCompacted) return;
-    const { newestRevision, after } = learning;
-    learning.after = this.#log.visit(0, newestRevision, after, LEARNT_KEYS, (record, history) => {
+    const { newestRevision, after } = backfill;
+    backfill.after = this.#log.visit(0, newestRevision, after, BACKFILL_KEYS, (record, history) => {
       this.#table.set(record.key, history);
     });
-    if (learning.after === undefined) this.#learning = undefined;
+    if (backfill.after === undefined) this.#backfill = undefined;
   }
 
-  /** Into a replacement: which records have a key in common is found when the keys are put in order. */
+  /** Adds a record of a snapshot. Records of the same key are joined later, when the keys are sorted. */
   #load(record: VersionedRecord, order: KeyOrder): void {
     const history = new KeyHistory(record);
     this.#log.append(record, history, costOf(record));
@@ -294,7 +302,10 @@ export class MemoryEngine implements Engine {
     return { records, count: records.length };
   }
 
-  /** Goes on where #latestRange has `records` and the next key at `cursor`. */
+  /**
+   * Continues #latestRange for a long range. `records` holds the keys so far, and `cursor` is at the next
+   * key.
+   */
   #longRange(
     interval: KeyInterval,
     limit: number,
@@ -310,24 +321,27 @@ export class MemoryEngine implements Engine {
     return { records, count };
   }
 
-  /** Visits in byte order what was alive at `revision`, in bites, until all is visited or `visit` says false. */
+  /**
+   * Visits the records that were live at `revision` in key order and in time slices, until `visit` returns
+   * false.
+   */
   *#visit(
     { start, end }: KeyInterval,
     revision: number,
     visit: (record: VersionedRecord) => boolean,
   ): Steps<void> {
-    for (let from = this.#visitBite({ start, end }, revision, visit); from !== undefined; ) {
+    for (let from = this.#visitSlice({ start, end }, revision, visit); from !== undefined; ) {
       yield;
-      // Keys may have come and gone, and be dead where they were alive: they are looked up anew.
-      from = this.#visitBite({ start: from, end }, revision, visit);
+      // Keys may have been added, deleted or moved between the two maps meanwhile, so each slice seeks again.
+      from = this.#visitSlice({ start: from, end }, revision, visit);
     }
   }
 
   /**
-   * One bite of #visit: the live and, unless `revision` is the newest, the dead keys, merged. Returns the key to go on with;
-   * undefined at the end.
+   * Runs one slice of #visit, merging the live keys and, for a past revision, the deleted keys. Returns the
+   * key at which to continue, or undefined at the end.
    */
-  #visitBite(
+  #visitSlice(
     { start, end }: KeyInterval,
     revision: number,
     visit: (record: VersionedRecord) => boolean,
@@ -345,10 +359,10 @@ export class MemoryEngine implements Engine {
     }
   }
 
-  /** Whether compaction at `revision` keeps the record; the history of its key is compacted on the way. */
+  /** Compacts the key's history at `revision`, and returns whether `record` survives. */
   #survives(record: VersionedRecord, history: KeyHistory, revision: number): boolean {
     if (!history.compact(revision) && this.#find(record.key) === history) {
-      // Else the key is gone already, and may have come back with another history.
+      // The check above skips a key that was already removed, and may have been recreated with a new history.
       this.#table.delete(record.key);
       this.#dead.delete(record.key);
     }

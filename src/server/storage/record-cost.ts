@@ -1,17 +1,21 @@
 import type { EngineStats, VersionedRecord } from "./engine.ts";
 
 /**
- * What one record counts beyond its key and value, in bytes: about what the heap of a 64-bit V8 holds for a key
- * with one record (test/bench/micro/store-memory.ts measures it). The same on every member and every machine, so that equal
- * states report equal sizes.
+ * Bytes that each record counts in addition to its key and value. This approximates the heap use of a key
+ * with one record in 64-bit V8 (measured by test/bench/micro/store-memory.ts). It is a constant so that equal
+ * states report equal sizes on all members.
  */
 export const RECORD_OVERHEAD_BYTES = 256;
 
+/** Returns the size of a record in bytes, as counted for the quota and the reported database size. */
 export function costOf(record: VersionedRecord): number {
   return record.key.length + record.value.length + RECORD_OVERHEAD_BYTES;
 }
 
-/** What of the size is keys and values: their snapshot is no smaller, but for what a compaction has yet to remove. */
+/**
+ * Returns the total size of all keys and values. A snapshot is at least this large, unless a compaction has
+ * records left to remove.
+ */
 export function contentBytesOf({ sizeBytes, records }: EngineStats): number {
   return sizeBytes - records * RECORD_OVERHEAD_BYTES;
 }

@@ -217,8 +217,8 @@ export const storageMutants: readonly Mutant[] = [
     number: 238,
     rule: "a layer goes when the write that holds it is done",
     file: "disk/record-store.ts",
-    from: "    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n    this.#stored = totals;\n    this.#storedSeal = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n",
-    to: "    this.#stored = totals;\n    this.#storedSeal = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n",
+    from: "    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n    this.#stored = totals;\n    this.#storedCheckpoint = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n",
+    to: "    this.#stored = totals;\n    this.#storedCheckpoint = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n",
   },
   {
     number: 239,
@@ -266,8 +266,8 @@ export const storageMutants: readonly Mutant[] = [
     number: 246,
     rule: "what older snapshots have left goes with them",
     file: "snapshot/store.ts",
-    from: "if (this.#isDraftUnderWay(path)) continue;",
-    to: "if (this.#isDraftUnderWay(path) || (isDraft && pace !== undefined)) continue;",
+    from: "if (this.#isBeingWritten(path)) continue;",
+    to: "if (this.#isBeingWritten(path) || (isTemp && pace !== undefined)) continue;",
   },
   {
     number: 245,
@@ -294,7 +294,7 @@ export const storageMutants: readonly Mutant[] = [
     number: 249,
     rule: "a change of many large values goes on page by page",
     file: "disk/record-store.ts",
-    from: "isLast = records.length < limit && sizeBytes < CHANGE_PAGE_BYTES;",
+    from: "isLast = records.length < limit && sizeBytes < PAGE_BYTES_MAX;",
     to: "isLast = records.length < limit;",
   },
   {

@@ -366,7 +366,7 @@ export class WorldMember {
     if (disk === undefined) return inMemory(state);
     const durable = new DurableState(state, disk);
     durable.recover();
-    return { state, durable, close: () => disk.isConsistent() };
+    return { state, durable, close: () => disk.close() };
   }
 
   /** Whatever a request deletes, it has to fit in memory. */

@@ -24,8 +24,14 @@ import {
   type Space,
   space,
 } from "./layout.ts";
-import { CHANGE_BYTES_MAX, noTotals, RecordStore, type Seal, type StoreTotals } from "./record-store.ts";
-import { undoBehind } from "./undo.ts";
+import {
+  type Checkpoint,
+  emptyTotals,
+  PART_BYTES_MAX,
+  RecordStore,
+  type StoreTotals,
+} from "./record-store.ts";
+import { undoAfter } from "./undo.ts";
 
 /**
  * The database files are rewritten once compactions have removed this many records, as a fraction of those
@@ -123,7 +129,7 @@ export class DiskEngine implements Engine {
     const meta = root === undefined ? undefined : Buffer.from(root.side, "base64");
     this.recovered = { meta, ...found };
     this.#meta = meta ?? new Uint8Array(0);
-    this.#store = this.#createStore(root?.generation ?? FIRST_GENERATION, root ?? noTotals);
+    this.#store = this.#createStore(root?.generation ?? FIRST_GENERATION, root ?? emptyTotals);
     this.loader = {
       load: (readSet) => this.#store.load(readSet),
       view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
@@ -147,7 +153,7 @@ export class DiskEngine implements Engine {
     await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
     const layout = new DiskLayout(generation);
     if (root?.format === rootFormat.inParts) {
-      await undoBehind(database, layout, root.last);
+      await undoAfter(database, layout, root.last);
       await database.write([{ key: rootKey, value: encodeRoot({ ...root, format: rootFormat.whole }) }], {
         isSynced: true,
       });
@@ -252,13 +258,13 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Writes the pending records and closes the database. Pass `isConsistent` false if a command was only
+   * Writes the pending records and closes the database. Pass `close` false if a command was only
    * partly applied; the pending records are then dropped.
    */
-  async isConsistent(isConsistent = true): Promise<void> {
+  async close(close = true): Promise<void> {
     this.#isClosing = true;
     try {
-      if (isConsistent && !this.#hasFailed) await this.#store.flush(true);
+      if (close && !this.#hasFailed) await this.#store.flush(true);
       await this.#store.close();
       await this.#retired;
       await this.#clearing;
@@ -271,7 +277,7 @@ export class DiskEngine implements Engine {
   beginReplacement(): EngineReplacement {
     const { database } = this.#options;
     const generation = this.#store.layout.generation + 1;
-    const next = this.#createStore(generation, noTotals);
+    const next = this.#createStore(generation, emptyTotals);
     let cleared: Promise<void> | undefined;
     let unwritten = 0;
     let isCommitted = false;
@@ -295,7 +301,7 @@ export class DiskEngine implements Engine {
         isCommitted = true;
         this.#retired = Promise.all([this.#retired, this.#store.retire()]);
         this.#store = next;
-        void next.named.then(() => this.#clearBefore(generation));
+        void next.rootWritten.then(() => this.#clearBefore(generation));
       },
     };
   }
@@ -309,10 +315,10 @@ export class DiskEngine implements Engine {
 
   #createStore(generation: number, totals: StoreTotals): RecordStore {
     const { database, cacheSizeBytes, yieldControl } = this.#options;
-    const { partBytesMax = CHANGE_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
+    const { partBytesMax = PART_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     const layout = new DiskLayout(generation);
     const isInUse = (): boolean => this.#store === undefined || this.#store.layout === layout;
-    const checkpointOf = (operations: readonly DiskOperation[]): Seal => {
+    const checkpointOf = (operations: readonly DiskOperation[]): Checkpoint => {
       const side = Buffer.from(this.#meta).toString("base64");
       const isWritten = isInUse();
       return {
@@ -331,13 +337,13 @@ export class DiskEngine implements Engine {
       partBytesMax,
       readBytesMax,
       yieldControl,
-      seal: () => {
+      checkpoint: () => {
         if (!isInUse() || this.#checkpointSource === undefined) return checkpointOf([]);
         const { meta, changes } = this.#checkpointSource();
         this.#meta = meta;
         return checkpointOf(changes.map(({ name, value }) => ({ key: layout.side(name), value })));
       },
-      storedSeal: checkpointOf([]),
+      storedCheckpoint: checkpointOf([]),
       onFailure: (error) => this.#fail(error),
     });
   }

@@ -43,7 +43,7 @@ export class KeyCounts {
   }
 
   load(buckets: readonly { readonly start: ByteString; readonly count: number }[]): void {
-    this.#buckets = buckets.map(({ start, count }) => ({ start, count, since: undefined }));
+    this.#buckets = buckets.map(({ start, count }) => ({ start, count, changesDuringSplit: undefined }));
     if (this.#buckets[0]?.start !== EMPTY) {
       const first: Bucket = { start: EMPTY, count: 0, changesDuringSplit: undefined };
       this.#buckets.unshift(first);

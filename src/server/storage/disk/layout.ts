@@ -23,7 +23,7 @@ import { recoveryHint } from "../recovery-hint.ts";
 export const space = {
   newest: "N",
   records: "R",
-  past: "P",
+  oldVersions: "P",
   garbage: "G",
   attachments: "A",
   counts: "C",
@@ -94,7 +94,7 @@ export class DiskLayout {
   }
 
   oldVersions(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
-    const name = this.#prefix + space.past + escaped(key);
+    const name = this.#prefix + space.oldVersions + escaped(key);
     const bytes = Buffer.allocUnsafe(name.length + POSITION_BYTES);
     bytes.write(name, 0, "latin1");
     writePosition(bytes, name.length, modRevision, sub);
@@ -103,7 +103,7 @@ export class DiskLayout {
 
   /** Returns the lower bound of the P entries of `key`. */
   oldVersionsStart(key: ByteString): Buffer {
-    return Buffer.from(this.#prefix + space.past + escaped(key), "latin1");
+    return Buffer.from(this.#prefix + space.oldVersions + escaped(key), "latin1");
   }
 
   positionOfOldVersion(bytes: Buffer): RecordPosition {

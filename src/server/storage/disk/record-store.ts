@@ -34,25 +34,33 @@ import {
 } from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
-import { isBefore, type Moment, newestInLayers, newestPast, scan, scanKeys } from "./scan.ts";
+import { isBefore, newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
 
-/** A layer that holds more than this waits for the database before it takes more. */
+/**
+ * Once the active layer exceeds this size in bytes, load() waits for it to be written to the database
+ * (backpressure).
+ */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
  * Maximum size of a layer as a share of `readBytesMax`. Writing a layer takes about ten times its size: each value is stored
  * twice, and is copied into a buffer, into a write batch that grows by doubling, and into the database's write buffer.
  */
 const LAYER_SHARE = 1 / 16;
-/** What is loaded for commands at once, in parts of a change (partBytesMax): one that needs more goes on over many loads. */
+/**
+ * Maximum amount of data that one load() prefetches, as a multiple of `partBytesMax`. A larger command needs
+ * several loads.
+ */
 const LOADED_PARTS_MAX = 4;
-/** Keys that are looked up at a time: how large they are is known afterwards. */
-const LOOKED_UP_KEYS_MAX = 128;
-/** Records whose writing is prepared without a pause. */
+/** Maximum number of keys per database lookup. The size of the values is known only after the lookup. */
+const LOOKUP_KEYS_MAX = 128;
+/** Number of records or keys that are encoded per time slice. */
 const ENCODE_RECORDS = 256;
-/** Of a change of any size so much is in memory at a time, about: what it goes on with, and what it has done. */
-const CHANGE_PAGE_BYTES = 1_048_576;
-export const CHANGE_BYTES_MAX = 4 * 1_048_576;
+/** Approximate maximum size of a page of keys that an incremental write loads, in bytes. */
+const PAGE_BYTES_MAX = 1_048_576;
+/** Default for RecordStoreOptions.partBytesMax. */
+export const PART_BYTES_MAX = 4 * 1_048_576;
 
+/** Record count and sizes as in EngineStats, and the position of the last record. */
 export interface StoreTotals {
   readonly records: number;
   readonly sizeBytes: number;
@@ -60,17 +68,20 @@ export interface StoreTotals {
   readonly last: RecordPosition;
 }
 
-export const noTotals: StoreTotals = {
+export const emptyTotals: StoreTotals = {
   records: 0,
   sizeBytes: 0,
   sizeInUseBytes: 0,
   last: { modRevision: 0, sub: 0 },
 };
 
-/** What else belongs into the write that brings a layer to the database, as it was when the layer was closed. */
-export interface Seal {
+/** The state machine's data that is written atomically with a layer, captured when the layer is closed. */
+export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
-  /** The entry that says what is true of the database once a write is done. */
+  /**
+   * Returns the operation that updates the root entry, or undefined if this generation is not the current
+   * one.
+   */
   root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }
 
@@ -79,63 +90,76 @@ export interface RecordStoreOptions {
   readonly layout: DiskLayout;
   readonly totals: StoreTotals;
   readonly cacheSizeBytes: number;
-  /** What one answer may bring into memory, keys and values: a read of more is refused (responseTooLarge). */
+  /** Maximum size of the keys and values that one read may load, in bytes. A larger read is rejected. */
   readonly readBytesMax: number;
-  /** A change that goes on over many loads is written in parts of about this size. */
+  /** An incremental write goes to the database in parts of about this size, in bytes. */
   readonly partBytesMax: number;
   readonly yieldControl: () => Promise<void>;
-  /** Asked for when a layer is closed. */
-  readonly seal: () => Seal;
-  /** That of the last write. */
-  readonly storedSeal: Seal;
-  /** A write failed, or what was read is damaged: this content is of no use any more. Called once. */
+  /** Returns the current checkpoint. Called when a layer is closed. */
+  readonly checkpoint: () => Checkpoint;
+  /** The checkpoint that the database currently holds. */
+  readonly storedCheckpoint: Checkpoint;
+  /** Called once if a write fails or a read finds corrupt data. The store is unusable afterwards. */
   readonly onFailure: (error: Error) => void;
 }
 
 /**
- * The records of one generation: what is in the database, and in layers above it what is on its way there. Reads see
- * one moment: the layers as they are at the call, over a database that may go further meanwhile.
+ * Holds the records of one generation of the disk engine: the database, plus in-memory layers of records that
+ * have not been written to it yet. A read sees the state at the time of the call, even if the database
+ * advances meanwhile.
  *
- *  I1 a record is in a layer until the write that holds it is done, so no moment misses one.
- *  I2 one write at a time; what a write says of the content as a whole is true of the database after it.
- *  I3 a layer is closed between two commands, never within one: its write holds whole revisions. One change may be larger
- *     than memory: it is written in parts, of which the database says so until the last, and a start undoes them.
- *  I4 while a read is under way, nothing that it can see is removed.
+ * Invariants:
+ * - I1: A record stays in its layer until the write that contains it has completed, so no read can miss it.
+ * - I2: Only one write is in flight at a time. The root entry in a write describes the database after that
+ *   write.
+ * - I3: A checkpoint is taken only between two commands, so it covers whole revisions. A command that may not
+ *   fit in memory is written in parts. The root entry flags this until the last part, and recovery undoes an
+ *   incomplete sequence.
+ * - I4: Compaction removes nothing that a read in flight can see.
  */
 export class RecordStore {
   readonly #options: RecordStoreOptions;
   readonly #cache: RecordCache;
   readonly counts = new KeyCounts();
-  /** The oldest first; the last one takes what is appended. */
+  /** The layers, oldest first. Appends go to the last one. */
   #layers: DiskLayer[];
   #loaded: LoadedReads | undefined;
-  /** Of everything, and of what the database holds. */
+  /** Totals including the layers. */
   #totals: StoreTotals;
+  /** Totals of the last complete state in the database. */
   #stored: StoreTotals;
-  #storedSeal: Seal;
-  /** The last record in the database: behind #stored.last while a change is written in parts. */
+  #storedCheckpoint: Checkpoint;
+  /**
+   * Position of the last record in the database. It is ahead of `#stored.last` while a command is written in
+   * parts.
+   */
   #written: RecordPosition;
-  /** Changes that have begun and not ended, and a promise of the end of all. */
-  #changes = 0;
-  #changesEnded: Deferred<void> | undefined;
-  /** Goes up with every append: what was read before may be old. */
+  /** Number of incremental writes in progress. #incrementalWritesEnded resolves when it drops to zero. */
+  #incrementalWrites = 0;
+  #incrementalWritesEnded: Deferred<void> | undefined;
+  /**
+   * Number of append() calls. A read compares it before and after a lookup to detect that its result may be
+   * stale.
+   */
   #appends = 0;
   readonly #reads = new Set<{ readonly revision: number }>();
   #readsEnded: (() => void)[] = [];
-  /** What has the database for itself; each begins when the one before has ended. */
+  /** Tail of the queue of operations that need exclusive write access to the database. */
   #exclusive: Promise<void> = Promise.resolve();
   #isFlushing = false;
   /**
-   * Below it all garbage has been removed, and none will come: to begin anew at the first would be to pass over the
-   * marks of all that was removed, with every bite.
+   * The key in the compaction index at which the next batch starts; all earlier entries are gone for good.
+   * RocksDB keeps tombstones for deleted entries, and starting from the beginning would scan all of them in
+   * every batch.
    */
   #garbageFrom: Buffer | undefined;
   /**
-   * All that it removes is in the database, and so is a seal from after it was asked for: a crash must not leave a state
-   * without records that it does not know to be compacted.
+   * The highest compact revision for which a flush has been done. That flush writes the records to be removed
+   * and a checkpoint with the compact revision, so a crash cannot leave a state that lacks records without
+   * being marked as compacted.
    */
-  #sealedCompaction = -1;
-  readonly #named = createDeferred<void>();
+  #flushedCompactRevision = -1;
+  readonly #rootWritten = createDeferred<void>();
   #isRetired = false;
   #isClosed = false;
   #failure: Error | undefined;
@@ -145,7 +169,7 @@ export class RecordStore {
     this.#cache = new RecordCache(options.cacheSizeBytes);
     this.#totals = options.totals;
     this.#stored = options.totals;
-    this.#storedSeal = options.storedSeal;
+    this.#storedCheckpoint = options.storedCheckpoint;
     this.#written = options.totals.last;
     this.#layers = [new DiskLayer(options.totals.last.modRevision)];
   }
@@ -158,12 +182,12 @@ export class RecordStore {
     return this.#totals;
   }
 
-  /** Resolves when the root in the database is that of this content: after a crash it would be found, and no other. */
-  get named(): Promise<void> {
-    return this.#named.promise;
+  /** Resolves when the root entry in the database first names this generation. */
+  get rootWritten(): Promise<void> {
+    return this.#rootWritten.promise;
   }
 
-  /** Reads how many keys there are; before anything else. */
+  /** Loads the key counts from the database. Call this before any other method. */
   async open(): Promise<void> {
     const { database, layout } = this.#options;
     const buckets: { start: ByteString; count: number }[] = [];
@@ -185,14 +209,14 @@ export class RecordStore {
     this.counts.load(buckets);
   }
 
-  // ---- Commands: reads that were loaded, and appends.
+  // ---- Commands: prefetching, synchronous reads and appends.
 
-  async load(wants: readonly PrefetchRequest[]): Promise<number> {
+  async load(readSet: readonly PrefetchRequest[]): Promise<number> {
     const share = this.#options.readBytesMax * LAYER_SHARE;
-    // It has ended for its command, and is to be written down before the next one may begin.
-    await this.#changesEnded?.promise;
+    // The previous command may have returned before its incremental write was ended. Wait for that first.
+    await this.#incrementalWritesEnded?.promise;
     while (this.#active.sizeBytes > Math.min(LAYER_BYTES_MAX, share)) await this.flush(false);
-    const { loaded, count } = await this.#read(wants, this.#loadBudget(), true);
+    const { loaded, count } = await this.#read(readSet, this.#loadBudget(), true);
     this.#loaded = loaded;
     return count;
   }
@@ -203,19 +227,19 @@ export class RecordStore {
   }
 
   beginIncrementalWrite(): IncrementalWrite {
-    this.#changes++;
-    this.#changesEnded ??= createDeferred<void>();
+    this.#incrementalWrites++;
+    this.#incrementalWritesEnded ??= createDeferred<void>();
     return {
-      load: async (wants) => {
+      load: async (readSet) => {
         while (this.#active.sizeBytes > this.#options.partBytesMax)
-          await this.#alone(() => this.#writePart());
-        const { loaded } = await this.#read(wants, new ReadBudget(this.#options.readBytesMax), true);
+          await this.#runExclusive(() => this.#writePart());
+        const { loaded } = await this.#read(readSet, new ReadBudget(this.#options.readBytesMax), true);
         this.#loaded = loaded;
       },
       end: () => {
-        if (--this.#changes > 0) return;
-        this.#changesEnded?.resolve();
-        this.#changesEnded = undefined;
+        if (--this.#incrementalWrites > 0) return;
+        this.#incrementalWritesEnded?.resolve();
+        this.#incrementalWritesEnded = undefined;
       },
       fail: (error) => void this.#fail(error),
     };
@@ -229,7 +253,7 @@ export class RecordStore {
   #append(record: VersionedRecord): void {
     const { modRevision, sub, key } = record;
     const { records, sizeBytes, sizeInUseBytes, last } = this.#totals;
-    assert(isBefore(last, record), "records are appended in ascending order");
+    assert(isBefore(last, record), "records must be appended in ascending order");
     const previous = this.#newestNow(key);
     this.#active.append(record, previous);
     this.#loaded?.append(record, previous);
@@ -256,8 +280,8 @@ export class RecordStore {
     const loaded = this.#loadedReads();
     assert(loaded.has(key), "E5: the key was not loaded");
     for (let i = this.#layers.length - 1; i >= 0; i--) {
-      const answer = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
-      if (answer !== undefined) return alive(answer.record);
+      const found = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
+      if (found !== undefined) return alive(found.record);
     }
     const cached = this.#cache.get(key);
     return cached ?? loaded.latest(key);
@@ -271,8 +295,8 @@ export class RecordStore {
     const loaded = this.#loadedReads();
     if (!loaded.has(key)) return loaded.newest(key, revision);
     for (let i = this.#layers.length - 1; i >= 0; i--) {
-      const answer = (this.#layers[i] as DiskLayer).newest(key, revision);
-      if (answer !== undefined) return answer.record;
+      const found = (this.#layers[i] as DiskLayer).newest(key, revision);
+      if (found !== undefined) return found.record;
     }
     const cached = this.#cache.get(key);
     if (cached !== undefined && cached.modRevision <= revision) return cached;
@@ -303,78 +327,83 @@ export class RecordStore {
     return this.#loaded;
   }
 
-  // ---- Reads of one moment.
+  // ---- Point-in-time reads.
 
   async view(
-    wants: readonly PrefetchRequest[],
-    isForAnswer = false,
+    readSet: readonly PrefetchRequest[],
+    isForResponse = false,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<EngineView> {
     const budget = new ReadBudget(Math.min(bytesMax, this.#options.readBytesMax));
-    const { loaded } = await this.#read(wants, budget, false, isForAnswer);
+    const { loaded } = await this.#read(readSet, budget, false, isForResponse);
     if (budget.isSpent) throw new RequestError("responseTooLarge");
     return loaded;
   }
 
   async viewKeys(
-    wants: readonly KeyPrefetchRequest[],
+    readSet: readonly KeyPrefetchRequest[],
   ): Promise<{ readonly view: EngineView; readonly count: number }> {
-    const { loaded: view, count } = await this.#read(wants, this.#loadBudget(), false);
+    const { loaded: view, count } = await this.#read(readSet, this.#loadBudget(), false);
     return { view, count };
   }
 
-  /** The content as it is now: all is captured before anything is awaited. */
-  #moment(): Moment {
+  /** Captures the current state for a read. Call this before the read's first await. */
+  #readPoint(): ReadPoint {
     const { database, layout } = this.#options;
     return { database, layout, layers: [...this.#layers], revision: this.#totals.last.modRevision };
   }
 
-  /** `count`: as EngineLoader.load tells it. */
+  /** Prefetches `readSet` at the current state. `count` is defined as for EngineLoader.load. */
   async #read(
-    wants: readonly PrefetchRequest[],
+    readSet: readonly PrefetchRequest[],
     budget: ReadBudget,
     isForCommands: boolean,
     areKeysBounded = true,
   ): Promise<{ readonly loaded: LoadedReads; readonly count: number }> {
-    const moment = this.#moment();
-    const loaded = new LoadedReads(moment.revision);
-    const least = wants.reduce(
-      (min, { revision }) => Math.min(min, revision ?? moment.revision),
-      moment.revision,
+    const point = this.#readPoint();
+    const loaded = new LoadedReads(point.revision);
+    const oldestRevision = readSet.reduce(
+      (min, { revision }) => Math.min(min, revision ?? point.revision),
+      point.revision,
     );
-    return this.#whileReading(least, async () => {
-      // All begin at once, so that all see the moment; those with a limit come last, see #wholeRanges.
-      const keys = wants.filter((want) => want.kind === "key");
-      const counted = wants.filter((want) => want.kind === "count");
-      const ranges = wants.filter((want) => want.kind === "range");
-      const pages = wants.filter((want) => want.kind === "page");
-      const extra = isForCommands ? await this.#wholeRanges(moment, ranges, keys.length, loaded, budget) : 0;
+    return this.#whileReading(oldestRevision, async () => {
+      // Start the reads together, so that all see the same state. For commands, unlimited ranges come first
+      // (see #readUnlimitedRanges).
+      const keys = readSet.filter((prefetch) => prefetch.kind === "key");
+      const counted = readSet.filter((prefetch) => prefetch.kind === "count");
+      const ranges = readSet.filter((prefetch) => prefetch.kind === "range");
+      const pages = readSet.filter((prefetch) => prefetch.kind === "page");
+      const extra = isForCommands
+        ? await this.#readUnlimitedRanges(point, ranges, keys.length, loaded, budget)
+        : 0;
       const [count] = await Promise.all([
-        this.#readKeys(moment, keys, loaded, areKeysBounded ? budget : undefined),
-        ...counted.map((want) => this.#readCount(moment, want, loaded)),
-        ...pages.map((want) => this.#readPage(moment, want, loaded)),
-        ...(isForCommands ? ranges.filter(({ limit }) => limit > 0) : ranges).map((want) =>
-          this.#readRange(moment, want, extra, loaded, budget),
+        this.#readKeys(point, keys, loaded, areKeysBounded ? budget : undefined),
+        ...counted.map((prefetch) => this.#readCount(point, prefetch, loaded)),
+        ...pages.map((prefetch) => this.#readPage(point, prefetch, loaded)),
+        ...(isForCommands ? ranges.filter(({ limit }) => limit > 0) : ranges).map((prefetch) =>
+          this.#readRange(point, prefetch, extra, loaded, budget),
         ),
       ]);
-      if (keys.length === wants.length) return { loaded, count };
-      return { loaded, count: budget.isSpent || count < keys.length ? 0 : wants.length };
+      if (keys.length === readSet.length) return { loaded, count };
+      return { loaded, count: budget.isSpent || count < keys.length ? 0 : readSet.length };
     });
   }
 
   /**
-   * Reads the ranges without a limit, for commands. The answer is by how much longer the others must be, since what a
-   * command has deleted by the time it reads one is missing from it.
+   * Reads the ranges that have no limit, for commands. Returns how many extra keys the limited ranges must
+   * load, because the command may delete that many keys before it reads one of those ranges.
    */
-  async #wholeRanges(
-    moment: Moment,
+  async #readUnlimitedRanges(
+    point: ReadPoint,
     ranges: readonly (PrefetchRequest & { kind: "range" })[],
     keyCount: number,
     loaded: LoadedReads,
     budget: ReadBudget,
   ): Promise<number> {
-    const whole = ranges.filter(({ limit }) => limit === 0);
-    const counts = await Promise.all(whole.map((want) => this.#readRange(moment, want, 0, loaded, budget)));
+    const unlimited = ranges.filter(({ limit }) => limit === 0);
+    const counts = await Promise.all(
+      unlimited.map((prefetch) => this.#readRange(point, prefetch, 0, loaded, budget)),
+    );
     return counts.reduce((sum, count) => sum + count, keyCount);
   }
 
@@ -392,81 +421,87 @@ export class RecordStore {
       this.#reads.delete(read);
       const waiting = this.#readsEnded;
       this.#readsEnded = [];
-      for (const go of waiting) go();
+      for (const resume of waiting) resume();
     }
   }
 
-  /** How many of the wants are read, from the first on: all without a budget, and keysLoadedMin at least. */
+  /**
+   * Reads single keys and returns how many were read, counted from the first. Stops when the budget is spent,
+   * but not before keysLoadedMin keys.
+   */
   async #readKeys(
-    moment: Moment,
-    wants: readonly KeyPrefetchRequest[],
+    point: ReadPoint,
+    readSet: readonly KeyPrefetchRequest[],
     loaded: LoadedReads,
     budget: ReadBudget | undefined,
   ): Promise<number> {
     const appends = this.#appends;
-    const missing: { readonly want: KeyPrefetchRequest; readonly place: number }[] = [];
-    for (const [place, want] of wants.entries()) {
-      const { key, revision = moment.revision } = want;
-      const answer = newestInLayers(moment, key, revision, want.revision !== undefined);
-      const record = answer === undefined ? this.#cache.get(key) : answer.record;
-      if (answer !== undefined || (record !== undefined && record.modRevision <= revision))
-        loaded.addKey(key, want.revision, record);
-      else missing.push({ want, place });
+    const missing: { readonly prefetch: KeyPrefetchRequest; readonly index: number }[] = [];
+    for (const [index, prefetch] of readSet.entries()) {
+      const { key, revision = point.revision } = prefetch;
+      const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
+      const record = found === undefined ? this.#cache.get(key) : found.record;
+      if (found !== undefined || (record !== undefined && record.modRevision <= revision))
+        loaded.addKey(key, prefetch.revision, record);
+      else missing.push({ prefetch, index });
     }
     const { database, layout } = this.#options;
     for (let at = 0; at < missing.length; ) {
-      const { place: next } = missing[at] as (typeof missing)[number];
+      const { index: next } = missing[at] as (typeof missing)[number];
       if (budget?.isSpent === true && next >= keysLoadedMin) return next;
-      const bite = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKED_UP_KEYS_MAX));
-      const values = await database.getMany(bite.map(({ want }) => layout.newest(want.key)));
-      for (const [i, { want, place }] of bite.entries()) {
-        if (budget?.isSpent === true && place >= keysLoadedMin) return place;
-        const found = this.#recordOf(moment, want, values[i], appends === this.#appends);
+      const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
+      const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
+      for (const [i, { prefetch, index }] of batch.entries()) {
+        if (budget?.isSpent === true && index >= keysLoadedMin) return index;
+        const found = this.#recordOf(point, prefetch, values[i], appends === this.#appends);
         const record = found instanceof Promise ? await found : found;
-        loaded.addKey(want.key, want.revision, record);
+        loaded.addKey(prefetch.key, prefetch.revision, record);
         if (record !== undefined) budget?.spend(costOf(record));
       }
-      at += bite.length;
+      at += batch.length;
     }
-    return wants.length;
+    return readSet.length;
   }
 
-  /** `value`: of the newest record, as the database has it; `isNow`: nothing was appended since the moment. */
+  /**
+   * Returns the record of a key at the requested revision. `value` is the key's N entry in the database.
+   * `isCurrent` is true if nothing has been appended since the read began.
+   */
   #recordOf(
-    moment: Moment,
+    point: ReadPoint,
     { key, revision }: KeyPrefetchRequest,
     value: Buffer | undefined,
-    isNow: boolean,
+    isCurrent: boolean,
   ): MaybePromise<VersionedRecord | undefined> {
     const record = value === undefined ? undefined : decodeNewest(key, value);
-    if (record !== undefined && record.modRevision <= (revision ?? moment.revision)) {
-      if (isNow && revision === undefined) this.#cache.set(record);
+    if (record !== undefined && record.modRevision <= (revision ?? point.revision)) {
+      if (isCurrent && revision === undefined) this.#cache.set(record);
       return record;
     }
-    if (record === undefined && revision === undefined && isNow) return undefined;
-    // The database is beyond the moment: what was newest then may be in the past by now.
-    return newestPast(moment, key, revision ?? moment.revision);
+    if (record === undefined && revision === undefined && isCurrent) return undefined;
+    // The N entry is missing or too new, so the requested record can only be among the old versions.
+    return newestOldVersion(point, key, revision ?? point.revision);
   }
 
   async #readRange(
-    moment: Moment,
+    point: ReadPoint,
     { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
     extra: number,
     loaded: LoadedReads,
-    /** What is left for all ranges of the read. */
+    /** The memory budget shared by all parts of the read. */
     budget: ReadBudget,
   ): Promise<number> {
     const records: VersionedRecord[] = [];
-    const most = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
-    let isCut = false;
-    const options = { interval, revision: revision ?? moment.revision, limit: limit === 0 ? 0 : most };
+    const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
+    let isTruncated = false;
+    const options = { interval, revision: revision ?? point.revision, limit: limit === 0 ? 0 : countMax };
     let counting =
-      limit === 0 || !isCounted ? undefined : this.#beginCount(moment, interval, options.revision);
+      limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, options.revision);
     let count: number | undefined;
     try {
-      await scan(moment, options, (_key, found) => {
-        isCut = records.length >= most;
-        if (isCut) return false;
+      await scan(point, options, (_key, found) => {
+        isTruncated = records.length >= countMax;
+        if (isTruncated) return false;
         const record = isKeysOnly ? { ...found, value: EMPTY } : found;
         records.push(record);
         budget.spend(costOf(record));
@@ -476,7 +511,7 @@ export class RecordStore {
         loaded.markRangeTooLarge(interval, revision);
         return 0;
       }
-      if (isCut) {
+      if (isTruncated) {
         const ending = counting?.end(records);
         counting = undefined;
         count = await ending;
@@ -491,15 +526,15 @@ export class RecordStore {
   }
 
   async #readPage(
-    moment: Moment,
+    point: ReadPoint,
     { interval, limit }: PrefetchRequest & { kind: "page" },
     loaded: LoadedReads,
   ): Promise<void> {
     const records: VersionedRecord[] = [];
     let sizeBytes = 0;
     let isLast = true;
-    await scan(moment, { interval, revision: moment.revision, limit }, (_key, record) => {
-      isLast = records.length < limit && sizeBytes < CHANGE_PAGE_BYTES;
+    await scan(point, { interval, revision: point.revision, limit }, (_key, record) => {
+      isLast = records.length < limit && sizeBytes < PAGE_BYTES_MAX;
       if (isLast) records.push(record);
       sizeBytes += costOf(record);
       return isLast;
@@ -508,27 +543,30 @@ export class RecordStore {
   }
 
   async #readCount(
-    moment: Moment,
+    point: ReadPoint,
     { interval, revision }: PrefetchRequest & { kind: "count" },
     loaded: LoadedReads,
   ): Promise<void> {
-    const count = await this.#beginCount(moment, interval, revision ?? moment.revision).end([]);
+    const count = await this.#beginCount(point, interval, revision ?? point.revision).end([]);
     loaded.addCount(interval, revision, count);
   }
 
   /**
-   * Captures how many keys the interval holds at a revision; to be called before anything is appended behind the moment.
-   * What whole buckets hold is known; `end` counts the rest, but for what `first`, the interval's first records, covers;
-   * `drop` leaves it.
+   * Starts counting the keys in `interval` at `revision`. Call this before anything is appended after the
+   * read point.
+   *
+   * The caller must call one of the two returned functions. `end` completes the count by scanning what whole
+   * buckets do not cover; it skips the part that `first`, the already loaded first records of the interval,
+   * covers. `drop` cancels the count.
    */
-  #beginCount(moment: Moment, interval: KeyInterval, revision: number) {
-    const isNewest = revision >= moment.revision;
+  #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
+    const isNewest = revision >= point.revision;
     const { count, rest } = isNewest
       ? this.counts.count(interval.start, interval.end)
       : { count: 0, rest: [interval] };
     const parts = rest.map(({ start, end }) => {
       const part = { start, end: end === EMPTY ? OPEN : end };
-      return { ...part, keys: scanKeys(moment, part, revision) };
+      return { ...part, keys: scanKeys(point, part, revision) };
     });
     return {
       end: async (first: readonly VersionedRecord[]): Promise<number> => {
@@ -568,7 +606,9 @@ export class RecordStore {
     return this.#layers.at(-1) as DiskLayer;
   }
 
-  /** Something is to be written: it goes out soon, with all that is appended until then. */
+  /**
+   * Starts a background flush unless one is running. Flushes are repeated until the active layer is empty.
+   */
   flushSoon(): void {
     if (this.#isFlushing || this.#isRetired || this.#failure !== undefined) return;
     this.#isFlushing = true;
@@ -581,12 +621,15 @@ export class RecordStore {
     );
   }
 
-  /** Everything appended so far is in the database when it resolves, with `isSynced` for good. Waits for a change to end. */
+  /**
+   * Writes everything appended so far to the database, durably if `isSynced` is set. First waits for any
+   * incremental write to end.
+   */
   async flush(isSynced: boolean): Promise<void> {
     for (let isDone = false; !isDone; ) {
-      await this.#changesEnded?.promise;
-      await this.#alone(async () => {
-        isDone = this.#changes === 0;
+      await this.#incrementalWritesEnded?.promise;
+      await this.#runExclusive(async () => {
+        isDone = this.#incrementalWrites === 0;
         if (isDone) await this.#flush(isSynced);
       });
     }
@@ -596,32 +639,36 @@ export class RecordStore {
     if (this.#isRetired) return;
     const { database, layout } = this.#options;
     const totals = this.#totals;
-    // Between two commands: nothing is awaited here since this turn began.
-    const seal = this.#options.seal();
-    const operations: DiskOperation[] = [...seal.operations];
+    // This runs between two commands. The totals, the checkpoint and the layer are captured without an await,
+    // so they agree.
+    const checkpoint = this.#options.checkpoint();
+    const operations: DiskOperation[] = [...checkpoint.operations];
     for (const { start, count } of this.counts.takeChanges())
       operations.push({
         key: layout.count(start),
         value: count === undefined ? undefined : encodeCount(count),
       });
     await this.#closeLayer(operations);
-    const root = seal.root(totals, rootFormat.whole);
+    const root = checkpoint.root(totals, rootFormat.whole);
     if (root !== undefined) operations.push(root);
     if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });
-    if (root !== undefined) this.#named.resolve();
+    if (root !== undefined) this.#rootWritten.resolve();
     this.#stored = totals;
-    this.#storedSeal = seal;
+    this.#storedCheckpoint = checkpoint;
     this.#written = totals.last;
     this.#layers.shift();
     await this.#splitCounts();
   }
 
-  /** What a change has done so far; the state that the database is of stays the one before it. */
+  /**
+   * Writes what an incremental write has appended so far. The root entry still describes the state before
+   * that command.
+   */
   async #writePart(): Promise<void> {
     const { last } = this.#totals;
     const operations: DiskOperation[] = [];
     await this.#closeLayer(operations);
-    const root = this.#storedSeal.root(this.#stored, rootFormat.inParts);
+    const root = this.#storedCheckpoint.root(this.#stored, rootFormat.inParts);
     await this.#options.database.write(root === undefined ? operations : [...operations, root], {
       isSynced: false,
     });
@@ -629,7 +676,7 @@ export class RecordStore {
     this.#layers.shift();
   }
 
-  /** Another layer takes what comes from now on; what puts this one into the database joins the operations. */
+  /** Starts a new active layer, and adds the operations that store the previous one to `operations`. */
   async #closeLayer(operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;
     const layer = this.#active;
@@ -645,41 +692,41 @@ export class RecordStore {
     }
   }
 
-  /** Buckets of keys that have become too full. */
+  /** Splits the key count buckets that have grown too large. */
   async #splitCounts(): Promise<void> {
     for (;;) {
       const bucket = this.counts.beginSplit();
       if (bucket === undefined) return;
-      const moment = this.#moment();
+      const point = this.#readPoint();
       const keys: ByteString[] = [];
       const interval = { start: bucket.start, end: bucket.end === EMPTY ? OPEN : bucket.end };
-      await scanKeys(moment, interval, moment.revision).visit((key) => keys.push(key));
+      await scanKeys(point, interval, point.revision).visit((key) => keys.push(key));
       this.counts.endSplit(bucket, keys);
     }
   }
 
   /**
-   * Removes up to `recordsMax` of the records that nobody can read once the compact revision is `revision`; true when
-   * there are no more.
+   * Removes up to `recordsMax` of the records that a compaction at `revision` makes unreachable. Returns true
+   * when none are left.
    */
   async compactStep(revision: number, recordsMax: number): Promise<boolean> {
-    if (revision > this.#sealedCompaction) {
+    if (revision > this.#flushedCompactRevision) {
       await this.flush(false);
-      this.#sealedCompaction = revision;
+      this.#flushedCompactRevision = revision;
     }
     for (;;) {
-      // Before it has the database for itself: writes would wait for those reads too.
+      // Wait for older reads before taking exclusive access, so that writes are not blocked by them too.
       while (this.#isReadBelow(revision))
         await new Promise<void>((resolve) => this.#readsEnded.push(resolve));
       let isFinished: boolean | undefined;
-      await this.#alone(async () => {
-        if (!this.#isReadBelow(revision)) isFinished = await this.#removeSome(revision, recordsMax);
+      await this.#runExclusive(async () => {
+        if (!this.#isReadBelow(revision)) isFinished = await this.#removeBatch(revision, recordsMax);
       });
       if (isFinished !== undefined) return isFinished;
     }
   }
 
-  async #removeSome(revision: number, recordsMax: number): Promise<boolean> {
+  async #removeBatch(revision: number, recordsMax: number): Promise<boolean> {
     if (this.#isRetired) return true;
     const { database, layout } = this.#options;
     const iterator = database.iterate({
@@ -714,7 +761,7 @@ export class RecordStore {
     });
     const stored = without(this.#stored);
     const isInParts = isBefore(stored.last, this.#written);
-    const root = this.#storedSeal.root(stored, isInParts ? rootFormat.inParts : rootFormat.whole);
+    const root = this.#storedCheckpoint.root(stored, isInParts ? rootFormat.inParts : rootFormat.whole);
     await database.write(root === undefined ? operations : [...operations, root], { isSynced: false });
     this.#stored = stored;
     this.#totals = without(this.#totals);
@@ -722,14 +769,14 @@ export class RecordStore {
     return isFinished;
   }
 
-  /** Whether a read is under way that might see what a removal up to `revision` takes away. */
+  /** Returns whether a read in flight could see records that a compaction at `revision` removes. */
   #isReadBelow(revision: number): boolean {
     return [...this.#reads].some((read) => read.revision < revision);
   }
 
   /**
-   * Other content has taken its place: nothing is written any more, and no read begins. Resolves when nothing is under way:
-   * reads that have begun go on with this content, which must be there until then.
+   * Stops all writes, because another generation has replaced this one. Resolves when the reads and writes in
+   * flight have finished. The generation's data must not be deleted before then.
    */
   async retire(): Promise<void> {
     this.#isRetired = true;
@@ -737,13 +784,13 @@ export class RecordStore {
     while (this.#reads.size > 0) await new Promise<void>((resolve) => this.#readsEnded.push(resolve));
   }
 
-  /** The database goes: reads that have begun end first, and no other begins. */
+  /** Rejects new reads, and resolves when the reads and writes in flight have finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.retire();
   }
 
-  #alone(work: () => Promise<void>): Promise<void> {
+  #runExclusive(work: () => Promise<void>): Promise<void> {
     const done = this.#exclusive.then(async () => {
       if (this.#failure !== undefined) throw this.#failure;
       try {
@@ -765,7 +812,7 @@ export class RecordStore {
   }
 }
 
-/** What reads may still bring into memory. */
+/** Tracks how many more bytes a read may load into memory. */
 class ReadBudget {
   #sizeBytesLeft: number;
 
@@ -783,5 +830,5 @@ class ReadBudget {
 }
 
 const OPEN = "\0" as ByteString;
-/** Behind a key, it makes the next one. */
+/** Appending this byte to a key gives the smallest greater key. */
 const NUL = Buffer.alloc(1);

@@ -1,3 +1,8 @@
+/**
+ * Range scans of the disk engine. A scan merges the database with the in-memory layers and visits the keys
+ * that were live at one revision, in key order.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
@@ -15,43 +20,52 @@ import {
   space,
 } from "./layout.ts";
 
-/** Keys of a first page where no limit says how many are wanted, and of the largest ones. */
+/**
+ * Number of keys in the first page of a scan without a limit. Later pages double in size, up to
+ * PAGE_KEYS_MAX.
+ */
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES = 1_048_576;
-/** So few are read at once, however large they are. */
+/** Up to this many keys are read without a byte limit. */
 const UNSIZED_KEYS_MAX = 16;
 
-/** One moment of the content: the layers as they were then; the database may be further. */
-export interface Moment {
+/**
+ * The state of a record store at one point in time. The layers are those of that time; the database may have
+ * advanced.
+ */
+export interface ReadPoint {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  /** The oldest first. */
+  /** The layers, oldest first. */
   readonly layers: readonly DiskLayer[];
-  /** The newest revision then. */
+  /** The newest revision at that time. */
   readonly revision: number;
 }
 
 /**
- * What the layers know of `key` up to `revision`. With `isRemovalWanted` a key that is only known not to be alive counts
- * as not known.
+ * Looks up the newest record of `key` at or before `revision` in the layers. If `needsTombstone` is set, a
+ * layer that knows that the key did not exist but has no tombstone for it is skipped.
  */
 export function newestInLayers(
-  { layers }: Moment,
+  { layers }: ReadPoint,
   key: ByteString,
   revision: number,
-  isRemovalWanted: boolean,
+  needsTombstone: boolean,
 ): { readonly record: VersionedRecord | undefined } | undefined {
   for (let i = layers.length - 1; i >= 0; i--) {
-    const answer = (layers[i] as DiskLayer).newest(key, revision);
-    if (answer !== undefined && (answer.record !== undefined || !isRemovalWanted)) return answer;
+    const found = (layers[i] as DiskLayer).newest(key, revision);
+    if (found !== undefined && (found.record !== undefined || !needsTombstone)) return found;
   }
   return undefined;
 }
 
-/** The newest record of `key` up to `revision` among those that are not a live key's newest; the database alone. */
-export async function newestPast(
-  { database, layout }: Moment,
+/**
+ * Returns the newest superseded record or tombstone of `key` at or before `revision`. Reads only the
+ * database.
+ */
+export async function newestOldVersion(
+  { database, layout }: ReadPoint,
   key: ByteString,
   revision: number,
 ): Promise<VersionedRecord | undefined> {
@@ -67,23 +81,29 @@ export async function newestPast(
     await iterator.close();
   }
   if (found === undefined) return undefined;
-  const place = layout.positionOfOldVersion(found.key);
-  const [bytes] = await database.getMany([layout.record(place)]);
-  if (bytes !== undefined) return decodeRecord(place, bytes);
-  // A compaction may have removed both since the iterator was opened: only of a key that has long been deleted.
+  const position = layout.positionOfOldVersion(found.key);
+  const [bytes] = await database.getMany([layout.record(position)]);
+  if (bytes !== undefined) return decodeRecord(position, bytes);
+  // A compaction may have removed both the record and its index entry since the iterator was opened. That
+  // happens only to a key that was deleted before the compact revision.
   const [entry] = await database.getMany([found.key]);
   if (entry === undefined) return undefined;
-  throw corruptDatabase(`the record ${place.modRevision}.${place.sub}`);
+  throw corruptDatabase(`the record ${position.modRevision}.${position.sub}`);
 }
 
 /**
- * What is in the layers of a range at a moment, ascending; undefined: not alive. `limit` 0: all. Else up to one that is alive
- * beyond it: whoever takes so many keys comes no further, whatever the database has between them.
+ * Returns the layers' entries for `interval` in key order. If `limit` is not 0, stops after `limit + 1` live
+ * keys: a scan with that limit cannot get further, whatever keys the database has in between.
  */
-function layered(moment: Moment, interval: KeyInterval, revision: number, limit: number): LayerEntry[] {
-  const layers = moment.layers.map((layer) => {
-    const answers = layer.entries(interval, revision);
-    return { answers, next: answers.next().value };
+function layerEntries(
+  point: ReadPoint,
+  interval: KeyInterval,
+  revision: number,
+  limit: number,
+): LayerEntry[] {
+  const layers = point.layers.map((layer) => {
+    const entries = layer.entries(interval, revision);
+    return { answers: entries, next: entries.next().value };
   });
   const found: LayerEntry[] = [];
   for (let alive = 0; limit === 0 || alive <= limit; ) {
@@ -91,7 +111,7 @@ function layered(moment: Moment, interval: KeyInterval, revision: number, limit:
     for (const { next } of layers) key = least(key, next?.key);
     if (key === undefined) break;
     let record: VersionedRecord | undefined;
-    // Newer layers overwrite what older ones say.
+    // A newer layer overrides an older one.
     for (const layer of layers) {
       if (layer.next?.key !== key) continue;
       record = layer.next.record?.tombstone ? undefined : layer.next.record;
@@ -103,40 +123,43 @@ function layered(moment: Moment, interval: KeyInterval, revision: number, limit:
   return found;
 }
 
-/** How the keys of a range are taken, in byte order. Stops at false. */
+/** Receives the records of a scan in key order. Returns false to stop the scan. */
 export type VisitRecord = (key: ByteString, record: VersionedRecord) => boolean;
 
 export interface ScanOptions {
   readonly interval: KeyInterval;
   readonly revision: number;
-  /** At most so many keys will be taken; 0: all. */
+  /** Maximum number of keys that the caller will use, or 0 for all. */
   readonly limit: number;
 }
 
 /**
- * Visits the keys that were alive at `revision`. That iterators are closed is not waited for: an answer need not be later
- * by it. Nothing is awaited before the iterators are made; to be called before
- * anything is appended behind the moment.
+ * Visits the keys that were live at `revision`. Call this before anything is appended after the read point;
+ * the iterators are created synchronously. The promise does not wait for the iterators to close, which would
+ * only delay the response.
  */
-export function scan(moment: Moment, options: ScanOptions, visit: VisitRecord): Promise<void> {
+export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   if (isEmpty(options.interval)) return Promise.resolve();
-  if (options.revision >= moment.revision) return scanNewest(moment, options, visit);
-  return scanPast(moment, options, false, (key, record) => visit(key, record as VersionedRecord));
+  if (options.revision >= point.revision) return scanNewest(point, options, visit);
+  return scanHistorical(point, options, false, (key, record) => visit(key, record as VersionedRecord));
 }
 
-/** The keys of an interval at a revision, captured but not yet visited. One of the two is called. */
+/** A scan of keys whose snapshot is taken but not yet read. The caller must call either visit() or drop(). */
 export interface KeyScan {
   visit(take: (key: ByteString) => void): Promise<void>;
   drop(): void;
 }
 
-/** To be called before anything is appended behind the moment. */
-export function scanKeys(moment: Moment, interval: KeyInterval, revision: number): KeyScan {
+/**
+ * Prepares a scan of the keys that were live at `revision`. Call this before anything is appended after the
+ * read point.
+ */
+export function scanKeys(point: ReadPoint, interval: KeyInterval, revision: number): KeyScan {
   const drop = (): void => {};
   if (isEmpty(interval)) return { visit: () => Promise.resolve(), drop };
-  if (revision >= moment.revision) return newestKeys(moment, interval);
+  if (revision >= point.revision) return newestKeys(point, interval);
   const visit = (take: (key: ByteString) => void): Promise<void> =>
-    scanPast(moment, { interval, revision, limit: 0 }, true, (key) => {
+    scanHistorical(point, { interval, revision, limit: 0 }, true, (key) => {
       take(key);
       return true;
     });
@@ -147,11 +170,14 @@ function isEmpty({ start, end }: KeyInterval): boolean {
   return end !== OPEN_END && end <= start;
 }
 
-/** The database has nothing yet that the moment has not (I1, D3): that a key is in it says that the key was alive. */
-function newestKeys(moment: Moment, interval: KeyInterval): KeyScan {
-  const bounds = boundsOf(moment.layout, interval);
-  const iterator = moment.database.iterate({ ...bounds, isKeysOnly: true });
-  const fromLayers = layered(moment, interval, moment.revision, 0);
+/**
+ * Prepares a scan of the current keys. The iterator sees nothing newer than the read point (I1 of
+ * RecordStore, D3 of DiskDatabase), so every key that it returns was live unless a layer overrides it.
+ */
+function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
+  const bounds = boundsOf(point.layout, interval);
+  const iterator = point.database.iterate({ ...bounds, isKeysOnly: true });
+  const fromLayers = layerEntries(point, interval, point.revision, 0);
   return {
     visit: (take) => {
       const visit = (key: ByteString): boolean => {
@@ -159,18 +185,18 @@ function newestKeys(moment: Moment, interval: KeyInterval): KeyScan {
         return true;
       };
       const next = (): Promise<DiskPair[]> => iterator.next(PAGE_KEYS_MAX);
-      return merge(moment.layout, next, fromLayers, visit, visit).finally(() => void iterator.close());
+      return merge(point.layout, next, fromLayers, visit, visit).finally(() => void iterator.close());
     },
     drop: () => void iterator.close(),
   };
 }
 
-function scanNewest(moment: Moment, options: ScanOptions, visit: VisitRecord): Promise<void> {
+function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   const { interval, revision, limit } = options;
-  const { database, layout } = moment;
-  const fromLayers = layered(moment, interval, revision, limit);
+  const { database, layout } = point;
+  const fromLayers = layerEntries(point, interval, revision, limit);
   const iterator = database.iterate(boundsOf(layout, interval));
-  // All that is read is taken, but for what the layers make up for; a value may have a megabyte and more.
+  // Read no more than the limit needs, because a value can be larger than a megabyte.
   let size = limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 1);
   const next = (): Promise<DiskPair[]> => {
     const page = size <= UNSIZED_KEYS_MAX ? iterator.next(size) : iterator.next(size, PAGE_BYTES);
@@ -179,13 +205,16 @@ function scanNewest(moment: Moment, options: ScanOptions, visit: VisitRecord): P
   };
   const take = (key: ByteString, value: Buffer): boolean => {
     const record = decodeNewest(key, value);
-    assert(record.modRevision <= revision, "D3: the database has nothing that the moment has not");
+    assert(record.modRevision <= revision, "D3: the iterator returned a record newer than its snapshot");
     return visit(key, record);
   };
   return merge(layout, next, fromLayers, visit, take).finally(() => void iterator.close());
 }
 
-/** Pages of what is newest in the database, with what the layers know in its place; ends at the first false. */
+/**
+ * Merges pages of the database's newest records with the layers' entries, which take precedence. Stops when a
+ * callback returns false.
+ */
 async function merge(
   layout: DiskLayout,
   nextPage: () => Promise<DiskPair[]>,
@@ -194,7 +223,7 @@ async function merge(
   take: (key: ByteString, value: Buffer) => boolean,
 ): Promise<void> {
   let at = 0;
-  /** Visits what the layers have up to a key; false: enough. */
+  /** Visits the layers' entries before the key `until`. Returns false if the scan should stop. */
   const visitLayers = (until: ByteString | undefined): boolean => {
     for (; at < fromLayers.length; at++) {
       const { key, record } = fromLayers[at] as LayerEntry;
@@ -221,56 +250,63 @@ async function merge(
   visitLayers(undefined);
 }
 
-/** A candidate for the newest record of a key up to a revision; `record` undefined: it has to be fetched. */
+/**
+ * A candidate for a key's newest record at the scan's revision. `record` is undefined if it has not been
+ * fetched.
+ */
 interface Candidate {
-  readonly place: RecordPosition;
+  readonly position: RecordPosition;
   readonly isTombstone: boolean;
   readonly record: VersionedRecord | undefined;
 }
 
-/** The keys of a range by what knows of them, each in byte order. */
+/** The three inputs of a historical scan, each in key order. */
 interface Sources {
   readonly newest: Pages;
-  readonly past: Pages;
+  readonly oldVersions: Pages;
   readonly fromLayers: readonly LayerEntry[];
 }
 
 type VisitFound = (key: ByteString, record: VersionedRecord | undefined) => boolean;
 
-/** The keys at an earlier revision; no records when only keys are wanted. */
-function scanPast(
-  moment: Moment,
+/** Scans the keys at a past revision. With `isCountOnly`, records are not fetched. */
+function scanHistorical(
+  point: ReadPoint,
   { interval, revision }: ScanOptions,
   isCountOnly: boolean,
   visit: VisitFound,
 ): Promise<void> {
-  const { database, layout } = moment;
-  const fromLayers = layered(moment, interval, revision, 0);
+  const { database, layout } = point;
+  const fromLayers = layerEntries(point, interval, revision, 0);
   const newest = new Pages(database.iterate(boundsOf(layout, interval)));
-  const past = new Pages(database.iterate(pastBoundsOf(layout, interval)));
-  return mergePast(moment, { newest, past, fromLayers }, revision, isCountOnly, visit).finally(() => {
-    newest.close();
-    past.close();
-  });
+  const oldVersions = new Pages(database.iterate(oldVersionBoundsOf(layout, interval)));
+  return mergeHistorical(point, { newest, oldVersions, fromLayers }, revision, isCountOnly, visit).finally(
+    () => {
+      newest.close();
+      oldVersions.close();
+    },
+  );
 }
 
-/** Merges what is newest, what is past, and what is in the layers, key by key; ends at the first false. */
-async function mergePast(
-  moment: Moment,
-  { newest, past, fromLayers }: Sources,
+/**
+ * Merges the newest records, the old versions and the layers key by key. Stops when `visit` returns false.
+ */
+async function mergeHistorical(
+  point: ReadPoint,
+  { newest, oldVersions, fromLayers }: Sources,
   revision: number,
   isCountOnly: boolean,
   visit: VisitFound,
 ): Promise<void> {
-  const { layout } = moment;
+  const { layout } = point;
   let waiting: Waiting[] = [];
   let nextLayer = 0;
   let newestPair = await newest.peek();
-  let pastPair = await past.peek();
+  let oldPair = await oldVersions.peek();
   for (;;) {
     const newestKey = newestPair === undefined ? undefined : layout.keyOfNewest(newestPair.key);
-    const pastKey = pastPair === undefined ? undefined : layout.keyOfOldVersion(pastPair.key);
-    const key = least(least(newestKey, pastKey), fromLayers[nextLayer]?.key);
+    const oldKey = oldPair === undefined ? undefined : layout.keyOfOldVersion(oldPair.key);
+    const key = least(least(newestKey, oldKey), fromLayers[nextLayer]?.key);
     if (key === undefined) break;
     let best: Candidate | undefined;
     if (newestKey === key && newestPair !== undefined) {
@@ -278,78 +314,80 @@ async function mergePast(
       newest.take();
       newestPair = newest.peekNow() ?? (await newest.peek());
     }
-    while (pastPair !== undefined && layout.keyOfOldVersion(pastPair.key) === key) {
-      const place = layout.positionOfOldVersion(pastPair.key);
-      if (place.modRevision <= revision && (best === undefined || isBefore(best.place, place)))
-        best = { place, isTombstone: isOldVersionTombstone(pastPair.value), record: undefined };
-      past.take();
-      pastPair = past.peekNow() ?? (await past.peek());
+    while (oldPair !== undefined && layout.keyOfOldVersion(oldPair.key) === key) {
+      const position = layout.positionOfOldVersion(oldPair.key);
+      if (position.modRevision <= revision && (best === undefined || isBefore(best.position, position)))
+        best = { position, isTombstone: isOldVersionTombstone(oldPair.value), record: undefined };
+      oldVersions.take();
+      oldPair = oldVersions.peekNow() ?? (await oldVersions.peek());
     }
     const layer = fromLayers[nextLayer];
     if (layer?.key === key) {
       nextLayer++;
-      // What the layers know is newer than all that the database had then.
+      // An entry from the layers takes precedence over the database.
       if (layer.record === undefined) continue;
-      best = { place: layer.record, isTombstone: false, record: layer.record };
+      best = { position: layer.record, isTombstone: false, record: layer.record };
     }
     if (best === undefined || best.isTombstone) continue;
     waiting.push({ key, candidate: best });
     if (waiting.length < PAGE_KEYS) continue;
-    if (!(await visitWaiting(moment, waiting, isCountOnly, visit))) return;
+    if (!(await visitWaiting(point, waiting, isCountOnly, visit))) return;
     waiting = [];
   }
-  await visitWaiting(moment, waiting, isCountOnly, visit);
+  await visitWaiting(point, waiting, isCountOnly, visit);
 }
 
-/** Undefined: it is of a later revision. */
+/** Returns the key's newest record as a candidate, or undefined if it is newer than `revision`. */
 function candidateOfNewest(
   key: ByteString,
   value: Buffer,
   revision: number,
   isCountOnly: boolean,
 ): Candidate | undefined {
-  const place = decodeNewestPosition(value);
-  if (place.modRevision > revision) return undefined;
-  return { place, isTombstone: false, record: isCountOnly ? undefined : decodeNewest(key, value) };
+  const position = decodeNewestPosition(value);
+  if (position.modRevision > revision) return undefined;
+  return { position, isTombstone: false, record: isCountOnly ? undefined : decodeNewest(key, value) };
 }
 
-/** A key whose record may have to be fetched before it is visited. */
+/** A key that is waiting to be visited, possibly after its record has been fetched. */
 interface Waiting {
   readonly key: ByteString;
   readonly candidate: Candidate;
 }
 
-/** Fetches what is missing of those that wait, and visits them; false: enough. */
+/**
+ * Fetches the missing records of the waiting keys and visits the keys. Returns false if the scan should stop.
+ */
 async function visitWaiting(
-  { database, layout }: Moment,
+  { database, layout }: ReadPoint,
   waiting: readonly Waiting[],
   isCountOnly: boolean,
   visit: VisitFound,
 ): Promise<boolean> {
   const missing = isCountOnly ? [] : waiting.filter(({ candidate }) => candidate.record === undefined);
-  const places = missing.map(({ candidate }) => candidate.place);
+  const positions = missing.map(({ candidate }) => candidate.position);
   let fetched: (Buffer | undefined)[] = [];
   let at = 0;
   for (const { key, candidate } of waiting) {
     let { record } = candidate;
     if (record === undefined && !isCountOnly) {
       if (at === fetched.length) {
-        // A few at first: each may have a megabyte and more.
-        const next = places.splice(0, fittingCount(fetched));
-        fetched = await database.getMany(next.map((place) => layout.record(place)));
+        // Fetch only a few records at first, because each can be larger than a megabyte.
+        const next = positions.splice(0, fittingCount(fetched));
+        fetched = await database.getMany(next.map((position) => layout.record(position)));
         at = 0;
       }
       const bytes = fetched[at++];
       if (bytes === undefined)
-        throw corruptDatabase(`the record ${candidate.place.modRevision}.${candidate.place.sub}`);
-      record = decodeRecord(candidate.place, bytes);
+        throw corruptDatabase(`the record ${candidate.position.modRevision}.${candidate.position.sub}`);
+      record = decodeRecord(candidate.position, bytes);
     }
     if (!visit(key, record)) return false;
   }
   return true;
 }
 
-/** How many more records may be read at once, by the size of the last ones. */
+/** Returns how many records to fetch next, based on the size of the previous batch. */
 function fittingCount(last: readonly (Buffer | undefined)[]): number {
   if (last.length === 0) return UNSIZED_KEYS_MAX;
   const lastBytes = last.reduce((sum, bytes) => sum + (bytes?.length ?? 0), 1);
@@ -374,14 +412,14 @@ function boundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
   };
 }
 
-function pastBoundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
+function oldVersionBoundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
   return {
-    start: start === EMPTY ? layout.start(space.past) : layout.oldVersionsStart(start),
-    end: end === OPEN_END ? layout.end(space.past) : layout.oldVersionsStart(end),
+    start: start === EMPTY ? layout.start(space.oldVersions) : layout.oldVersionsStart(start),
+    end: end === OPEN_END ? layout.end(space.oldVersions) : layout.oldVersionsStart(end),
   };
 }
 
-/** An iterator, page by page, which grow. */
+/** Reads a database iterator one pair at a time, fetching pages of increasing size. */
 class Pages {
   readonly #iterator: DiskIterator;
   #size = PAGE_KEYS;

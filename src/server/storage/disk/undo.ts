@@ -1,3 +1,9 @@
+/**
+ * Crash recovery for incremental writes. A very large command is written to the database in parts. If the
+ * process dies before the last part, the parts are rolled back here, and the command is then applied again
+ * from the write-ahead log.
+ */
+
 import type { VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import {
@@ -16,17 +22,17 @@ import { isBefore } from "./scan.ts";
 const PAGE_RECORDS = 256;
 const PAGE_BYTES = 1_048_576;
 
-/** A record to be taken back, and the one that it had put into the past. */
+/** A record to roll back, and the record that it superseded, if any. */
 interface Step {
   readonly record: VersionedRecord;
   readonly before: Garbage | undefined;
 }
 
 /**
- * Takes back what a change that did not come to its end has left: all records behind `last`, and what they did to keys that
- * were there. It may be interrupted, and begun again.
+ * Removes all records after `last` and restores the keys that they changed. Safe to repeat after an
+ * interruption.
  */
-export async function undoBehind(
+export async function undoAfter(
   database: DiskDatabase,
   layout: DiskLayout,
   last: RecordPosition,
@@ -46,29 +52,32 @@ export async function undoBehind(
         const reason = reasons[i];
         return { record, before: reason === undefined ? undefined : decodeGarbage(reason) };
       });
-      for (const bite of bitesOf(steps)) await undo(database, layout, last, bite);
+      for (const batch of batchesOf(steps)) await undo(database, layout, last, batch);
     }
   } finally {
     await iterator.close();
   }
 }
 
-/** What is brought back with one bite is no more than fits in memory with ease. */
-function* bitesOf(steps: readonly Step[]): Generator<readonly Step[]> {
-  let bite: Step[] = [];
+/** Divides the steps into batches whose restored values take about PAGE_BYTES at most. */
+function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
+  let batch: Step[] = [];
   let sizeBytes = 0;
   for (const step of steps) {
-    bite.push(step);
+    batch.push(step);
     sizeBytes += step.before?.valueBytes ?? 0;
     if (sizeBytes < PAGE_BYTES) continue;
-    yield bite;
-    bite = [];
+    yield batch;
+    batch = [];
     sizeBytes = 0;
   }
-  if (bite.length > 0) yield bite;
+  if (batch.length > 0) yield batch;
 }
 
-/** The oldest first: what a key was at `last` is known from the first change of it, and the later ones leave that. */
+/**
+ * Rolls back one batch, oldest record first. A key's first change identifies the record to restore; its later
+ * changes are only removed.
+ */
 async function undo(
   database: DiskDatabase,
   layout: DiskLayout,
@@ -77,21 +86,21 @@ async function undo(
 ): Promise<void> {
   const found = await database.getMany(steps.map(({ record }) => layout.newest(record.key)));
   const earlier = await database.getMany(
-    steps.flatMap(({ before }) => (isAt(before, last) ? [layout.record(before)] : [])),
+    steps.flatMap(({ before }) => (existedAt(before, last) ? [layout.record(before)] : [])),
   );
   const operations: DiskOperation[] = [];
   const remove = (key: Buffer): void => void operations.push({ key, value: undefined });
-  /** By key: what it was, once that is known. */
+  /** Each key's record as of `last`, once it is known. */
   const settled = new Map<string, VersionedRecord | undefined>();
   let next = 0;
   for (const [i, { record, before }] of steps.entries()) {
     const { key, modRevision, sub, lease } = record;
-    const bytes = isAt(before, last) ? earlier[next++] : undefined;
+    const bytes = existedAt(before, last) ? earlier[next++] : undefined;
     const newest = found[i] && decodeNewest(key, found[i]);
-    if (newest !== undefined && isAt(newest, last)) settled.set(key, newest);
+    if (newest !== undefined && existedAt(newest, last)) settled.set(key, newest);
     if (!settled.has(key)) {
       let restored: VersionedRecord | undefined;
-      if (isAt(before, last)) {
+      if (existedAt(before, last)) {
         if (bytes === undefined) throw corruptDatabase(`the record ${before.modRevision}.${before.sub}`);
         restored = decodeRecord(before, bytes);
         remove(layout.oldVersions(key, before));
@@ -110,7 +119,7 @@ async function undo(
   await database.write(operations, { isSynced: false });
 }
 
-/** Whether it was there at `last`. */
-function isAt<T extends RecordPosition>(place: T | undefined, last: RecordPosition): place is T {
-  return place !== undefined && !isBefore(last, place);
+/** Returns whether the record at `position` already existed at `last`. */
+function existedAt<T extends RecordPosition>(position: T | undefined, last: RecordPosition): position is T {
+  return position !== undefined && !isBefore(last, position);
 }

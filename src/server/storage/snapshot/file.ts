@@ -1,3 +1,5 @@
+/** Writes and reads one snapshot file. The format is in layout.ts and stream.ts. */
+
 import { dirname } from "node:path";
 import { freeInSteps, writeFully } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
@@ -6,70 +8,81 @@ import type { SnapshotHeader } from "./layout.ts";
 import { encodeSnapshot, readSnapshot, type SnapshotContent } from "./stream.ts";
 
 /**
- * Pieces gather up to this size, and are durable before the next ones are written: what a disk still has to do when the
- * log asks for a sync, the log waits for. All of a snapshot at its end would be tens of milliseconds, and more.
+ * A snapshot is written and synced in blocks of this size. A sync of the write-ahead log waits for the disk's
+ * pending writes, so syncing a whole snapshot at the end would stall the log for tens of milliseconds or
+ * more.
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 20;
-/** What is free on the disk is looked at each time so much has been written. */
-const ROOM_CHECK_BYTES = 4 << 20;
+/** Free disk space is checked each time this many bytes have been written. */
+const SPACE_CHECK_BYTES = 4 << 20;
 
-/** Where a snapshot goes. */
-export interface SnapshotPlace {
+/** The destination of one snapshot write. */
+export interface SnapshotTarget {
   readonly path: string;
-  /** Its name until it is whole; no other write's. */
-  readonly draft: string;
-  /** A later write has the same path: this one must not replace what that puts there. */
-  isOvertaken: boolean;
+  /** The file's name until it is complete. It is unique to this write. */
+  readonly tempPath: string;
+  /**
+   * Set when a later write to the same path has started. This write must then not replace that write's file.
+   */
+  isSuperseded: boolean;
 }
 
 /**
- * Writes a snapshot to its place, durably and whole or not at all: temporary name, rename, directory sync.
- * Resolves with its size in bytes. Empty chunks are dropped. Rejects with what the file system or `chunks` throws, with
- * ENOSPC where the log would be left without room, and when it was overtaken; nothing stays then.
+ * Writes a snapshot file atomically and durably: to a temporary name, followed by a rename and a directory
+ * sync. Empty chunks are skipped. On failure, the temporary file is removed.
+ *
+ * @returns The size of the file in bytes.
+ * @throws The error of the file system or of `chunks`; ENOSPC if too little space would be left for the
+ *   write-ahead log; an Error if the write was superseded.
  */
 export async function writeSnapshotFile(
   fs: Fs,
-  place: SnapshotPlace,
+  target: SnapshotTarget,
   header: SnapshotHeader,
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
 ): Promise<number> {
-  const { path, draft } = place;
-  const file = await fs.open(draft, { access: "create", durable: true });
+  const { path, tempPath } = target;
+  const file = await fs.open(tempPath, { access: "create", durable: true });
   try {
     let sizeBytes: number;
     try {
       const pieces = encodeSnapshot(header, chunks);
-      sizeBytes = await writePieces(file, pieces, () => checkRoom(fs, dirname(path)));
+      sizeBytes = await writePieces(file, pieces, () => assertFreeSpace(fs, dirname(path)));
     } finally {
       await file.close();
     }
-    if (place.isOvertaken) throw new Error(`${path} is being written by a later one`);
-    await fs.rename(draft, path);
+    if (target.isSuperseded) throw new Error(`a later write of ${path} has superseded this one`);
+    await fs.rename(tempPath, path);
     await fs.syncDirectory(dirname(path));
     return sizeBytes;
   } catch (error) {
-    // What cannot be removed now, the next start removes.
-    await freeInSteps(fs, draft).catch(() => undefined);
+    // If the removal fails, the next startup removes the file.
+    await freeInSteps(fs, tempPath).catch(() => undefined);
     throw error;
   }
 }
 
-/** Throws ENOSPC unless `bytes` more leave the log its room. */
-export async function checkRoom(fs: Fs, directory: string, bytes = 0): Promise<void> {
+/**
+ * Throws ENOSPC if writing `bytes` more would use the disk space that is reserved for the write-ahead log.
+ */
+export async function assertFreeSpace(fs: Fs, directory: string, bytes = 0): Promise<void> {
   const freeBytes = await fs.freeBytes(directory);
   if (freeBytes >= bytes + limits.snapshotSpareBytes) return;
-  const wanted = bytes === 0 ? "" : `, ${bytes} are wanted`;
-  const text = `ENOSPC: ${freeBytes} bytes are free on the disk${wanted}, and the log needs ${limits.snapshotSpareBytes}`;
+  const needed = bytes === 0 ? "" : `, the snapshot needs ${bytes}`;
+  const text = `ENOSPC: ${freeBytes} bytes are free on the disk${needed}, and ${limits.snapshotSpareBytes} are reserved for the log`;
   throw Object.assign(new Error(text), { code: "ENOSPC" });
 }
 
-/** Reads the header; throws StorageFailure when it is damaged, and what the file system rejects with. */
+/**
+ * Opens a snapshot file and validates its header. Throws StorageFailure if the header is corrupt, or the file
+ * system's error.
+ */
 export async function openSnapshotFile(fs: Fs, path: string): Promise<SnapshotContent> {
   return await readSnapshot(readBlocks(fs, path), path);
 }
 
-/** The content of a file in blocks, each with memory of its own. */
+/** Reads a file in blocks, each in a newly allocated buffer. */
 async function* readBlocks(fs: Fs, path: string): AsyncGenerator<Uint8Array, void> {
   const file = await fs.open(path, { access: "read" });
   try {
@@ -79,24 +92,27 @@ async function* readBlocks(fs: Fs, path: string): AsyncGenerator<Uint8Array, voi
   }
 }
 
-/** The first `sizeBytes` of a file in blocks, each with memory of its own. The next one is read while one is worked on. */
+/**
+ * Reads the first `sizeBytes` of a file in blocks, each in a newly allocated buffer. Reads one block ahead of
+ * the consumer.
+ */
 export async function* blocksOf(
   file: Pick<FsFile, "read">,
   sizeBytes: number,
 ): AsyncGenerator<Uint8Array, void> {
-  let coming: Promise<Uint8Array> | undefined;
+  let readAhead: Promise<Uint8Array> | undefined;
   try {
     for (let at = 0; at < sizeBytes; ) {
-      const block = await (coming ?? readBlock(file, at, sizeBytes));
+      const block = await (readAhead ?? readBlock(file, at, sizeBytes));
       if (block.length === 0) return;
       at += block.length;
-      coming = at < sizeBytes ? readBlock(file, at, sizeBytes) : undefined;
-      // Whoever goes on learns of a failure then.
-      coming?.catch(() => {});
+      readAhead = at < sizeBytes ? readBlock(file, at, sizeBytes) : undefined;
+      // Avoid an unhandled rejection. The error is thrown when the next iteration awaits the block.
+      readAhead?.catch(() => {});
       yield block;
     }
   } finally {
-    await coming?.catch(() => {});
+    await readAhead?.catch(() => {});
   }
 }
 
@@ -108,7 +124,7 @@ async function readBlock(file: Pick<FsFile, "read">, at: number, sizeBytes: numb
 async function writePieces(
   file: FsFile,
   pieces: AsyncIterable<Uint8Array>,
-  checkRoom: () => Promise<void>,
+  assertFreeSpace: () => Promise<void>,
 ): Promise<number> {
   let buffers: Uint8Array[] = [];
   let gathered = 0;
@@ -116,8 +132,8 @@ async function writePieces(
   let checkedUpTo = 0;
   const flush = async (): Promise<void> => {
     if (position + gathered > checkedUpTo) {
-      await checkRoom();
-      checkedUpTo = position + gathered + ROOM_CHECK_BYTES;
+      await assertFreeSpace();
+      checkedUpTo = position + gathered + SPACE_CHECK_BYTES;
     }
     await writeFully(file, buffers, position);
     position += gathered;

@@ -1,7 +1,10 @@
-/** Snapshots as files. */
+/**
+ * Snapshot files, which let a member truncate its write-ahead log, and the byte format in which snapshots are
+ * stored and sent.
+ */
 export { blocksOf } from "./file.ts";
 export type { SnapshotHeader } from "./layout.ts";
-export { FileSnapshotStore, removeSnapshotDrafts, type SnapshotStoreOptions } from "./store.ts";
+export { FileSnapshotStore, removeTempSnapshots, type SnapshotStoreOptions } from "./store.ts";
 export {
   encodeSnapshot,
   readSnapshot,

@@ -12,19 +12,24 @@ import {
 } from "../wal/index.ts";
 
 /**
- * The pieces of a snapshot file (DESIGN.md, "Snapshot file"), little-endian:
- *   header  magic 8, version u32, header bytes u32, cluster id u64, member id u64, snapshot mark record, checksum u32
- *   chunk   bytes u32, checksum u32, data; the checksum goes on from the one before it over bytes and data
- *   footer  zero u32, checksum u32, chunk count u64, data bytes u64, digest
- * The digest is the SHA-256 of everything except the data of the chunks, which their checksums protect.
+ * Version of the snapshot file format, whose parts this file encodes and decodes (see "Snapshot file" in
+ * ../DESIGN.md). All numbers are little-endian.
+ *
+ * - Header: magic (8 bytes), version u32, header size u32, cluster id u64, member id u64, snapshot record,
+ *   checksum u32.
+ * - Chunk: size u32, checksum u32, data. The checksum covers the size and the data, and continues from the
+ *   previous checksum.
+ * - Footer: zero u32, checksum u32, chunk count u64, total data size u64, digest.
+ *
+ * The digest is the SHA-256 of everything except the chunks' data, which the checksums protect.
  */
 
 const FORMAT_VERSION = 2;
 export const chunkHeaderBytes = 8;
 export const footerBytes = 24 + digestBytes;
-/** Where the digest stands in the footer. */
+/** Offset of the digest within the footer. */
 export const footerDigestAt = 24;
-/** Magic, version and header size: enough to know how much to read, at the same place in all versions. */
+/** Size of the magic, version and header size fields. They have the same position in all format versions. */
 export const preambleBytes = 16;
 
 const MAGIC = Buffer.from("MSTOSNAP", "latin1");
@@ -49,10 +54,13 @@ export function encodeSnapshotHeader({ clusterId, memberId, metadata }: Snapshot
   return bytes;
 }
 
-/** Size of the header that the first 16 bytes announce. Throws StorageFailure; `path` is for its message. */
+/**
+ * Validates the first 16 bytes of a snapshot and returns the header size that they declare. Throws
+ * StorageFailure naming `path`.
+ */
 export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
   if (preamble.length < preambleBytes || preamble.compare(MAGIC, 0, MAGIC.length, 0, MAGIC.length) !== 0) {
-    throw corruptSnapshot(path, "it does not begin as a snapshot");
+    throw corruptSnapshot(path, "the file does not start with the snapshot magic number");
   }
   const version = preamble.readUInt32LE(8);
   if (version !== FORMAT_VERSION) {
@@ -63,27 +71,27 @@ export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
   }
   const bytes = preamble.readUInt32LE(12);
   if (bytes < FIXED_BYTES + 4 || bytes > HEADER_BYTES_MAX) {
-    throw corruptSnapshot(path, `its header claims ${bytes} bytes`);
+    throw corruptSnapshot(path, `the header declares an invalid size of ${bytes} bytes`);
   }
   return bytes;
 }
 
-/** Throws StorageFailure when the header is not whole. */
+/** Decodes a snapshot header. Throws StorageFailure if it is corrupt. */
 export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeader {
   const end = bytes.length - 4;
   if (bytes.readUInt32LE(end) !== headerChecksum(bytes)) {
-    throw corruptSnapshot(path, "the checksum of its header does not match");
+    throw corruptSnapshot(path, "header checksum mismatch");
   }
   let metadata: SnapshotMetadata | undefined;
-  const refuse = (): never => {
-    throw new DecodeError("a snapshot header holds one snapshot mark");
+  const reject = (): never => {
+    throw new DecodeError("the header contains a record that is not a snapshot record");
   };
   const sink = {
     snapshotRecord: (decoded: SnapshotMetadata) => {
       metadata = decoded;
     },
-    hardState: refuse,
-    entry: refuse,
+    hardState: reject,
+    entry: reject,
   };
   try {
     decodeRecords(bytes, FIXED_BYTES, end, sink);
@@ -91,16 +99,19 @@ export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeade
     if (!(error instanceof DecodeError)) throw error;
     throw corruptSnapshot(path, error.message, { cause: error });
   }
-  if (metadata === undefined) throw corruptSnapshot(path, "its header is empty");
+  if (metadata === undefined) throw corruptSnapshot(path, "the header contains no snapshot record");
   return { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), metadata };
 }
 
-/** The checksum that ends a header, and that the chunks go on from. */
+/** Computes the checksum of a header, which also seeds the checksum of the first chunk. */
 export function headerChecksum(header: Buffer): number {
   return crc32(header, 0, 0, header.length - 4);
 }
 
-/** The header of a chunk, or for no data the beginning of the footer; its checksum is at byte 4. */
+/**
+ * Encodes a chunk header, whose checksum is at offset 4. With empty `data`, the result is the start of the
+ * footer.
+ */
 export function encodeChunkHeader(data: Uint8Array, checksum: number): Buffer {
   const bytes = Buffer.alloc(chunkHeaderBytes);
   bytes.writeUInt32LE(data.length, 0);
@@ -108,7 +119,7 @@ export function encodeChunkHeader(data: Uint8Array, checksum: number): Buffer {
   return bytes;
 }
 
-/** The footer without its digest. */
+/** Encodes the footer, except for the digest. */
 export function encodeFooter(checksum: number, chunkCount: number, dataBytes: number): Buffer {
   const bytes = Buffer.alloc(footerDigestAt);
   encodeChunkHeader(new Uint8Array(0), checksum).copy(bytes);
@@ -117,16 +128,15 @@ export function encodeFooter(checksum: number, chunkCount: number, dataBytes: nu
   return bytes;
 }
 
-/** The counts that a footer states. */
+/** Decodes the chunk count and the total data size from a footer. */
 export function decodeFooterCounts(footer: Buffer): { chunkCount: number; dataBytes: number } {
   return { chunkCount: readUint64(footer, 8), dataBytes: readUint64(footer, 16) };
 }
 
 export function corruptSnapshot(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
-    `the snapshot is damaged: ${path}: ${what}`,
-    "The log relies on this snapshot. Check the disk, restore the data directory from a backup, or remove the " +
-      "member and add it again with an empty directory.",
+    `the snapshot is corrupt: ${path}: ${what}`,
+    `The member cannot rebuild its state without this snapshot. Check the disk for errors. ${recoveryHint}`,
     options,
   );
 }

@@ -5,26 +5,33 @@ import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
 import { errorCode, type Fs } from "../../../lib/fs/fs.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
 import { recoveryHint } from "../recovery-hint.ts";
-import { checkRoom, openSnapshotFile, type SnapshotPlace, writeSnapshotFile } from "./file.ts";
+import { assertFreeSpace, openSnapshotFile, type SnapshotTarget, writeSnapshotFile } from "./file.ts";
 import { corruptSnapshot } from "./layout.ts";
 import type { SnapshotContent } from "./stream.ts";
 
 export interface SnapshotStoreOptions {
   readonly fs: Fs;
-  /** Must exist. */
+  /** The snapshot directory, which must exist. */
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
-/** Index, term, and whether it is a draft. */
+/**
+ * Matches the name of a snapshot file. The groups are the index, the term and the suffix of a temporary file.
+ */
 const snapshotName = /^([0-9a-f]{16})-([0-9a-f]{16})\.snap(\.tmp)?$/;
 
-/** The snapshot files of a member: `<index>-<term>.snap`, 16 hexadecimal digits each. */
+/**
+ * Manages a member's snapshot files, which are named `<index>-<term>.snap` with 16 hexadecimal digits each.
+ */
 export class FileSnapshotStore {
   readonly #options: SnapshotStoreOptions;
-  /** One may be coming from the leader while the member takes its own, and both of the same entry. */
-  readonly #underWay = new Set<SnapshotPlace>();
+  /**
+   * Writes in progress. A snapshot may arrive from the leader while the member writes its own, even for the
+   * same entry.
+   */
+  readonly #inFlight = new Set<SnapshotTarget>();
   #writes = 0;
 
   constructor(options: SnapshotStoreOptions) {
@@ -32,9 +39,12 @@ export class FileSnapshotStore {
   }
 
   /**
-   * Resolves with the size in bytes once the whole file is durable; rejects with StorageFailure, and when a later one of
-   * the same entry has begun meanwhile: that one may be what the log relies on. `contentBytes`: what it takes at least;
-   * where there is no room for that, nothing is begun.
+   * Writes a snapshot and returns its size in bytes once the file is durable.
+   *
+   * @param contentBytes - A lower bound on the size. If the disk lacks that much space, the write fails
+   *   before it starts.
+   * @throws StorageFailure on an I/O error. Also rejects if a later write for the same entry has started,
+   *   because the log may refer to that write's file.
    */
   async write(
     metadata: SnapshotMetadata,
@@ -42,22 +52,22 @@ export class FileSnapshotStore {
     contentBytes = 0,
   ): Promise<number> {
     const { fs, directory, clusterId, memberId } = this.#options;
-    const place = { path: this.#path(metadata), draft: this.#draft(metadata), isOvertaken: false };
-    for (const other of this.#underWay) if (other.path === place.path) other.isOvertaken = true;
-    this.#underWay.add(place);
+    const target = { path: this.#path(metadata), draft: this.#tempPath(metadata), isOvertaken: false };
+    for (const other of this.#inFlight) if (other.path === target.path) other.isSuperseded = true;
+    this.#inFlight.add(target);
     try {
-      if (contentBytes > 0) await checkRoom(fs, directory, contentBytes);
-      return await writeSnapshotFile(fs, place, { clusterId, memberId, metadata }, chunks);
+      if (contentBytes > 0) await assertFreeSpace(fs, directory, contentBytes);
+      return await writeSnapshotFile(fs, target, { clusterId, memberId, metadata }, chunks);
     } catch (error) {
-      throw asFailure(error, `cannot write the snapshot ${place.path}`);
+      throw asFailure(error, `cannot write the snapshot ${target.path}`);
     } finally {
-      this.#underWay.delete(place);
+      this.#inFlight.delete(target);
     }
   }
 
   /**
-   * Opens the snapshot that the log's newest mark names. Throws StorageFailure when it is missing, damaged or
-   * another member's.
+   * Opens the snapshot that the newest snapshot record in the log refers to. Throws StorageFailure if the
+   * file is missing, is corrupt or belongs to another member.
    */
   async open(metadata: SnapshotMetadata): Promise<SnapshotContent> {
     const path = this.#path(metadata);
@@ -65,7 +75,7 @@ export class FileSnapshotStore {
     try {
       content = await openSnapshotFile(this.#options.fs, path);
     } catch (error) {
-      throw asFailure(error, `cannot read the snapshot ${path} that the log relies on`);
+      throw asFailure(error, `cannot read the snapshot ${path}, which the log refers to`);
     }
     const { header } = content;
     const { clusterId, memberId } = this.#options;
@@ -74,31 +84,37 @@ export class FileSnapshotStore {
       throw new StorageFailure(
         `${path} belongs to member ${header.memberId.toString(16)} of cluster ${header.clusterId.toString(16)}, ` +
           `not to member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}`,
-        "The data directories of two members were swapped or mixed: give each member its own.",
+        "Files from the data directories of different members were mixed up. Start each member with its own, complete data directory.",
       );
     }
     if (header.metadata.index !== metadata.index || header.metadata.term !== metadata.term) {
       await content.chunks.return();
-      throw corruptSnapshot(path, `it is the snapshot of entry ${header.metadata.index}`);
+      throw corruptSnapshot(
+        path,
+        `its header is for entry ${header.metadata.index}, which does not match the file name`,
+      );
     }
     return content;
   }
 
-  /** Removes the files of snapshots older than `index`, at the pace if there is one. Rejects with StorageFailure. */
+  /**
+   * Removes the snapshots older than `index`, throttled if `throttle` is given. Rejects with StorageFailure.
+   */
   removeBefore(index: number, throttle?: Throttle): Promise<void> {
     return this.#remove((snapshotIndex) => snapshotIndex < index, throttle);
   }
 
   /**
-   * At start: removes drafts and all snapshots but the one the log relies on, which a crash before its mark or
-   * before the removal of its predecessors leaves behind. Rejects with StorageFailure.
+   * Removes temporary files and all snapshots except the one that the log refers to. Call this at startup: a
+   * crash can leave a snapshot that the log does not record yet, or older ones that were not removed. Rejects
+   * with StorageFailure.
    */
-  removeOthers(marked: SnapshotMetadata | undefined): Promise<void> {
-    return this.#remove((index, term, isDraft) => isDraft || index !== marked?.index || term !== marked.term);
+  removeOthers(current: SnapshotMetadata | undefined): Promise<void> {
+    return this.#remove((index, term, isTemp) => isTemp || index !== current?.index || term !== current.term);
   }
 
   async #remove(
-    isUnwanted: (index: number, term: number, isDraft: boolean) => boolean,
+    isUnwanted: (index: number, term: number, isTemp: boolean) => boolean,
     throttle?: Throttle,
   ): Promise<void> {
     const { fs, directory } = this.#options;
@@ -106,13 +122,14 @@ export class FileSnapshotStore {
       for (const name of await fs.readDirectory(directory)) {
         const match = snapshotName.exec(name);
         if (match === null) continue;
-        const isDraft = match[3] !== undefined;
-        if (!isUnwanted(Number.parseInt(match[1]!, 16), Number.parseInt(match[2]!, 16), isDraft)) continue;
+        const isTemp = match[3] !== undefined;
+        if (!isUnwanted(Number.parseInt(match[1]!, 16), Number.parseInt(match[2]!, 16), isTemp)) continue;
         const path = join(directory, name);
-        if (this.#isDraftUnderWay(path)) continue;
-        await freeInSteps(fs, isDraft ? path : await retire(fs, path), throttle).catch((error: unknown) => {
-          // A write that has ended since the names were read has taken its draft away itself.
-          if (!isDraft || errorCode(error) !== "ENOENT") throw error;
+        if (this.#isBeingWritten(path)) continue;
+        await freeInSteps(fs, isTemp ? path : await retire(fs, path), throttle).catch((error: unknown) => {
+          // A write that finished after the directory was listed has already renamed or removed its temporary
+          // file.
+          if (!isTemp || errorCode(error) !== "ENOENT") throw error;
         });
       }
     } catch (error) {
@@ -120,8 +137,8 @@ export class FileSnapshotStore {
     }
   }
 
-  #isDraftUnderWay(path: string): boolean {
-    for (const { draft } of this.#underWay) if (draft === path) return true;
+  #isBeingWritten(path: string): boolean {
+    for (const { tempPath } of this.#inFlight) if (tempPath === path) return true;
     return false;
   }
 
@@ -130,18 +147,19 @@ export class FileSnapshotStore {
   }
 
   /** Returns a temporary name that is unique to this write: a counter takes the place of the term. */
-  #draft({ index }: SnapshotMetadata): string {
+  #tempPath({ index }: SnapshotMetadata): string {
     const write = (this.#writes++).toString(16).padStart(15, "0");
     return join(this.#options.directory, `${hex(index)}-f${write}.snap.tmp`);
   }
 }
 
 /**
- * Frees what snapshots that broke off have left in the directory, if there is one, for who has not even room for the lock of
- * it. They go by their names, whole: should a server begin just then, it loses a draft at worst, and never what its log
- * relies on.
+ * Removes the temporary files of interrupted snapshots, if the directory exists. This is for a disk that is
+ * too full even to create the directory lock, so it runs without the lock. Files are only unlinked, not
+ * truncated. A server that starts at the same time can at worst lose a temporary file, never a snapshot that
+ * its log refers to.
  */
-export async function removeSnapshotDrafts(fs: Fs, directory: string): Promise<void> {
+export async function removeTempSnapshots(fs: Fs, directory: string): Promise<void> {
   if ((await fs.stat(directory)) === undefined) return;
   for (const name of await fs.readDirectory(directory)) {
     if (snapshotName.exec(name)?.[3] !== undefined) await fs.removeTree(join(directory, name));
@@ -152,13 +170,17 @@ function hex(value: number): string {
   return value.toString(16).padStart(16, "0");
 }
 
-/** Errors of the system as StorageFailure; others, such as those of a chunk's producer, as they are. */
+/**
+ * Converts a system error to StorageFailure. Returns other errors, such as those of the chunk producer,
+ * unchanged.
+ */
 function asFailure(error: unknown, what: string): unknown {
   const code = errorCode(error);
   if (code === undefined || error instanceof StorageFailure) return error;
   const hints: Record<string, string> = {
-    ENOSPC: "Free space on that file system, then start the member again; acknowledged writes are safe.",
-    ENOENT: "The file is gone. Restore the data directory from a backup.",
+    ENOSPC:
+      "Free space on that file system or enlarge it, then restart the member. Acknowledged writes are safe.",
+    ENOENT: `The file is missing. If it was moved, put it back. ${recoveryHint}`,
   };
   const reason = error instanceof Error ? error.message : code;
   const hint = hints[code] ?? "Check the disk and the permissions of the data directory.";

@@ -1,3 +1,8 @@
+/**
+ * Encodes and decodes a whole snapshot as a stream of bytes, independently of where the bytes are stored. The
+ * parts of the format are defined in layout.ts.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import { asBuffer } from "../../../lib/bytes.ts";
 import { DecodeError } from "../../../lib/errors.ts";
@@ -21,8 +26,9 @@ import {
 } from "./layout.ts";
 
 /**
- * Largest chunk: what a reader must hold at once. A value is in one chunk whole, and with --max-request-bytes it may be half
- * of what proposals may hold; the rest is for what stands beside it. Members take frames of this size (peer/limits.ts).
+ * Maximum size of a chunk, which a reader must hold in memory. A value is never split across chunks, and
+ * --max-request-bytes allows values of up to half the proposal budget; the extra 8 MiB is for the rest of the
+ * chunk. Peers accept frames of this size (peer/limits.ts).
  */
 export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1024 * 1024;
 
@@ -30,17 +36,16 @@ export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1
 export interface SnapshotContent {
   readonly header: SnapshotHeader;
   /**
-   * The chunks as they were written, each checked before it is handed out; their views stay valid. Only when the
-   * iteration has ended without an error is the snapshot whole: on an error the caller drops all it has loaded.
-   * Throws StorageFailure. To be iterated once, to its end or with return().
+   * The chunks as they were written. Each is verified before it is yielded, and its buffer is never reused.
+   * The snapshot as a whole is verified only when the iteration ends, so on a StorageFailure the caller must
+   * discard everything it has loaded. Iterate only once, either to the end or until return().
    */
   readonly chunks: AsyncGenerator<Uint8Array, void>;
 }
 
 /**
- * The bytes of a snapshot, in order. Empty chunks are dropped. The pieces are of any size and
- * must not be changed; those of a chunk are the chunk itself, the last one is the digest.
- * Throws what `chunks` throws.
+ * Yields the bytes of a snapshot in order. Empty chunks are skipped. Chunks are yielded without copying, and
+ * the consumer must not modify any piece. The last piece is the digest. Errors of `chunks` propagate.
  */
 export async function* encodeSnapshot(
   header: SnapshotHeader,
@@ -58,7 +63,10 @@ export async function* encodeSnapshot(
   let dataBytes = 0;
   for await (const data of chunks) {
     if (data.length === 0) continue;
-    assert(data.length <= snapshotChunkBytesMax, `snapshot chunk of ${data.length} bytes`);
+    assert(
+      data.length <= snapshotChunkBytesMax,
+      `a snapshot chunk of ${data.length} bytes exceeds the maximum size`,
+    );
     const chunkHeader = encodeChunkHeader(data, checksum);
     checksum = chunkHeader.readUInt32LE(4);
     yield hashed(chunkHeader);
@@ -71,9 +79,10 @@ export async function* encodeSnapshot(
 }
 
 /**
- * Reads a snapshot from its bytes in blocks of any size; `name` is for the messages. Resolves when the header is
- * checked. Throws StorageFailure when it is damaged, and what `blocks` throws; `blocks` is returned then, and when the
- * chunks are.
+ * Reads a snapshot from blocks of any size, and resolves once the header is verified. `name` appears in error
+ * messages. `blocks` is closed on an error, and when the iteration of the chunks ends.
+ *
+ * @throws StorageFailure if the header is corrupt. Errors of `blocks` propagate.
  */
 export async function readSnapshot(
   blocks: AsyncIterable<Uint8Array>,
@@ -106,14 +115,17 @@ async function* readChunks(
       const head = await reader.take(chunkHeaderBytes, `chunk ${chunkCount}`);
       const size = head.readUInt32LE(0);
       if (size > snapshotChunkBytesMax) {
-        throw corruptSnapshot(name, `chunk ${chunkCount} at byte ${start} claims ${size} bytes`);
+        throw corruptSnapshot(
+          name,
+          `chunk ${chunkCount} at byte ${start} declares an invalid size of ${size} bytes`,
+        );
       }
       const data = size === 0 ? new Uint8Array(0) : await reader.takeUnhashed(size, `chunk ${chunkCount}`);
       checksum = crc32(data, crc32(head, checksum, 0, 4));
       if (head.readUInt32LE(4) !== checksum) {
         throw corruptSnapshot(
           name,
-          `the checksum of chunk ${chunkCount}, bytes ${start} to ${reader.position}, does not match`,
+          `checksum mismatch in chunk ${chunkCount} (bytes ${start} to ${reader.position})`,
         );
       }
       if (size === 0) break;
@@ -138,7 +150,7 @@ async function checkFooter(
   const digestAt = reader.position;
   const stated = await reader.takeUnhashed(footerBytes - footerDigestAt, "footer");
   if (stated.compare(digest) !== 0) {
-    throw corruptSnapshot(name, `its digest, bytes ${digestAt} to ${reader.position}, does not match`);
+    throw corruptSnapshot(name, `SHA-256 digest mismatch (bytes ${digestAt} to ${reader.position})`);
   }
   const footer = Buffer.concat([Buffer.alloc(chunkHeaderBytes), counts]);
   let expected: { chunkCount: number; dataBytes: number };
@@ -151,17 +163,17 @@ async function checkFooter(
   if (expected.chunkCount !== chunkCount || expected.dataBytes !== dataBytes) {
     throw corruptSnapshot(
       name,
-      `it has ${chunkCount} chunks of ${expected.chunkCount}, ${dataBytes} bytes of ${expected.dataBytes}`,
+      `found ${chunkCount} chunks with ${dataBytes} bytes, but the footer declares ${expected.chunkCount} chunks with ${expected.dataBytes} bytes`,
     );
   }
   if (!(await reader.isAtEnd()))
-    throw corruptSnapshot(name, `more follows its end at byte ${reader.position}`);
+    throw corruptSnapshot(name, `unexpected data after the end of the snapshot at byte ${reader.position}`);
 }
 
-/** Reads blocks forward, digests what it hands out, and knows where it is. */
+/** Reads exact numbers of bytes from a sequence of blocks, and tracks the position and the digest. */
 class SnapshotReader {
   readonly digest: Digest = createDigest();
-  /** Bytes handed out. */
+  /** Number of bytes consumed so far. */
   position = 0;
   readonly #blocks: AsyncIterator<Uint8Array>;
   readonly #name: string;
@@ -172,7 +184,10 @@ class SnapshotReader {
     this.#name = name;
   }
 
-  /** The next bytes as a view; throws StorageFailure when there are fewer. `what` is for the message. */
+  /**
+   * Returns the next `bytes` bytes and adds them to the digest. Throws StorageFailure, naming the part
+   * `what`, if the input ends first.
+   */
   async take(bytes: number, what: string): Promise<Buffer> {
     const taken = await this.takeUnhashed(bytes, what);
     this.digest.update(taken);
@@ -200,7 +215,10 @@ class SnapshotReader {
     await this.#blocks.return?.();
   }
 
-  /** More than the block has. What a size field claims is not allocated before it has arrived. */
+  /**
+   * Collects bytes from several blocks. Memory is allocated only after the data has arrived, so a forged size
+   * cannot exhaust it.
+   */
   async #gather(bytes: number, what: string): Promise<Buffer> {
     const pieces: Uint8Array[] = [this.#block];
     let gatheredBytes = this.#block.length;
@@ -209,7 +227,7 @@ class SnapshotReader {
       if (next.done === true) {
         throw corruptSnapshot(
           this.#name,
-          `it ends in its ${what}, at byte ${this.position + gatheredBytes}: ${bytes} bytes wanted, ${gatheredBytes} left`,
+          `truncated in its ${what} at byte ${this.position + gatheredBytes}: expected ${bytes} bytes, found ${gatheredBytes}`,
         );
       }
       const block = asBuffer(next.value);

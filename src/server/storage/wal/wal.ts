@@ -301,7 +301,7 @@ export class Wal {
     this.#durableHardState = frame.lastHardState ?? this.#durableHardState;
     this.#durableLastIndex = frame.lastIndex ?? this.#durableLastIndex;
     const segmentSequence = this.#writer.active.sequence;
-    for (const { index } of frame.marks) this.#marks.push({ index, segmentSequence });
+    for (const { index } of frame.snapshots) this.#marks.push({ index, segmentSequence });
     const buffer = frame.reusable();
     if (buffer !== undefined && this.#spareBuffers.length < SPARE_BUFFERS_MAX)
       this.#spareBuffers.push(buffer);

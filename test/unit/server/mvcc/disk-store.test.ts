@@ -90,7 +90,7 @@ describe("A store whose records are on disk", () => {
       assert.deepEqual(kvs, [], `seed ${seed}`);
       assert.equal(copy.store.stats().liveKeys, 50);
       await driver.store.compactionFinished();
-      await engine.isConsistent();
+      await engine.close();
     }
   });
 
@@ -168,7 +168,7 @@ describe("A store whose records are on disk", () => {
       assert.deepEqual(told, [undefined], "listeners read it in history");
       assert.deepEqual((await store.range(all)).kvs, []);
       assert.deepEqual(leases.keysOf(1n), []);
-      await (driver.engine as DiskEngine).isConsistent();
+      await (driver.engine as DiskEngine).close();
     }
   });
 
@@ -183,7 +183,7 @@ describe("A store whose records are on disk", () => {
         if (!page.more) assert.equal(page.count, counted.count);
       }
     }
-    await (driver.engine as DiskEngine).isConsistent();
+    await (driver.engine as DiskEngine).close();
   });
 
   it("reads keys without their values, and compares what is no value, of more than one answer may take", async () => {
@@ -219,7 +219,7 @@ describe("A store whose records are on disk", () => {
       code: "responseTooLarge",
     });
     assert.equal((await store.readTxn(txnOf({ success: gets.slice(0, 20) }))).responses.length, 20);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("brings large values into memory a few at a time where history is hashed or told to watchers", async () => {
@@ -272,7 +272,7 @@ describe("A store whose records are on disk", () => {
     assert.deepEqual(seen, keys);
     assert.ok(ahead > 1 && ahead <= keysLoadedMin + 1, `${ahead} values at once for a watcher`);
     hub.close();
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("reads on for the others when one leaves for whom history was kept, and a compaction takes that", async () => {
@@ -315,7 +315,7 @@ describe("A store whose records are on disk", () => {
       );
       await store.compactionFinished();
       hub.close();
-      await (engine as DiskEngine).isConsistent();
+      await (engine as DiskEngine).close();
     }
     assert.ok(before > 5, `${before} left before they had read anything`);
   });
@@ -352,7 +352,7 @@ describe("A store whose records are on disk", () => {
         assert.equal((await again.deleteRange(deleteOf("k", "l"))).deleted, 20);
         assert.equal(again.store.stats().liveKeys, 0);
       }
-      await (again.engine as DiskEngine).isConsistent();
+      await (again.engine as DiskEngine).close();
     }
     assert.ok(interrupted > 20, `${interrupted} crashes in the middle`);
   });
@@ -410,6 +410,6 @@ describe("A store whose records are on disk", () => {
     assert.ok(wasWritten, "written before the read had ended");
     await driver.store.compactionFinished();
     assert.deepEqual([records, engine.stats().records], [21, 11], "nothing is removed before, all is after");
-    await engine.isConsistent();
+    await engine.close();
   });
 });

@@ -37,7 +37,7 @@ async function crashWithinDelete(seed: number, isRestarted: boolean) {
   for (let i = 0; i < KEYS; i++) await driver.put(putOf(`k${i + 10}`, `${i}`));
   await (driver.engine as DiskEngine).sync();
   if (isRestarted) {
-    await (driver.engine as DiskEngine).isConsistent();
+    await (driver.engine as DiskEngine).close();
     database = database.reboot("clean", { seed, delay: delayOf(seed + 1) });
     driver = await openStore(database);
   }

@@ -30,5 +30,5 @@ async function openDiskEngine(partBytesMax: number): Promise<EngineUnderTest> {
     append.call(engine, records);
     engine.flushSoon();
   };
-  return { engine, close: () => engine.isConsistent() };
+  return { engine, close: () => engine.close() };
 }

@@ -99,7 +99,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     const most = Math.max(...loads.map(([loaded]) => loaded));
     assert.ok(most <= 33 && most * VALUE_BYTES > LOADED_BYTES_MAX, `${most} keys at once`);
     assert.ok(loads.length >= KEYS / 33);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("put in one transaction over many large values, give them back or not, and keep what they are to keep", async () => {
@@ -110,7 +110,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     const giveBack = keys.slice(0, 100).map((key) => op.put(key, "small", { prevKv: true }));
     const [second] = await apply([txn({ success: giveBack })]);
     assert.match(String(second), /was applied, but its response is too large/);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("compare, delete and count ranges of any size in a transaction", async () => {
@@ -124,7 +124,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     const [deleted] = answer.responses;
     assert.ok(deleted?.case === "deleteRange" && deleted.response.deleted === KEYS);
     assert.equal(state.store.stats().liveKeys, 1);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("are done, though their answer is not given, where ranges or what is deleted would not fit", async () => {
@@ -141,7 +141,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     const deletion: Command = txn({ success: [{ case: "deleteRange", request: deleteOf("k", "l", true) }] });
     assert.match(String(await apply([deletion])), lost);
     assert.equal(state.store.currentRevision, currentRevision + 3);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("read nothing for an answer that nobody here waits for", async () => {
@@ -150,6 +150,6 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     const success = [op.put("a"), op.range("k", { rangeEnd: "l" })];
     assert.deepEqual(await apply([txn({ success })], { proposer: 2n, incarnationId: 7 }), []);
     assert.ok(loads.every(([loaded, wanted]) => loaded === wanted));
-    await engine.isConsistent();
+    await engine.close();
   });
 });

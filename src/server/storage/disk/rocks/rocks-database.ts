@@ -1,3 +1,5 @@
+/** Implements DiskDatabase with RocksDB, through the optional `rocksdb-native` binding. */
+
 import { dirname, join } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
@@ -14,15 +16,18 @@ import type {
 } from "../database.ts";
 import { lowerCompactionPriority } from "./rocks-threads.ts";
 
-/** The binding: an optional dependency, of exactly this version (docs/internals/adr/0001-rocksdb-binding.md). */
+/**
+ * The RocksDB binding, an optional dependency pinned to this version
+ * (docs/internals/adr/0001-rocksdb-binding.md).
+ */
 export const rocksPackage = { name: "rocksdb-native", version: "3.18.1" } as const;
 
-/** What we use of rocksdb-native, which brings no types. */
+/** The part of rocksdb-native's API that is used here. The package has no type declarations. */
 export interface RocksSession {
   read(options: { capacity: number; autoDestroy: boolean }): RocksReadBatch;
   write(options: { capacity: number }): RocksWriteBatch;
   iterator(range: RocksRange, options: RocksIteratorOptions): RocksStream;
-  /** Taken before the call returns. */
+  /** Takes a snapshot synchronously. */
   snapshot(): RocksSession;
   close(): Promise<void>;
 }
@@ -57,13 +62,13 @@ export interface RocksIteratorOptions {
   readonly reverse: boolean;
   readonly values: boolean;
   readonly limit: number;
-  /** Pairs that one native read fetches. */
+  /** Number of pairs that one native read fetches. */
   readonly capacity: number;
 }
 
-/** A readable stream of pairs, which fetches the next ones when those at hand have been read. */
+/** A readable stream of key-value pairs. It fetches more once the buffered pairs have been read. */
 export interface RocksStream {
-  /** Null: there is none at hand. */
+  /** Returns the next buffered pair, or null if the buffer is empty. */
   read(): { key: Buffer; value: Buffer | null } | null;
   destroy(): void;
   on(event: "readable", listener: () => void): void;
@@ -75,15 +80,19 @@ export type RocksConstructor = new (path: string, options: Record<string, unknow
 
 const lockName = "metastore.lock";
 const EMPTY = Buffer.alloc(0);
-/** Two threads are what flushes and compactions of one column family use at a time. */
+/** Number of background threads. Flushes and compactions of one column family use two at a time. */
 const BACKGROUND_JOBS_MAX = 2;
-/** Files that RocksDB keeps open; sockets need descriptors too. At 64 MiB a file this is 16 GiB. */
+/**
+ * Maximum number of files that RocksDB keeps open, which leaves descriptors for sockets. At 64 MiB each, they
+ * hold 16 GiB.
+ */
 const OPEN_FILES_MAX = 256;
-/** Pairs that one native read fetches: each keeps the main thread for some microseconds. */
+/** Maximum number of pairs per native read. Each pair occupies the main thread for a few microseconds. */
 const PAGE_PAIRS_MAX = 1_024;
 /**
- * Where bytes are limited: few while the size of a pair is unknown, then by the size of the last ones. The binding counts
- * pairs, not bytes: more of them would be too many when large values follow small ones.
+ * Page sizes, in pairs, for reads with a byte limit. The binding can only limit the number of pairs, so the
+ * first page is small and later pages are sized from the previous one. The cap bounds memory use when large
+ * values follow small ones.
  */
 const FIRST_PAGE_PAIRS = 16;
 const LOW_MEMORY_FIRST_PAGE_PAIRS = 2;
@@ -93,9 +102,11 @@ const PAGE_SIZE_BYTES = 1 << 20;
 const READ_AHEAD_PAIRS = 16;
 
 /**
- * Opens the RocksDB in the directory `path`, which is made when there is none. RocksDB's own log is never read: over a
- * loss of power it may have holes, and damage in it goes unreported. A synced write is made durable by writing the
- * table in memory to a file; what was not synced when the process ended is gone, which the law allows (D4).
+ * Opens the RocksDB database in the directory `path`, creating it if necessary.
+ *
+ * RocksDB's own write-ahead log is never replayed, because it can have holes after a power loss and
+ * corruption in it goes unreported. Instead, a synced write flushes the memtable to a table file. Unsynced
+ * writes are lost in a crash, which guarantee D4 of DiskDatabase allows.
  */
 export async function openRocksDatabase(
   options: DiskDatabaseOptions,
@@ -103,7 +114,7 @@ export async function openRocksDatabase(
   fs: Fs = new NodeFs(),
 ): Promise<DiskDatabase> {
   const { path } = options;
-  const RocksDB = await loadOrRefuse(load);
+  const RocksDB = await loadOrThrow(load);
   const lock = await lockDirectory(fs, path);
   try {
     await removeLogs(fs, path);
@@ -112,7 +123,7 @@ export async function openRocksDatabase(
       writeBufferSize: options.writeBufferSizeBytes,
       maxBackgroundJobs: BACKGROUND_JOBS_MAX,
       maxOpenFiles: OPEN_FILES_MAX,
-      // The cache of blocks is RocksDB's own of 32 MiB: the binding can switch it off, not size it.
+      // The block cache has RocksDB's default size of 32 MiB. The binding can disable it but not resize it.
       blockCache: hasBlockCache,
       tableCacheIndexAndFilterBlocks: hasBlockCache,
     });
@@ -124,31 +135,31 @@ export async function openRocksDatabase(
   } catch (error) {
     await lock.release();
     throw new StorageFailure(
-      `the database in ${path} cannot be opened: ${reasonOf(error)}`,
-      "Check the disk and the permissions. If it is damaged, restore the data directory from a backup, or remove the member and add it again.",
+      `cannot open the database in ${path}: ${reasonOf(error)}`,
+      `Check the permissions, the free space and the disk. If they are fine, the database may be corrupt. ${recoveryHint}`,
       { cause: error },
     );
   }
 }
 
-/** Throws UsageError where the module cannot be loaded. */
+/** Throws UsageError if the RocksDB binding cannot be loaded. */
 export async function assertRocksModule(): Promise<void> {
-  await loadOrRefuse(loadRocks);
+  await loadOrThrow(loadRocks);
 }
 
 async function loadRocks(): Promise<RocksConstructor> {
-  // A name that is no literal: TypeScript looks for no types.
+  // The cast hides the module name from TypeScript, which would otherwise look for type declarations.
   const module: { readonly default: RocksConstructor } = await import(rocksPackage.name as string);
   return module.default;
 }
 
-async function loadOrRefuse(load: () => Promise<RocksConstructor>): Promise<RocksConstructor> {
+async function loadOrThrow(load: () => Promise<RocksConstructor>): Promise<RocksConstructor> {
   try {
     return await load();
   } catch (error) {
     throw new UsageError(
       `--storage rocksdb needs the module ${rocksPackage.name}, which cannot be loaded: ${reasonOf(error)}`,
-      `Install it beside MetaStore: npm install ${rocksPackage.name}@${rocksPackage.version}. --storage memory needs no module.`,
+      `Install it alongside MetaStore: npm install ${rocksPackage.name}@${rocksPackage.version}. --storage memory needs no module.`,
     );
   }
 }
@@ -156,19 +167,20 @@ async function loadOrRefuse(load: () => Promise<RocksConstructor>): Promise<Rock
 async function lockDirectory(fs: Fs, path: string): Promise<FsLock> {
   try {
     await fs.createDirectory(path);
-    // RocksDB makes durable what is in the directory, not that there is one. It may be left of a start that was killed.
+    // RocksDB does not sync the parent directory. Do so even if the directory exists, since a killed process
+    // may have created it.
     await fs.syncDirectory(dirname(path));
     return await fs.lock(join(path, lockName));
   } catch (error) {
     if (error instanceof DirectoryLocked) {
       throw new UsageError(
         `the database in ${path} is in use by process ${error.pid}`,
-        "Stop that process, or start with another --data-dir.",
+        "Only one server can use a database at a time. Stop that process (it may be in another container), or start with a different --data-dir.",
       );
     }
     throw new StorageFailure(
-      `the directory ${path} of the database cannot be used: ${reasonOf(error)}`,
-      "Check that the path is a directory, its permissions, the disk and the space on it.",
+      `cannot use the database directory ${path}: ${reasonOf(error)}`,
+      "Check that the path is a directory that this user can read and write, and that the disk is healthy and has free space.",
       { cause: error },
     );
   }
@@ -194,13 +206,16 @@ class RocksDatabase implements DiskDatabase {
   readonly #lock: FsLock;
   #isClosed = false;
   readonly #iterators = new Set<RocksIterator>();
-  /** The first failed write: every later one is refused with it. */
+  /** The error of the first failed write. All later writes are rejected with it. */
   #failure: StorageFailure | undefined;
-  /** Resolves when the writes so far have happened: the binding's threads would take them in any order. */
+  /**
+   * Resolves when all queued writes are done. Writes are serialized here, because the binding's threads may
+   * reorder them.
+   */
   #written: Promise<void> = Promise.resolve();
-  /** Resolves when the flush under way has ended. */
+  /** Resolves when the running memtable flush has finished. */
   #flushed: Promise<void> = Promise.resolve();
-  /** The flush that begins when the one under way has ended. */
+  /** The flush that starts when the running one has finished. */
   #nextFlush: Promise<void> | undefined;
   /** Whether something was written since the last flush began. */
   #isUnflushed = false;
@@ -241,11 +256,14 @@ class RocksDatabase implements DiskDatabase {
     return iterator;
   }
 
-  /** The bytes must stay as they are until it is resolved: they are copied when those before have been written. */
+  /**
+   * The caller must not modify the buffers until the promise resolves, because they are copied only after
+   * earlier writes.
+   */
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void> {
     const written = this.#enqueue((batch) => {
       for (const { key, value } of operations) {
-        assert(key.length > 0, "a key is not empty");
+        assert(key.length > 0, "a key must not be empty");
         if (value === undefined) batch.tryDelete(key);
         else batch.tryPut(key, value);
         this.#sizeBytesSinceMeasured += key.length + (value?.length ?? 0);
@@ -256,7 +274,7 @@ class RocksDatabase implements DiskDatabase {
 
   async clear(start: Uint8Array, end: Uint8Array): Promise<void> {
     if (Buffer.compare(start, end) >= 0) return;
-    // One mark for the whole range, however many keys.
+    // This writes a single range tombstone, however many keys the range holds.
     await this.#enqueue((batch) => batch.tryDeleteRange(start, end), 1);
   }
 
@@ -271,7 +289,8 @@ class RocksDatabase implements DiskDatabase {
     if (freeBytes < neededBytes)
       throw noSpaceToRewrite(`${neededBytes} bytes are needed and ${freeBytes} are free`);
     try {
-      // The binding takes a Buffer in the second place for options: it compacts up to the last key.
+      // The binding treats a Buffer as second argument as its options, so this compacts from `start` to the
+      // last key.
       await this.#rocks.compactRange(start, end);
     } catch (error) {
       // The old files are intact, and RocksDB deletes the incomplete new ones.
@@ -287,7 +306,7 @@ class RocksDatabase implements DiskDatabase {
     return this.#filesSizeBytes + this.#sizeBytesSinceMeasured;
   }
 
-  /** Asks RocksDB for the size, which it tells only later: sizeBytes() answers from the last time. */
+  /** Updates the size that sizeBytes() returns. RocksDB reports the size only asynchronously. */
   measure(): Promise<void> {
     this.#measuring ??= this.#measure().finally(() => {
       this.#measuring = undefined;
@@ -314,12 +333,12 @@ class RocksDatabase implements DiskDatabase {
     const before = this.#sizeBytesSinceMeasured;
     try {
       const files = Number(await this.#rocks.getProperty("rocksdb.total-sst-files-size"));
-      // The log holds what the tables in memory hold.
+      // The memtables' size stands in for the size of RocksDB's log, which holds the same data.
       const log = Number(await this.#rocks.getProperty("rocksdb.size-all-mem-tables"));
       this.#filesSizeBytes = files + log;
       this.#sizeBytesSinceMeasured -= before;
     } catch {
-      // The figure of the last time stays.
+      // Keep the previous measurement.
     }
   }
 
@@ -342,7 +361,7 @@ class RocksDatabase implements DiskDatabase {
     }
   }
 
-  /** Makes durable what has been written; one flush for all that ask while another is under way. */
+  /** Makes all completed writes durable. Calls made while a flush is running share the next flush. */
   #flush(): Promise<void> {
     this.#nextFlush ??= this.#startFlush();
     return this.#nextFlush;
@@ -369,8 +388,8 @@ class RocksDatabase implements DiskDatabase {
 
   #fail(error: unknown): StorageFailure {
     this.#failure ??= new StorageFailure(
-      `writing to the database in ${this.#path} failed: ${reasonOf(error)}`,
-      "Check the disk and the space on it, then start again: what had been acknowledged is in the log.",
+      `cannot write to the database in ${this.#path}: ${reasonOf(error)}`,
+      "Check the disk and its free space, then restart the member. Acknowledged writes are safe in the write-ahead log.",
       { cause: error },
     );
     return this.#failure;
@@ -388,15 +407,15 @@ class RocksIterator implements DiskIterator {
   readonly #isMemoryLow: boolean;
   readonly #onClosed: () => void;
   #closing: Promise<void> | undefined;
-  /** Read and not yet given. */
+  /** Pairs that have been read but not yet returned. */
   #ahead: DiskPair[] = [];
   #lastKey: Buffer | undefined;
   #pagePairs: number;
   #isAtEnd: boolean;
-  /** Behind the first page, where bytes are limited. */
+  /** The read-ahead stream, which reads with a byte limit use after their first page. */
   #stream: PairStream | undefined;
-  /** Resolves when the native iterators that are not needed any more are closed. */
-  #left: Promise<void> = Promise.resolve();
+  /** Resolves when all discarded native iterators are closed. */
+  #discarded: Promise<void> = Promise.resolve();
 
   constructor(
     snapshot: RocksSession,
@@ -412,7 +431,7 @@ class RocksIterator implements DiskIterator {
     this.#isMemoryLow = isMemoryLow;
     const firstPagePairs = isMemoryLow ? LOW_MEMORY_FIRST_PAGE_PAIRS : FIRST_PAGE_PAIRS;
     this.#pagePairs = range.isKeysOnly === true ? PAGE_PAIRS_MAX : firstPagePairs;
-    // RocksDB takes an empty bound for none.
+    // Detect an empty range here, because RocksDB treats an empty bound as no bound.
     this.#isAtEnd = Buffer.compare(range.start, range.end) >= 0;
   }
 
@@ -437,7 +456,7 @@ class RocksIterator implements DiskIterator {
   }
 
   close(): Promise<void> {
-    // What cannot be given back was only read from: it ends with the process.
+    // Ignore errors. The snapshot was only read, and is released when the process exits at the latest.
     this.#closing ??= this.#close().then(this.#onClosed, this.#onClosed);
     return this.#closing;
   }
@@ -445,35 +464,38 @@ class RocksIterator implements DiskIterator {
   async #close(): Promise<void> {
     this.#isAtEnd = true;
     this.#ahead = [];
-    if (this.#stream !== undefined) this.#leave(this.#stream);
-    await this.#left;
+    if (this.#stream !== undefined) this.#discard(this.#stream);
+    await this.#discarded;
     await this.#snapshot.close();
   }
 
-  /** So many pairs, in as few native reads as there can be: whoever asks takes them all. */
+  /** Reads up to `countMax` pairs in one native read, without reading ahead. */
   #readPage(countMax: number): Promise<DiskPair[]> {
-    return this.#taken(async () => {
+    return this.#trackPage(async () => {
       const ahead = this.#stream;
       this.#stream = undefined;
-      if (ahead !== undefined) this.#leave(ahead);
+      if (ahead !== undefined) this.#discard(ahead);
       return this.#readOnce(Math.min(PAGE_PAIRS_MAX, countMax));
     });
   }
 
-  /** The first page is no larger than is asked for, as most ranges end there; then one native iterator reads ahead. */
+  /**
+   * Reads a page for a caller with a byte limit. Most ranges end on the first page, so read-ahead starts with
+   * the second.
+   */
   #readSizedPage(countMax: number): Promise<DiskPair[]> {
-    return this.#taken(async () => {
+    return this.#trackPage(async () => {
       const isFirst = this.#lastKey === undefined;
       const isReadAheadTooLarge = this.#isMemoryLow && this.#pagePairs < READ_AHEAD_PAIRS;
       const page = await (isFirst || isReadAheadTooLarge
         ? this.#readOnce(Math.min(this.#pagePairs, countMax))
-        : this.#readOn());
-      if (page.length > 0) this.#fit(page);
+        : this.#readFromStream());
+      if (page.length > 0) this.#resizePages(page);
       return page;
     });
   }
 
-  async #taken(read: () => Promise<DiskPair[]>): Promise<DiskPair[]> {
+  async #trackPage(read: () => Promise<DiskPair[]>): Promise<DiskPair[]> {
     try {
       const page = await read();
       this.#isAtEnd ||= page.length === 0;
@@ -491,23 +513,26 @@ class RocksIterator implements DiskIterator {
       this.#isAtEnd = page.length < count;
       return page;
     } finally {
-      this.#leave(stream);
+      this.#discard(stream);
     }
   }
 
-  #leave(stream: PairStream): void {
+  #discard(stream: PairStream): void {
     stream.close();
-    this.#left = this.#left.then(() => stream.closed);
+    this.#discarded = this.#discarded.then(() => stream.closed);
   }
 
-  /** The next ones of one native iterator, which fetches those behind them meanwhile. */
-  #readOn(): Promise<DiskPair[]> {
+  /** Returns the next page from the read-ahead stream, opening the stream if necessary. */
+  #readFromStream(): Promise<DiskPair[]> {
     this.#stream ??= this.#open(Number.POSITIVE_INFINITY, this.#pagePairs);
     return this.#stream.next();
   }
 
-  /** How much a native read fetches is set when its iterator is made: another one where sizes have changed much. */
-  #fit(page: readonly DiskPair[]): void {
+  /**
+   * Adapts the page size to the size of recent pairs. A stream's page size is fixed, so a large change
+   * discards the stream.
+   */
+  #resizePages(page: readonly DiskPair[]): void {
     const sizeBytes = page.reduce((sum, pair) => sum + sizeBytesOf(pair), 0);
     const fitting = Math.floor((PAGE_SIZE_BYTES * page.length) / sizeBytes);
     const pairsMax = this.#range.isKeysOnly === true ? PAGE_PAIRS_MAX : SIZED_PAGE_PAIRS_MAX;
@@ -515,28 +540,31 @@ class RocksIterator implements DiskIterator {
     const isNear = pairs > this.#pagePairs / 4 && pairs < this.#pagePairs * 4;
     if (this.#stream !== undefined && isNear) return;
     this.#pagePairs = pairs;
-    if (this.#stream !== undefined) this.#leave(this.#stream);
+    if (this.#stream !== undefined) this.#discard(this.#stream);
     this.#stream = undefined;
   }
 
-  /** One more than the limit: a native read that is not full tells the binding that it was the last. */
+  /**
+   * Opens a native iterator on the rest of the range. With `capacity` above `limit`, the binding needs no
+   * second read to find the end.
+   */
   #open(limit: number, capacity: number): PairStream {
     const { isReverse = false, isKeysOnly = false } = this.#range;
     const options = { reverse: isReverse, values: !isKeysOnly, limit, capacity };
-    return new PairStream(this.#snapshot.iterator(this.#rest(), options));
+    return new PairStream(this.#snapshot.iterator(this.#remainingRange(), options));
   }
 
-  #rest(): RocksRange {
+  #remainingRange(): RocksRange {
     const { start, end, isReverse } = this.#range;
     if (this.#lastKey === undefined) return { gte: start, lt: end };
     return isReverse === true ? { gte: start, lt: this.#lastKey } : { gt: this.#lastKey, lt: end };
   }
 }
 
-/** The pairs of a native iterator, as many at a time as one native read has brought. */
+/** Reads the pairs of a native iterator in pages, one native read at a time. */
 class PairStream {
   readonly #stream: RocksStream;
-  /** Never rejects. */
+  /** Resolves when the stream has closed. Never rejects. */
   readonly closed: Promise<void>;
   #isClosed = false;
   #failure: Error | undefined;
@@ -557,7 +585,10 @@ class PairStream {
     });
   }
 
-  /** Empty at the end. The next call waits for this one. Rejects with what RocksDB says. */
+  /**
+   * Returns the next pairs, or an empty array at the end. Calls must not overlap. Rejects with RocksDB's
+   * error.
+   */
   async next(): Promise<DiskPair[]> {
     const pairs: DiskPair[] = [];
     for (;;) {
@@ -588,13 +619,13 @@ function noSpaceToRewrite(reason: string): Error {
 
 function readFailure(path: string, error: unknown): StorageFailure {
   return new StorageFailure(
-    `reading the database in ${path} failed: ${reasonOf(error)}`,
-    "Check the disk. If the database is damaged, restore the data directory from a backup, or remove the member and add it again.",
+    `cannot read the database in ${path}: ${reasonOf(error)}`,
+    `Check the disk for errors. The database may be corrupt. ${recoveryHint}`,
     { cause: error },
   );
 }
 
-/** The innermost message: the binding wraps what RocksDB says. */
+/** Returns the message of the innermost cause, because the binding wraps RocksDB's errors. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? reasonOf(error.cause) : error.message;

@@ -2,17 +2,22 @@ import { setPriority } from "node:os";
 import { join } from "node:path";
 import type { Fs } from "../../../../lib/fs/fs.ts";
 
-/** The name that RocksDB gives the threads that compact. Those that flush, which writes may wait for, are others. */
+/** Name of RocksDB's compaction threads. Flushes, which writes may wait for, run on other threads. */
 const COMPACTING_THREAD = "rocksdb:low";
-/** Of nice(1): a tenth of a processor that others want too; less would keep the locks that it holds for long. */
+/**
+ * Nice value for compaction threads, which gives them about a tenth of a contended CPU. With less, they would
+ * hold locks for too long.
+ */
 const NICENESS = 10;
-/** Linux gives threads names of up to 15 bytes. */
+/** Buffer size for a thread name, which Linux limits to 15 bytes. */
 const NAME_BYTES = 16;
 
 /**
- * Lets RocksDB's compactions yield the processor to whoever serves requests, as its LowerThreadPoolCPUPriority does, which
- * the binding has not. The threads are there once a database is open. Elsewhere than on Linux, where a thread has a
- * priority of its own, nothing happens. Resolves with how many there are; never rejects.
+ * Lowers the CPU priority of RocksDB's compaction threads in favour of request handling, like RocksDB's
+ * LowerThreadPoolCPUPriority, which the binding does not expose. Call this after opening a database, when the
+ * threads exist. Works only on Linux, where each thread has its own priority.
+ *
+ * @returns The number of threads whose priority was lowered. Never rejects.
  */
 export async function lowerCompactionPriority(fs: Fs, tasks = "/proc/self/task"): Promise<number> {
   if (process.platform !== "linux") return 0;
@@ -23,13 +28,13 @@ export async function lowerCompactionPriority(fs: Fs, tasks = "/proc/self/task")
       setPriority(Number(id), NICENESS);
       lowered++;
     } catch {
-      // The thread has ended, or the system allows no change: compactions work all the same.
+      // The thread has exited, or the change is not permitted. Compaction still works at normal priority.
     }
   }
   return lowered;
 }
 
-/** The system says of these files that they have no size. */
+/** Reads a thread's name into a fixed buffer, because files in /proc report a size of zero. */
 async function nameOf(fs: Fs, path: string): Promise<string> {
   const file = await fs.open(path, { access: "read" });
   try {

@@ -10,16 +10,18 @@ import {
 } from "./record.ts";
 
 const INITIAL_BYTES = 16 * 1024;
-/** Larger buffers are not kept for the next frame. */
+/** Buffers larger than this are not reused for a later frame. */
 const KEPT_BYTES_MAX = 1 << 20;
 
-/** A data frame that grows, batch by batch, while the one before it is being written. */
+/**
+ * Collects batches of records into one data frame while the previous frame is being written (group commit).
+ */
 export class FrameBuilder {
-  /** Called, in order, once the frame is durable. */
+  /** Callbacks to run, in order, once the frame is durable. */
   readonly callbacks: (() => void)[] = [];
-  readonly marks: SnapshotMetadata[] = [];
+  readonly snapshots: SnapshotMetadata[] = [];
   entryCount = 0;
-  /** Index of the last entry of the log once this frame is in it; undefined when the frame does not change it. */
+  /** Index of the log's last entry after this frame, or undefined if the frame does not change it. */
   lastIndex: number | undefined;
   lastHardState: HardState | undefined;
   #buffer: Buffer;
@@ -49,10 +51,10 @@ export class FrameBuilder {
   snapshotRecord(metadata: SnapshotMetadata): void {
     this.#reserve(snapshotRecordBytes(metadata));
     this.#end = encodeSnapshotRecord(this.#buffer, this.#end, metadata);
-    this.marks.push(metadata);
+    this.snapshots.push(metadata);
   }
 
-  /** The bytes to write at file position `position`, and the chain value after them. */
+  /** Completes the frame for file offset `position`. Returns its bytes and the new chained checksum. */
   seal(sequence: number, position: number, chain: number, seed: number): { bytes: Buffer; chain: number } {
     const size = dataFrameBytes(this.bodyBytes);
     this.#reserve(size - this.#end);
@@ -61,7 +63,7 @@ export class FrameBuilder {
     return { bytes, chain: sealFrame(bytes, this.bodyBytes, sequence, position, chain, seed) };
   }
 
-  /** The buffer, for the builder of a later frame, when it is worth keeping. */
+  /** Returns the buffer for reuse by a later frame, unless it is too large to keep. */
   reusable(): Buffer | undefined {
     return this.#buffer.length <= KEPT_BYTES_MAX ? this.#buffer : undefined;
   }

@@ -2,15 +2,16 @@ import { crc32 } from "../../../../lib/hash/crc32.ts";
 import { sectorBytes, writeUint64 } from "./layout.ts";
 
 /**
- * The frame: what one write puts into the log (DESIGN.md, "Frames"). Frames start at multiples of 32 bytes, so
- * that a header never lies across two disk sectors.
+ * The types of frame. A frame is the unit that one write adds to the write-ahead log (see "Segment format" in
+ * ../../DESIGN.md). Frames start at multiples of 32 bytes, so a header never crosses a disk sector boundary.
  *
- *   0  u32 body bytes     4  u32 type      8  u64 sequence    16  u32 mask
- *  20  u32 zero          24  u32 checksum of bytes 0..23, begun with the segment's seed
- *  28  u32 header magic  32  body, zeros up to a multiple of 32 less 8
- *  -8  u32 chain value   -4  u32 end magic
+ * - Offset 0: body size u32, type u32, sequence u64, mask u32, zero u32.
+ * - Offset 24: checksum u32 of bytes 0 to 23, seeded with the segment's seed; header magic u32.
+ * - Offset 32: the body, padded with zeros so that the frame's size is a multiple of 32.
+ * - Last 8 bytes: chained checksum u32, end magic u32.
  *
- * Data frames have all of it; markers and ends are a header alone.
+ * Only data frames have a body and a trailer. A sync marker states that all earlier frames are durable. An
+ * end marker also states that the log continues in another segment.
  */
 export const frameType = { data: 1, marker: 2, end: 3 } as const;
 export type FrameType = (typeof frameType)[keyof typeof frameType];
@@ -19,20 +20,24 @@ export const slotBytes = 32;
 export const frameHeaderBytes = 32;
 export const frameTrailerBytes = 8;
 
-// The last byte of both magics has several bits set: no single flipped bit makes it the zero of a write cut short.
+// The last byte of each magic number has several bits set, so a single bit flip cannot make it look like the
+// zero of a torn write.
 const HEADER_MAGIC = 0xd51c_a7e9;
 const END_MAGIC = 0xb65e_93d3;
 
 export interface FrameHeader {
   readonly type: FrameType;
   readonly bodyBytes: number;
-  /** Of a data frame: its number in the log. Of a marker or end: the number of the newest frame it vouches for. */
+  /**
+   * For a data frame, its sequence number in the log. For a marker, the sequence number of the last data
+   * frame before it.
+   */
   readonly sequence: number;
-  /** Each 32-bit word of the body, from its start, is stored exclusive-or this. */
+  /** The value that each 32-bit word of the body is XORed with on disk. */
   readonly mask: number;
 }
 
-/** Size of a data frame with `bodyBytes` bytes of records. */
+/** Returns the size of a data frame with `bodyBytes` bytes of records. */
 export function dataFrameBytes(bodyBytes: number): number {
   const bytes = frameHeaderBytes + bodyBytes + frameTrailerBytes;
   return Math.ceil(bytes / slotBytes) * slotBytes;
@@ -48,14 +53,16 @@ export function encodeFrameHeader(target: Buffer, at: number, header: FrameHeade
   target.writeUInt32LE(HEADER_MAGIC, at + 28);
 }
 
-/** A marker or end as the bytes to write. */
+/** Encodes a sync marker or an end marker. */
 export function encodeMarker(type: 2 | 3, sequence: number, seed: number): Buffer {
   const bytes = Buffer.alloc(frameHeaderBytes);
   encodeFrameHeader(bytes, 0, { type, bodyBytes: 0, sequence, mask: 0 }, seed);
   return bytes;
 }
 
-/** The header at `at`, or undefined when the bytes there are no header of this segment. */
+/**
+ * Decodes the frame header at `at`. Returns undefined if the bytes are not a valid header for this segment.
+ */
 export function decodeFrameHeader(source: Buffer, at: number, seed: number): FrameHeader | undefined {
   if (at + frameHeaderBytes > source.length) return undefined;
   if (source.readUInt32LE(at + 28) !== HEADER_MAGIC) return undefined;
@@ -68,8 +75,9 @@ export function decodeFrameHeader(source: Buffer, at: number, seed: number): Fra
 }
 
 /**
- * Completes a data frame in `frame` whose body bytes are in place and whose other bytes after the header are
- * zero; it will be written at file position `position`. Returns the chain value for the next frame.
+ * Writes the header and trailer of a data frame that will be stored at file offset `position`, and masks the
+ * body if necessary. The body must already be in `frame`, followed by zeros. Returns the chained checksum for
+ * the next frame.
  */
 export function sealFrame(
   frame: Buffer,
@@ -89,12 +97,15 @@ export function sealFrame(
   return next;
 }
 
-/** The chain value of the frame in [start, end): the checksum of all before it carried on over header and body. */
+/**
+ * Returns the chained checksum of the frame in [start, end): the previous frame's checksum, continued over
+ * header and body.
+ */
 export function chainOf(source: Buffer, start: number, end: number, chain: number): number {
   return crc32(source, chain, start, end - frameTrailerBytes);
 }
 
-/** Whether the trailer of the frame that ends at `end` states this chain value. */
+/** Returns whether the frame that ends at `end` has a valid trailer with the checksum `chain`. */
 export function isTrailer(source: Buffer, end: number, chain: number): boolean {
   return source.readUInt32LE(end - frameTrailerBytes) === chain && source.readUInt32LE(end - 4) === END_MAGIC;
 }
@@ -107,16 +118,18 @@ export function applyMask(frame: Buffer, start: number, end: number, mask: numbe
 }
 
 /**
- * A frame that was cut short by a crash shows it by sectors that are still zero. So that no whole frame looks
- * like one, not even after a bit has flipped, no inner sector may be zero but for one bit: where the records
- * would have that, the body is masked by a word that leaves none.
+ * Chooses the mask for a frame's body, or 0 if it needs none.
+ *
+ * Recovery recognizes a torn write by sectors that are still zero. A complete frame must never look torn,
+ * even after a bit flip, so each of its inner sectors must have at least two bits set. If the records violate
+ * this, the mask is chosen so that the masked body does not.
  */
 function chooseMask(frame: Buffer, position: number): number {
   const first = sectorBytes - (position % sectorBytes);
   const last = frame.length - sectorBytes;
   let isPlain = true;
   for (let at = first; at < last && isPlain; at += sectorBytes) {
-    // Two words with a bit set settle it for nearly all data.
+    // Fast path: two non-zero words are enough, and nearly all data has them.
     if (frame.readUInt32LE(at + 252) !== 0 && frame.readUInt32LE(at + 256) !== 0) continue;
     isPlain = !isNearly(frame, at, 0);
   }
@@ -131,7 +144,10 @@ function chooseMask(frame: Buffer, position: number): number {
   return mask;
 }
 
-/** The word that the sector repeats but for at most one bit. */
+/**
+ * Returns the word that fills the sector at `at`, allowing for one flipped bit, or undefined if there is no
+ * such word.
+ */
 function nearlyConstant(frame: Buffer, at: number): number | undefined {
   for (const probe of [0, 4]) {
     const word = frame.readUInt32LE(at + probe);
@@ -145,7 +161,7 @@ function isNearly(frame: Buffer, at: number, word: number): boolean {
   for (let i = at; i < at + sectorBytes; i += 4) {
     const difference = frame.readUInt32LE(i) ^ word;
     if (difference === 0) continue;
-    // More than one bit set.
+    // The word differs in more than one bit.
     if ((difference & (difference - 1)) !== 0) return false;
     if (++flips > 1) return false;
   }

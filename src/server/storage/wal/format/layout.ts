@@ -1,6 +1,8 @@
+/** Constants and integer encoding that the formats of the write-ahead log and of snapshots share. */
+
 import { DecodeError } from "../../../../lib/errors.ts";
 
-/** What disks write whole or not at all. */
+/** Size of a disk sector, the unit that disks write atomically. */
 export const sectorBytes = 512;
 
 /** Writes a number below 2^53 as 8 bytes, little-endian. */
@@ -9,7 +11,7 @@ export function writeUint64(target: Buffer, at: number, value: number): void {
   target.writeUInt32LE(Math.floor(value / 0x1_0000_0000), at + 4);
 }
 
-/** Reads what writeUint64 writes; throws DecodeError when the value does not fit a number. */
+/** Reads a number written by writeUint64. Throws DecodeError if it is not below 2^53. */
 export function readUint64(source: Buffer, at: number): number {
   const high = source.readUInt32LE(at + 4);
   if (high > 0x1f_ffff) throw new DecodeError(`number above 2^53 at byte ${at}`);

@@ -3,23 +3,27 @@ import type { ConfState, Entry, EntryType, HardState, SnapshotMetadata } from ".
 import { readUint64, writeUint64 } from "./layout.ts";
 
 /**
- * What a frame of the write-ahead log carries: records, one after the other, little-endian (DESIGN.md, "Records").
- *   hard state     kind u32 = 1, term u64, vote u64, commit u64
- *   run of entries kind u32 = 2, count u32, first index u64, term u64; per entry: size << 2 | type u32, data
- *   snapshot mark  kind u32 = 3, autoLeave u32, index u64, term u64; four lists of ids: count u32, ids u64
+ * The kinds of record in the body of a write-ahead log frame. Records follow each other without padding, and
+ * numbers are little-endian.
+ *
+ * - Hard state: kind u32 = 1, term u64, vote u64, commit u64.
+ * - Run of entries: kind u32 = 2, count u32, first index u64, term u64; then for each entry (size << 2 |
+ *   type) u32 and the data.
+ * - Snapshot record: kind u32 = 3, autoLeave u32, index u64, term u64; then four lists of member ids, each a
+ *   count u32 and ids u64.
  */
 const recordKind = { hardState: 1, entries: 2, snapshotRecord: 3 } as const;
 
 const HARD_STATE_BYTES = 28;
 const RUN_HEADER_BYTES = 24;
 const ENTRY_HEADER_BYTES = 4;
-const MARK_HEADER_BYTES = 24;
+const SNAPSHOT_HEADER_BYTES = 24;
 const ID_LISTS = ["voters", "learners", "votersOutgoing", "learnersNext"] as const;
 
 /** Receives decoded records in the order they were written. */
 export interface RecordSink {
   hardState(state: HardState): void;
-  /** `entry.data` is a view of the decoded buffer. */
+  /** Receives one entry. `entry.data` is a view of the source buffer, not a copy. */
   entry(entry: Entry): void;
   snapshotRecord(metadata: SnapshotMetadata): void;
 }
@@ -28,7 +32,7 @@ export function hardStateRecordBytes(): number {
   return HARD_STATE_BYTES;
 }
 
-/** Bytes that encodeEntries will use. */
+/** Returns the number of bytes that encodeEntries writes for `entries`. */
 export function entriesRecordBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   let previous: Entry | undefined;
@@ -41,10 +45,10 @@ export function entriesRecordBytes(entries: readonly Entry[]): number {
 }
 
 export function snapshotRecordBytes({ confState }: SnapshotMetadata): number {
-  return ID_LISTS.reduce((bytes, list) => bytes + 4 + confState[list].length * 8, MARK_HEADER_BYTES);
+  return ID_LISTS.reduce((bytes, list) => bytes + 4 + confState[list].length * 8, SNAPSHOT_HEADER_BYTES);
 }
 
-/** Writes the record at `at`; returns where the next one goes. */
+/** Writes a hard state record at `at`, and returns the offset after it. */
 export function encodeHardState(target: Buffer, at: number, state: HardState): number {
   target.writeUInt32LE(recordKind.hardState, at);
   writeUint64(target, at + 4, state.term);
@@ -53,7 +57,10 @@ export function encodeHardState(target: Buffer, at: number, state: HardState): n
   return at + HARD_STATE_BYTES;
 }
 
-/** Writes the entries as runs of one term and consecutive indexes; returns where the next record goes. */
+/**
+ * Writes the entries at `at` as runs with one term and consecutive indexes, and returns the offset after
+ * them.
+ */
 export function encodeEntries(target: Buffer, at: number, entries: readonly Entry[]): number {
   let previous: Entry | undefined;
   let countAt = 0;
@@ -78,14 +85,14 @@ export function encodeEntries(target: Buffer, at: number, entries: readonly Entr
   return at;
 }
 
-/** Writes the record at `at`; returns where the next one goes. */
+/** Writes a snapshot record at `at`, and returns the offset after it. */
 export function encodeSnapshotRecord(target: Buffer, at: number, metadata: SnapshotMetadata): number {
   const { confState } = metadata;
   target.writeUInt32LE(recordKind.snapshotRecord, at);
   target.writeUInt32LE(confState.autoLeave ? 1 : 0, at + 4);
   writeUint64(target, at + 8, metadata.index);
   writeUint64(target, at + 16, metadata.term);
-  at += MARK_HEADER_BYTES;
+  at += SNAPSHOT_HEADER_BYTES;
   for (const list of ID_LISTS) {
     target.writeUInt32LE(confState[list].length, at);
     at += 4;
@@ -97,14 +104,16 @@ export function encodeSnapshotRecord(target: Buffer, at: number, metadata: Snaps
   return at;
 }
 
-/** Decodes the records in [start, end). Throws DecodeError on anything that the encoders do not write. */
+/**
+ * Decodes the records in [start, end) and passes them to `sink`. Throws DecodeError if they are malformed.
+ */
 export function decodeRecords(source: Buffer, start: number, end: number, sink: RecordSink): void {
   let at = start;
   while (at < end) {
     const kind = readUint32(source, at, end);
     if (kind === recordKind.entries) at = decodeRun(source, at, end, sink);
     else if (kind === recordKind.hardState) at = decodeHardState(source, at, end, sink);
-    else if (kind === recordKind.snapshotRecord) at = decodeSnapshotMark(source, at, end, sink);
+    else if (kind === recordKind.snapshotRecord) at = decodeSnapshotRecord(source, at, end, sink);
     else throw new DecodeError(`unknown record kind ${kind} at byte ${at}`);
   }
 }
@@ -114,23 +123,26 @@ function continuesRun(previous: Entry, entry: Entry): boolean {
 }
 
 function readUint32(source: Buffer, at: number, end: number): number {
-  need(at, 4, end);
+  assertAvailable(at, 4, end);
   return source.readUInt32LE(at);
 }
 
-function need(at: number, bytes: number, end: number): void {
-  if (at + bytes > end) throw new DecodeError(`record of ${bytes} bytes at byte ${at} exceeds ${end}`);
+function assertAvailable(at: number, bytes: number, end: number): void {
+  if (at + bytes > end)
+    throw new DecodeError(
+      `record of ${bytes} bytes at byte ${at} exceeds the end of the data at byte ${end}`,
+    );
 }
 
 function decodeHardState(source: Buffer, at: number, end: number, sink: RecordSink): number {
-  need(at, HARD_STATE_BYTES, end);
+  assertAvailable(at, HARD_STATE_BYTES, end);
   const vote = source.readBigUInt64LE(at + 12);
   sink.hardState({ term: readUint64(source, at + 4), vote, commit: readUint64(source, at + 20) });
   return at + HARD_STATE_BYTES;
 }
 
 function decodeRun(source: Buffer, at: number, end: number, sink: RecordSink): number {
-  need(at, RUN_HEADER_BYTES, end);
+  assertAvailable(at, RUN_HEADER_BYTES, end);
   const count = source.readUInt32LE(at + 4);
   const firstIndex = readUint64(source, at + 8);
   const term = readUint64(source, at + 16);
@@ -140,7 +152,7 @@ function decodeRun(source: Buffer, at: number, end: number, sink: RecordSink): n
     const type = entryTypeOf(word & 3, at);
     const dataAt = at + ENTRY_HEADER_BYTES;
     const size = word >>> 2;
-    need(dataAt, size, end);
+    assertAvailable(dataAt, size, end);
     at = dataAt + size;
     sink.entry({ term, index: firstIndex + i, type, data: source.subarray(dataAt, at) });
   }
@@ -152,18 +164,18 @@ function entryTypeOf(value: number, at: number): EntryType {
   throw new DecodeError(`unknown entry type ${value} at byte ${at}`);
 }
 
-function decodeSnapshotMark(source: Buffer, at: number, end: number, sink: RecordSink): number {
-  need(at, MARK_HEADER_BYTES, end);
+function decodeSnapshotRecord(source: Buffer, at: number, end: number, sink: RecordSink): number {
+  assertAvailable(at, SNAPSHOT_HEADER_BYTES, end);
   const autoLeave = source.readUInt32LE(at + 4);
   if (autoLeave > 1) throw new DecodeError(`autoLeave is ${autoLeave} at byte ${at + 4}`);
   const index = readUint64(source, at + 8);
   const term = readUint64(source, at + 16);
   const lists: bigint[][] = [];
-  at += MARK_HEADER_BYTES;
+  at += SNAPSHOT_HEADER_BYTES;
   for (const _ of ID_LISTS) {
     const count = readUint32(source, at, end);
     at += 4;
-    need(at, count * 8, end);
+    assertAvailable(at, count * 8, end);
     const ids: bigint[] = [];
     for (let i = 0; i < count; i++) ids.push(source.readBigUInt64LE(at + i * 8));
     lists.push(ids);

@@ -55,13 +55,13 @@ async function restless(seed: number): Promise<EngineUnderTest> {
     append.call(engine, records);
     if (prng.below(2) === 0) engine.flushSoon();
   };
-  return { engine, close: () => engine.isConsistent() };
+  return { engine, close: () => engine.close() };
 }
 
 /** Nothing is written before the end: all is in layers. */
 async function lazy(): Promise<EngineUnderTest> {
   const engine = await open(new PlainDiskDatabase());
-  return { engine, close: () => engine.isConsistent() };
+  return { engine, close: () => engine.close() };
 }
 
 /** Every third of the keys is deleted again, half of those before the rest went to the database. */
@@ -124,20 +124,20 @@ describe("DiskEngine", () => {
       read.records.map(({ key }) => key),
       ["k00100", "k00101", "k00102"],
     );
-    await second.isConsistent();
+    await second.close();
     assert.equal(database.openIterators, 0);
   });
 
   it("gives records in one shape, wherever they are: an answer has them as they are", async () => {
     const database = new PlainDiskDatabase();
     const record = put("k", 5, 0, "v");
-    await (await openWith(database, record)).isConsistent();
+    await (await openWith(database, record)).close();
     const engine = await open(database);
     const view = await engine.loader.view([{ kind: "key", key: record.key, revision: undefined }]);
     const read = [view.latest(record.key), ...(await engine.records(0, 9).next(1))];
     assert.deepEqual(read, [record, record]);
     for (const each of read) assert.deepEqual(Object.keys(each ?? {}), Object.keys(record));
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("has a root in the form of format 1", async () => {
@@ -149,12 +149,12 @@ describe("DiskEngine", () => {
     const last = { main: 5, sub: 1 };
     assert.deepEqual(root, { format: 1, generation: 1, records: 1, sizeBytes, sizeInUseBytes, last });
     assert.equal(typeof side, "string");
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("names a root that is not whole, rather than to open with what is left of it", async () => {
     const database = new PlainDiskDatabase();
-    await (await openWith(database, put("k", 5, 1, "v"))).isConsistent();
+    await (await openWith(database, put("k", 5, 1, "v"))).close();
     const [bytes] = await database.getMany([rootKey]);
     const root = JSON.parse(String(bytes));
     const writeRoot = (value: unknown) =>
@@ -171,7 +171,7 @@ describe("DiskEngine", () => {
       await assert.rejects(open(database), /database is damaged: the root entry/, JSON.stringify(other));
     }
     await writeRoot(root);
-    await (await open(database)).isConsistent();
+    await (await open(database)).close();
   });
 
   it("counts the keys behind every page from anywhere, of what is in the database and in layers", async () => {
@@ -197,7 +197,7 @@ describe("DiskEngine", () => {
         context,
       );
     }
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("reads a key as it was when the read began, though it is deleted before the database answers", async () => {
@@ -215,7 +215,7 @@ describe("DiskEngine", () => {
       engine.append([tombstone("a", 3, 0)]);
       await engine.sync();
       assert.equal((await reading).latest(key)?.modRevision, 2, `seed ${seed}`);
-      await engine.isConsistent();
+      await engine.close();
     }
   });
 
@@ -240,7 +240,7 @@ describe("DiskEngine", () => {
         })(),
       ]);
       assert.equal(view.at(key, 4), undefined, `seed ${seed}`);
-      await engine.isConsistent();
+      await engine.close();
     }
   });
 
@@ -274,7 +274,7 @@ describe("DiskEngine", () => {
       };
       await Promise.all([write(), read()]);
       cursor.close();
-      await engine.isConsistent();
+      await engine.close();
       assert.equal(database.openIterators, 0);
     }
   });
@@ -291,7 +291,7 @@ describe("DiskEngine", () => {
       await engine.sync();
       const cursor = engine.records(0, 3);
       const reading = engine.loader.view([{ kind: "key", key, revision: 2 }]);
-      const closing = engine.isConsistent();
+      const closing = engine.close();
       assert.equal((await reading).at(key, 2)?.modRevision, 2, `seed ${seed}`);
       await closing;
       await assert.rejects(engine.loader.view([{ kind: "key", key, revision: 2 }]), { code: "stopped" });
@@ -337,7 +337,7 @@ describe("DiskEngine", () => {
     first.setCheckpointSource(() => ({ meta: Buffer.from("new"), changes: [] }));
     replacement.commit();
     assert.equal(first.stats().liveKeys, 2);
-    await first.isConsistent();
+    await first.close();
     assert.ok(database.sizeBytes() < 20, `${database.sizeBytes()} entries`);
     const second = await open(database);
     assert.equal(second.recovered.meta?.toString(), "new");
@@ -369,7 +369,7 @@ describe("DiskEngine", () => {
       assert.equal(view.latest(key)?.modRevision, 15, `seed ${seed}`);
       assert.equal(view.at(key, 11)?.modRevision, 5, `seed ${seed}`);
       assert.equal(view.range(interval, 11, 0).count, 10, `seed ${seed}`);
-      await engine.isConsistent();
+      await engine.close();
       assert.ok(database.sizeBytes() < 12, `${database.sizeBytes()} entries`);
     }
   });
@@ -388,7 +388,7 @@ describe("DiskEngine", () => {
       const found = await open(database.reboot("torn", { seed }));
       const records = await found.records(0, 9).next(9);
       assert.match(records.map(({ key }) => key).join(), /^(old|new,new)$/, `seed ${seed}`);
-      await found.isConsistent();
+      await found.close();
     }
   });
 
@@ -399,7 +399,7 @@ describe("DiskEngine", () => {
     for (let revision = 2; revision < 30; revision++) engine.append([put("a", revision, 0)]);
     await engine.sync();
     assert.equal(await engine.compactStep(29, 20), false);
-    await engine.isConsistent(false);
+    await engine.close(false);
     assert.equal(await engine.compactStep(29, 20), true);
     await turn();
     assert.deepEqual(failures, []);
@@ -421,7 +421,7 @@ describe("DiskEngine", () => {
       const { length } = await found.records(0, 9).next(9);
       assert.ok(length === 2 || isKnown, `seed ${seed}`);
       if (length < 2) removed++;
-      await found.isConsistent();
+      await found.close();
     }
     assert.ok(removed > 5, `${removed} crashes came after the removal`);
   });
@@ -451,7 +451,7 @@ describe("DiskEngine", () => {
     const view = await engine.loader.view([{ kind: "range", interval, revision: 61, limit: 0 }]);
     assert.deepEqual(view.range(interval, 61, 0).records, records.slice(0, 60));
     assert.ok(most <= 16, `${most} records at once`);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("gives a change that goes on over many loads a megabyte of records at a time, however few those are", async () => {
@@ -464,7 +464,7 @@ describe("DiskEngine", () => {
     await engine.loader.load([{ kind: "page", interval, revision: undefined, limit: 100 }]);
     const { records: page, isLast } = engine.page(interval);
     assert.deepEqual([page.length, isLast], [3, false]);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("refuses a read of more than it may bring into memory, and answers the next one", async () => {
@@ -487,7 +487,7 @@ describe("DiskEngine", () => {
     await assert.rejects(engine.loader.view([{ ...want, limit: 0 }]), { code: "responseTooLarge" });
     const view = await engine.loader.view([{ ...want, limit: 5 }]);
     assert.equal(view.range(want.interval, 21, 5).count, 20);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("keeps each write to a slow database far below the memory that a read may use", async () => {
@@ -514,7 +514,7 @@ describe("DiskEngine", () => {
       await engine.loader.load([{ kind: "key", key: record.key, revision: undefined }]);
       engine.append([record]);
     }
-    await engine.isConsistent();
+    await engine.close();
     assert.ok(writeBytesMax > 0 && writeBytesMax < readBytesMax / 4, `a write had ${writeBytesMax} bytes`);
   });
 
@@ -542,7 +542,7 @@ describe("DiskEngine", () => {
     while (!(await engine.compactStep(1_001, 100)));
     await engine.defragment();
     assert.equal(rewrites(), 3, "what compaction began for half of the records");
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("rewrites the files by itself when three tenths of the records have been removed since the last time", async () => {
@@ -560,7 +560,7 @@ describe("DiskEngine", () => {
     assert.deepEqual([engine.stats().records, rewrites()], [600, 1]);
     await removeTo(1_001);
     assert.deepEqual([engine.stats().records, rewrites()], [500, 2]);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("skips the rewrite after a compaction and rejects a defragmentation if the disk is nearly full", async () => {
@@ -585,7 +585,7 @@ describe("DiskEngine", () => {
     const rewrites = countRewrites(database);
     await engine.defragment();
     assert.equal(rewrites(), 1);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("goes on with a compaction where its last bite ended, not at what is removed already", async () => {
@@ -603,7 +603,7 @@ describe("DiskEngine", () => {
       assert.ok(Buffer.compare(starts[i - 1]!, starts[i]!) < 0, `bite ${i}`);
     }
     assert.equal(engine.stats().records, 500);
-    await engine.isConsistent();
+    await engine.close();
   });
 
   it("tells of a failed write once, and serves nothing any more", async () => {
@@ -617,6 +617,6 @@ describe("DiskEngine", () => {
     await assert.rejects(engine.sync(), /EIO/);
     await assert.rejects(engine.loader.view([]), /EIO/);
     assert.equal(failures.length, 1);
-    await engine.isConsistent();
+    await engine.close();
   });
 });

@@ -3,7 +3,7 @@ import { createPrng } from "../../../../../src/lib/prng.ts";
 import type { DiskOperation } from "../../../../../src/server/storage/disk/database.ts";
 import { DiskLayer, type LayerEntry } from "../../../../../src/server/storage/disk/layer.ts";
 import { DiskLayout } from "../../../../../src/server/storage/disk/layout.ts";
-import { type Moment, scan } from "../../../../../src/server/storage/disk/scan.ts";
+import { type ReadPoint, scan } from "../../../../../src/server/storage/disk/scan.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { put, tombstone } from "../../../../contract/engine-suite.ts";
 import { PlainDiskDatabase } from "./plain-disk-database.ts";
@@ -22,7 +22,7 @@ class WatchedLayer extends DiskLayer {
 
 const all = { start: "a", end: "\0" } as never;
 
-async function listOf(moment: Moment, limit: number): Promise<string[]> {
+async function listOf(moment: ReadPoint, limit: number): Promise<string[]> {
   const found: string[] = [];
   await scan(moment, { interval: all, revision: moment.revision, limit }, (key, { modRevision }) => {
     if (limit > 0 && found.length === limit) return false;

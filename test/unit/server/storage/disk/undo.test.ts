@@ -7,7 +7,7 @@ import {
   rootFormat,
   rootKey,
 } from "../../../../../src/server/storage/disk/layout.ts";
-import { undoBehind } from "../../../../../src/server/storage/disk/undo.ts";
+import { undoAfter } from "../../../../../src/server/storage/disk/undo.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { put, tombstone } from "../../../../contract/engine-suite.ts";
 import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
@@ -97,7 +97,7 @@ describe("Taking back a change that a crash has interrupted", () => {
       const found = await open(crashed);
       assert.deepEqual(await pairsOf(crashed), before, `seed ${seed}`);
       assert.equal(found.stats().liveKeys, KEYS - KEYS / 10);
-      await found.isConsistent();
+      await found.close();
     }
     assert.ok(inParts > 2, `${inParts} of them had something to take back`);
   });
@@ -114,11 +114,11 @@ describe("Taking back a change that a crash has interrupted", () => {
     let crashes = 0;
     for (let isWhole = false; !isWhole; ) {
       const first = database.reboot("dropped", { seed: crashes, crashAt: crashes + 1 });
-      const undone = undoBehind(first, layout, last).then(() => true);
+      const undone = undoAfter(first, layout, last).then(() => true);
       isWhole = await Promise.race([undone, first.crashed.then(() => false)]);
       if (!isWhole) crashes++;
       const second = first.reboot("torn", { seed: crashes });
-      await undoBehind(second, layout, last);
+      await undoAfter(second, layout, last);
       assert.deepEqual(await records(second), before, `${crashes} crashes`);
     }
     assert.ok(crashes >= 4, `${crashes} crashes`);

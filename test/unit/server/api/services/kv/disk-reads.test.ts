@@ -40,7 +40,7 @@ describe("Reads from the disk engine", () => {
     await engine.sync();
     peak = instrument(node);
   });
-  afterEach(() => engine.isConsistent());
+  afterEach(() => engine.close());
 
   /**
    * Instruments range reads. A result counts as held until the next event-loop iteration, by when it has been
