@@ -1,0 +1,118 @@
+// Checks the size of folders and files, the file names that comments and documents cite, and Markdown links.
+// `npm run check` runs it. It prints one line per problem and exits with 1 if there are any.
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { posix } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const FOLDER_FILES_MAX = 16;
+const SERVER_FOLDER_FILES_MAX = 3;
+const FILE_LINES_MAX = 600;
+
+const isSource = (path) => /\.(tsx?|[cm]?js|go|py|rs|java)$/.test(path);
+const isMarkdown = (path) => path.endsWith(".md");
+const withoutCodeBlocks = (markdown) => markdown.replace(/^ *```.*?^ *```/gms, "");
+
+function checkFolderSizes(files) {
+  const counts = new Map();
+  for (const path of files.keys()) {
+    const folder = posix.dirname(path);
+    if (path.startsWith("src/") && isSource(path)) counts.set(folder, (counts.get(folder) ?? 0) + 1);
+  }
+  return [...counts].flatMap(([folder, count]) => {
+    const max = folder === "src/server" ? SERVER_FOLDER_FILES_MAX : FOLDER_FILES_MAX;
+    return count > max
+      ? `${folder}: has ${count} source files (limit ${max}); group some in a subfolder`
+      : [];
+  });
+}
+
+function checkLength(path, text) {
+  const lines = text.trimEnd().split("\n").length;
+  if (!isSource(path) || path.includes(".generated.") || lines <= FILE_LINES_MAX) return [];
+  return [`${path}: has ${lines} lines (limit ${FILE_LINES_MAX}); split it by subject`];
+}
+
+/** Returns the prose of a file: the comments of source code, or Markdown without its code blocks. */
+function proseOf(path, text) {
+  if (isMarkdown(path)) return withoutCodeBlocks(text);
+  return (text.match(/^\s*(\/\/|\/\*|\* ).*|\s\/\/ .*/gm) ?? []).join("\n");
+}
+
+/**
+ * Checks that every cited TypeScript, Markdown or proto file exists, as well as every path that starts with one of
+ * the repository's folders. A citation may be any trailing part of the path, such as `wal/scan.ts`.
+ */
+function checkCitations(path, text, knownPaths) {
+  const words =
+    proseOf(path, text)
+      .replace(/https?:\/\/\S+|\]\([^)]*\)/g, " ")
+      .match(/[\w*./-]*[\w*]/g) ?? [];
+  const isCitation = (word) =>
+    /^(src|test|docs|scripts|proto)\/|^\.*\/?\w[^.]*(\.test|\.generated)?\.(tsx?|md|proto)$/.test(word) &&
+    !word.includes("*");
+  return [...new Set(words)]
+    .filter((word) => isCitation(word) && !knownPaths.has(word.replace(/^(\.\.?\/)+/, "")))
+    .map((word) => `${path}: cites ${word}, which does not exist`);
+}
+
+/** Returns the anchors that GitHub generates for the headings of a document, and its explicit anchors. */
+function anchorsOf(markdown) {
+  const counts = new Map();
+  const headings = [...withoutCodeBlocks(markdown).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => {
+    const anchor = heading
+      .toLowerCase()
+      .replace(/[^\p{L}\d _-]/gu, "")
+      .replaceAll(" ", "-");
+    const count = counts.get(anchor) ?? 0;
+    counts.set(anchor, count + 1);
+    return count === 0 ? anchor : `${anchor}-${count}`;
+  });
+  return [...headings, ...[...markdown.matchAll(/<a id="([^"]+)"/g)].map(([, id]) => id)];
+}
+
+function checkLinks(path, text, files) {
+  if (!isMarkdown(path)) return [];
+  const links = withoutCodeBlocks(text)
+    .replace(/`[^`\n]*`/g, "")
+    .matchAll(/\]\((?!\w+:)([^)\s]+)\)/g);
+  return [...links].flatMap(([, link]) => {
+    const [relativePath, anchor] = link.split("#");
+    const target =
+      relativePath === "" ? path : posix.join(posix.dirname(path), relativePath, ".").replace(/\/$/, "");
+    const exists = files.has(target) || [...files.keys()].some((file) => file.startsWith(`${target}/`));
+    const isValid = exists && (anchor === undefined || anchorsOf(files.get(target) ?? "").includes(anchor));
+    return isValid ? [] : `${path}: the link to ${link} is broken`;
+  });
+}
+
+/** Returns the problems in `files`, which maps each path in the repository to the file's text. */
+export function findProblems(files) {
+  const knownPaths = new Set();
+  for (const path of files.keys()) {
+    const parts = path.split("/");
+    for (let count = 1; count <= parts.length; count++) {
+      knownPaths.add(parts.slice(0, count).join("/")).add(parts.slice(-count).join("/"));
+    }
+  }
+  const fileProblems = [...files].flatMap(([path, text]) => [
+    ...checkLength(path, text),
+    ...checkCitations(path, text, knownPaths),
+    ...checkLinks(path, text, files),
+  ]);
+  return [...checkFolderSizes(files), ...fileProblems];
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  process.chdir(fileURLToPath(new URL("..", import.meta.url)));
+  const listing = execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard"], {
+    encoding: "utf8",
+  });
+  const hasProse = (path) => isSource(path) || isMarkdown(path) || path.endsWith(".proto");
+  const paths = listing.split("\n").filter(existsSync);
+  const problems = findProblems(
+    new Map(paths.map((path) => [path, hasProse(path) ? readFileSync(path, "utf8") : ""])),
+  );
+  for (const problem of problems) console.error(problem);
+  process.exitCode = problems.length > 0 ? 1 : 0;
+}

@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+
+async function problemsIn(files: Record<string, string>): Promise<string> {
+  const { findProblems } = await import(new URL("../../scripts/check-repository.js", import.meta.url).href);
+  return findProblems(new Map(Object.entries(files))).join("\n");
+}
+
+const folderWith = (folder: string, count: number) =>
+  Object.fromEntries(Array.from({ length: count }, (_, index) => [`${folder}/file${index}.ts`, ""]));
+
+describe("The repository check", () => {
+  it("reports a source folder with more than 16 files, and src/server with more than 3", async () => {
+    assert.equal(await problemsIn({ ...folderWith("src/a", 16), ...folderWith("src/server", 3) }), "");
+    assert.match(await problemsIn(folderWith("src/a", 17)), /^src\/a: has 17 source files/);
+    assert.match(await problemsIn(folderWith("src/server", 4)), /^src\/server: has 4 source files/);
+  });
+
+  it("reports a hand-written file with more than 600 lines", async () => {
+    assert.equal(
+      await problemsIn({ "a.ts": "f();\n".repeat(600), "b.generated.ts": "f();\n".repeat(601) }),
+      "",
+    );
+    assert.match(await problemsIn({ "a.ts": "f();\n".repeat(601) }), /^a\.ts: has 601 lines/);
+  });
+
+  it("reports a comment or document that cites a missing file", async () => {
+    assert.equal(
+      await problemsIn({ "src/wal/scan.ts": "", "a.ts": "/** See wal/scan.ts and src/wal. */" }),
+      "",
+    );
+    assert.match(await problemsIn({ "a.ts": "/** See notes.md. */" }), /^a\.ts: cites notes\.md/);
+    assert.match(await problemsIn({ "a.md": "See `src/gone`." }), /^a\.md: cites src\/gone/);
+  });
+
+  it("reports a Markdown link to a missing file or heading", async () => {
+    const withLink = (link: string) =>
+      problemsIn({ "docs/a.md": `[x](${link})`, "b.md": "## Back up `now`" });
+    assert.equal(await withLink("../b.md#back-up-now"), "");
+    assert.match(await withLink("b.md"), /the link to b\.md is broken/);
+    assert.match(await withLink("../b.md#restore"), /the link to \.\.\/b\.md#restore is broken/);
+  });
+});
