@@ -31,105 +31,108 @@ const inServer = (file: string): boolean => file.startsWith("src/server/") || fi
 const everywhere = (): boolean => true;
 
 interface Ban {
-  readonly promise: string;
+  readonly title: string;
   readonly pattern: RegExp;
-  readonly where: (file: string) => boolean;
-  /** Whether comments count too. */
+  readonly appliesTo: (file: string) => boolean;
+  /** Whether the pattern is also banned in comments. */
   readonly inComments?: boolean;
-  /** Files that may, each of which does. */
+  /**
+   * Files that are exempt from the ban. Each must contain the pattern, so that stale exemptions are noticed.
+   */
   readonly except?: readonly string[];
-  /** What the pattern catches, and what it must not. */
-  readonly caught: readonly string[];
-  readonly free: readonly string[];
+  /** Examples that the pattern must match, and examples that it must not match. */
+  readonly matches: readonly string[];
+  readonly nonMatches: readonly string[];
 }
 
 const bans: readonly Ban[] = [
   {
-    promise: "takes time only through lib/clock.ts",
+    title: "reads the time in the server only through lib/clock.ts",
     pattern: /\bDate\.now\b|\bnew Date\(\)|\bset(Timeout|Interval|Immediate)\((?!0\))|\bperformance\.now\b/,
-    where: inServer,
-    caught: ["Date.now()", "new Date()", "setTimeout(f)", "setImmediate(f)", "performance.now()"],
-    // A socket's own time-out may be switched off.
-    free: ["new Date(wallMs)", "clock.nowMs()", "socket.setTimeoutMs", "socket.setTimeout(0)"],
+    appliesTo: inServer,
+    matches: ["Date.now()", "new Date()", "setTimeout(f)", "setImmediate(f)", "performance.now()"],
+    // Disabling a socket's own timeout is allowed.
+    nonMatches: ["new Date(wallMs)", "clock.nowMs()", "socket.setTimeoutMs", "socket.setTimeout(0)"],
   },
   {
-    promise: "takes randomness only through lib/prng.ts and lib/secret.ts",
+    title: "gets randomness only through lib/prng.ts and lib/secure-random.ts",
     pattern: /\bMath\.random\b|\brandom(Bytes|Int|UUID)\b|\bgetRandomValues\b/,
-    where: everywhere,
-    // lib/secure-random.ts is the place for it. The client's pause is jitter between computers: no simulation repeats it.
+    appliesTo: everywhere,
+    // The client's backoff jitter is exempt, because the simulator does not run the client.
     except: ["src/lib/secure-random.ts", "src/client/transport/backoff.ts"],
-    caught: ["Math.random()", "crypto.randomBytes(4)", "randomUUID()"],
-    free: ["prng.below(6)"],
+    matches: ["Math.random()", "crypto.randomBytes(4)", "randomUUID()"],
+    nonMatches: ["prng.below(6)"],
   },
   {
-    promise: "ends the process only in bin/",
+    title: "exits the process only in bin/",
     pattern: /\bprocess\.(exit|abort)\(/,
-    where: everywhere,
-    caught: ["process.exit(1)", "process.abort()"],
-    free: ["process.exitCode = 1", "process.on('exit', f)"],
+    appliesTo: everywhere,
+    matches: ["process.exit(1)", "process.abort()"],
+    nonMatches: ["process.exitCode = 1", "process.on('exit', f)"],
   },
   {
-    promise: "prints through the logger or the CLI's output, never through console",
-    // Calls, not names: a module may be called log-console.ts.
+    title: "prints through the logger or the CLI's output, never through console",
+    // The pattern matches uses of the global, not the word in a file name.
     pattern: /(?<![-\w.])console\s*[.[]/,
-    where: everywhere,
-    caught: ["console.log(1)", "  console.error(e)"],
-    free: ['from "./log-console.ts"', 'format === "console"'],
+    appliesTo: everywhere,
+    matches: ["console.log(1)", "  console.error(e)"],
+    nonMatches: ['from "./log-console.ts"', 'format === "console"'],
   },
   {
-    promise: "gives every value a type",
+    title: "does not use the type any",
     pattern: /\bas any\b|(:|<|\|) ?any\b/,
-    where: everywhere,
-    caught: ["x as any", "x: any", "Array<any>", "string | any"],
-    free: ["as many", "x: anything"],
+    appliesTo: everywhere,
+    matches: ["x as any", "x: any", "Array<any>", "string | any"],
+    nonMatches: ["as many", "x: anything"],
   },
   {
-    promise: "has every type checked",
+    title: "does not suppress type errors",
     pattern: /@ts-(ignore|expect-error|nocheck)/,
-    where: everywhere,
+    appliesTo: everywhere,
     inComments: true,
-    caught: ["// @ts-ignore", "// @ts-expect-error why"],
-    free: ["// @see"],
+    matches: ["// @ts-ignore", "// @ts-expect-error why"],
+    nonMatches: ["// @see"],
   },
   {
-    promise: "escapes what is not ASCII in a regular expression: the program is read as Latin-1",
+    title: "escapes non-ASCII characters in regular expressions, because the bundle is read as Latin-1",
     pattern: /\/[^/\n]*[^\p{ASCII}][^/\n]*\/[a-z]*[.,;)\]]/u,
-    where: everywhere,
-    caught: ["/^\\d(us|µs)$/.test(text)"],
-    free: ['"…"', "/\\u00b5s/.test(text)"],
+    appliesTo: everywhere,
+    matches: ["/^\\d(us|µs)$/.test(text)"],
+    nonMatches: ['"…"', "/\\u00b5s/.test(text)"],
   },
   {
-    promise: "has no leftover notes",
+    title: "has no TODO, FIXME or XXX markers",
     pattern: /\b(FIXME|TODO|XXX)\b/,
-    where: everywhere,
+    appliesTo: everywhere,
     inComments: true,
-    caught: ["// TODO: later", "FIXME"],
-    free: ["todos"],
+    matches: ["// TODO: later", "FIXME"],
+    nonMatches: ["todos"],
   },
   {
-    promise: "waits for nothing in raft and state",
+    title: "uses no promises in raft and state",
     pattern: /\bawait\b|\basync\b|\bPromise\b/,
-    where: (file) => /^src\/server\/(raft|state)\//.test(file),
-    caught: ["await x", "async () => 1", "new Promise(f)"],
-    free: ["awaiting"],
+    appliesTo: (file) => /^src\/server\/(raft|state)\//.test(file),
+    matches: ["await x", "async () => 1", "new Promise(f)"],
+    nonMatches: ["awaiting"],
   },
 ];
 
-/** The file without comments: prose may name what code may not. Text after code on a line counts as code. */
+/** Returns the text of a file without its import paths and whole-line comments, which may mention banned names. */
 function code(file: string): string {
   return text
     .get(file)!
     .replaceAll(/^\s*\/\*[\s\S]*?\*\//gm, "")
-    .replaceAll(/^\s*\/\/.*$/gm, "");
+    .replaceAll(/^\s*\/\/.*$/gm, "")
+    .replaceAll(/ from "[^"]+";$/gm, "");
 }
 
-describe("The house", () => {
-  for (const { promise, pattern, where, inComments, except = [], caught, free } of bans) {
-    it(promise, () => {
-      for (const sample of caught) assert.match(sample, pattern);
-      for (const sample of free) assert.doesNotMatch(sample, pattern);
+describe("The source code", () => {
+  for (const { title, pattern, appliesTo, inComments, except = [], matches, nonMatches } of bans) {
+    it(title, () => {
+      for (const sample of matches) assert.match(sample, pattern);
+      for (const sample of nonMatches) assert.doesNotMatch(sample, pattern);
       const shown = (file: string): string => (inComments === true ? text.get(file)! : code(file));
-      const found = sources.filter((file) => where(file) && pattern.test(shown(file)));
+      const found = sources.filter((file) => appliesTo(file) && pattern.test(shown(file)));
       assert.deepEqual(
         found.filter((file) => !except.includes(file)),
         [],
@@ -138,14 +141,14 @@ describe("The house", () => {
     });
   }
 
-  it("has a door in every server folder, and a DESIGN.md in the larger ones", () => {
-    // A folder of other folders (api) has its door too; those inside it are its own affair.
+  it("has an index.ts in every server module, and a DESIGN.md if the module has more than three files", () => {
+    // The subfolders of a module are private, so they need neither file.
     const folders = readdirSync(join(root, "src/server"), { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
       .map((entry) => `src/server/${entry.name}`);
     assert.ok(folders.length >= 7);
     for (const folder of folders) {
-      assert.ok(existsSync(join(root, folder, "index.ts")), `${folder} has no door`);
+      assert.ok(existsSync(join(root, folder, "index.ts")), `${folder} has no index.ts`);
       const count = readdirSync(join(root, folder)).filter(
         (name) => name.endsWith(".ts") && name !== "index.ts",
       ).length;
@@ -153,8 +156,8 @@ describe("The house", () => {
     }
   });
 
-  it("tests every server file at the mirrored path, or says why not", () => {
-    // Types, doors and files whose behaviour a neighbour's test covers whole.
+  it("has a unit test for every server file, unless the file is listed as covered by another test", () => {
+    // Entry points and files that contain only types need no test.
     const covered = new Map<string, string>(Object.entries(coveredElsewhere));
     const missing = sources.filter((file) => {
       if (!file.startsWith("src/server/") || /\/(index|types)\.ts$/.test(file) || covered.has(file))
@@ -171,11 +174,11 @@ describe("The house", () => {
     }
   });
 
-  it("has no function of src/server longer than a screen without saying why", function () {
+  it("has no function in src/server with more than 55 lines, unless a comment gives the reason", function () {
     this.timeout(20_000);
-    const longer = ["f(() => {", ...Array.from({ length: SCREEN_LINES - 1 }, () => "  g();"), "});"];
+    const longer = ["f(() => {", ...Array.from({ length: FUNCTION_LINES_MAX - 1 }, () => "  g();"), "});"];
     assert.deepEqual(longFunctionsOf(longer.join("\n")), [
-      { line: 1, length: SCREEN_LINES + 1, isExplained: false },
+      { line: 1, length: FUNCTION_LINES_MAX + 1, isExplained: false },
     ]);
     assert.deepEqual(longFunctionsOf(longer.toSpliced(1, 1).join("\n")), []);
     assert.equal(longFunctionsOf(["/** Long: a table. */", ...longer].join("\n"))[0]?.isExplained, true);
@@ -187,15 +190,17 @@ describe("The house", () => {
         const reasons = text.get(file)!.split(LONG_REASON).length - 1;
         return [
           ...unexplained.map(({ line, length }) => `${file}:${line} has ${length} lines`),
-          ...(reasons > long.length - unexplained.length ? [`${file} explains what is not long`] : []),
+          ...(reasons > long.length - unexplained.length
+            ? [`${file} has a "Long:" comment on a short function`]
+            : []),
         ];
       });
     assert.deepEqual(wrong, []);
   });
 
-  it("exceeds every limit in some test, and names it there", () => {
+  it("has a test that refers to every limit in lib/limits.ts", () => {
     const all = tests.map((file) => readFileSync(join(root, file), "utf8")).join("\n");
-    // The value itself or the title of a test: an option of the same name does not count.
+    // A test must use the limit's value or name it in its title. An option with the same name does not count.
     const isNamed = (name: string) =>
       new RegExp(`\\blimits\\.${name}\\b|\\bit\\([^\\n]*\\b${name}\\b`).test(all);
     assert.deepEqual(
@@ -210,7 +215,7 @@ describe("The house", () => {
     assert.deepEqual(offenders, ["test/support/harness/skip.ts"]);
   });
 
-  it("names no machine path and no registry host", () => {
+  it("contains no local paths or registry hosts", () => {
     const tracked = execFileSync("git", ["ls-files"], { cwd: root, encoding: "utf8" }).trim().split("\n");
     const pattern = new RegExp(["/work", "/main|registry\\.npm", "js\\.org"].join(""));
     const named = tracked.filter(
@@ -219,9 +224,9 @@ describe("The house", () => {
     assert.deepEqual(named, []);
   });
 
-  it("has a layer check that catches an upward import and a cycle", function () {
+  it("is checked by layer rules that detect an upward import and an import cycle", function () {
     this.timeout(60_000);
-    // The probe has a project of its own, because other tests read src/ at the same time.
+    // The violations go into a temporary project, because other tests read src/ concurrently.
     const project = mkdtempSync(join(tmpdir(), "metastore-layers-"));
     const probe = join(project, "src/lib/probe");
     try {
@@ -243,7 +248,7 @@ describe("The house", () => {
         });
       assert.throws(run, (error: { stdout?: Buffer }) => {
         const output = String(error.stdout);
-        return output.includes("no-up-from-lib") && output.includes("no-circular");
+        return output.includes("lib-imports-lower-layers") && output.includes("no-circular");
       });
     } finally {
       rmSync(project, { recursive: true, force: true });
@@ -251,26 +256,26 @@ describe("The house", () => {
   });
 });
 
-/** What a function may have from its first to its last line. */
-const SCREEN_LINES = 55;
-/** Begins the reason of one that has more, in a comment right above it. */
+/** Maximum length of a function, in lines. */
+const FUNCTION_LINES_MAX = 55;
+/** The prefix of the comment sentence that justifies a longer function. */
 const LONG_REASON = "Long: ";
 
-/** Functions that are longer than a screen. */
+/** Returns the functions in `source` that exceed the maximum length. */
 function longFunctionsOf(source: string): { line: number; length: number; isExplained: boolean }[] {
   const lines = source.split("\n");
-  if (lines.length <= SCREEN_LINES) return [];
+  if (lines.length <= FUNCTION_LINES_MAX) return [];
   const file = ts.createSourceFile("a.ts", source, {
     languageVersion: ts.ScriptTarget.Latest,
-    // The comments are read here, line by line.
+    // JSDoc parsing is not needed, because comments are matched as text below.
     jsDocParsingMode: ts.JSDocParsingMode.ParseNone,
   });
   const found: ReturnType<typeof longFunctionsOf> = [];
   const visit = (node: ts.Node): void => {
     const first = file.getLineAndCharacterOfPosition(node.getStart(file)).line;
     const length = file.getLineAndCharacterOfPosition(node.end).line - first + 1;
-    // Nothing within it can be longer.
-    if (length <= SCREEN_LINES) return;
+    // The children of a short node cannot be long.
+    if (length <= FUNCTION_LINES_MAX) return;
     if (ts.isFunctionLike(node) && "body" in node && node.body !== undefined) {
       let above = first;
       while (/^\s*(\/\/|\/?\*)/.test(lines[above - 1] ?? "")) above--;
@@ -286,7 +291,7 @@ function longFunctionsOf(source: string): { line: number; length: number; isExpl
   return found;
 }
 
-/** Whether loading `from` loads `target`: follows the import and export statements of both trees. */
+/** Returns whether the file `from` imports `target`, directly or indirectly. */
 function isReachedFrom(from: string, target: string): boolean {
   const seen = new Set<string>();
   const waiting = [from];
@@ -303,9 +308,9 @@ function isReachedFrom(from: string, target: string): boolean {
 
 const raftTests = "test/unit/server/raft";
 
-/** Files without a test of their own, and the test that covers what they do. */
+/** Maps each server file that has no unit test of its own to the test that covers it. */
 const coveredElsewhere: Record<string, string> = {
-  // Types alone, or a table of them.
+  // These files hold types or helpers that are tested through the code that uses them.
   "src/server/api/transport/transport.ts": "test/unit/server/api/grpc/grpc-server.test.ts",
   "src/server/api/credentials/credentials.ts": "test/unit/server/api/services/auth-service.test.ts",
   "src/server/api/credentials/jwt-tokens.ts": "test/unit/server/api/credentials/tokens.test.ts",
@@ -331,7 +336,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/api/services/shared/spill-files.ts":
     "test/unit/server/api/services/maintenance/snapshot-stream.test.ts",
   "src/server/api/services/shared/service-context.ts": "test/unit/server/api/services/kv/kv-service.test.ts",
-  // A backup's formats, each seen through a whole backup, and what is said when one is damaged.
+  // The backup formats are tested by writing and reading whole backups.
   "src/server/backup/backup-file.ts": "test/unit/server/backup/save.test.ts",
   "src/server/state/backup-metadata.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/chunk-stats.ts": "test/unit/server/backup/reader.test.ts",
@@ -345,7 +350,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/state/command.ts": "test/unit/server/state/command-codec.test.ts",
   "src/server/storage/disk/database.ts": "test/contract/disk-database.test.ts",
   "src/server/storage/engine.ts": "test/unit/server/storage/memory-engine.test.ts",
-  // The disk engine in parts: the law of engines runs over them all, written all the time and not at all.
+  // The parts of the disk engine are tested through the engine's contract suite.
   "src/server/mvcc/txn/txn-prefetch.ts": "test/unit/server/mvcc/store.property.test.ts",
   "src/server/storage/disk/record-store.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/history-cursor.ts": "test/unit/server/storage/disk/engine.test.ts",
@@ -355,7 +360,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/record-cost.ts": "test/unit/server/storage/memory-engine.test.ts",
   "src/server/storage/disk/loaded-reads.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/wal/types.ts": "test/unit/server/storage/wal/wal.test.ts",
-  // A member put together, and a door that all services share: seen through the whole.
+  // These files wire a member together, and are tested through the assembled member.
   "src/server/api/operations.ts": "test/unit/server/api/services/kv/kv-service.test.ts",
   "src/server/node/leader/leader-operations.ts": "test/unit/server/node/node-peers.test.ts",
   "src/server/runtime/http-handlers.ts": "test/unit/server/runtime/listeners.test.ts",
@@ -364,7 +369,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/disk/rocks/rocks-copy.ts": "test/unit/server/backup/offline-backup.test.ts",
   "src/server/bootstrap/open-member.ts": "test/unit/server/server.test.ts",
   "src/server/bootstrap/start-context.ts": "test/unit/server/server.test.ts",
-  // The rules of the Raft core, seen through a member that others send to, and through traces of several.
+  // The Raft protocol is tested through a whole Raft node and through traces of several nodes.
   "src/server/raft/protocol/append.ts": `${raftTests}/traces.test.ts`,
   "src/server/raft/protocol/candidate.ts": `${raftTests}/traces.test.ts`,
   "src/server/raft/describe.ts": `${raftTests}/traces.test.ts`,
@@ -382,26 +387,26 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/raft/protocol/snapshots.ts": `${raftTests}/traces.test.ts`,
   "src/server/raft/state.ts": `${raftTests}/raft.test.ts`,
   "src/server/raft/status.ts": `${raftTests}/raft.test.ts`,
-  "src/server/raft/tracker/tracker.ts": `${raftTests}/membership.test.ts`,
-  // The layouts of a log, as one: what is written is what is read, and nothing else is taken for it.
+  "src/server/raft/tracker/tracker.ts": `${raftTests}/confchange/changer.test.ts`,
+  // The WAL's formats are tested together, by writing and reading frames.
   "src/server/storage/wal/format/frame-builder.ts": "test/unit/server/storage/wal/format/frame.test.ts",
   "src/server/storage/wal/read.ts": "test/unit/server/wal-dump.test.ts",
   "src/server/storage/wal/format/record.ts": "test/unit/server/storage/wal/format/frame.test.ts",
   "src/server/storage/wal/scan.ts": "test/unit/server/storage/wal/format/frame.test.ts",
   "src/server/storage/wal/format/segment.ts": "test/unit/server/storage/wal/format/frame.test.ts",
-  // Opening, repairing and writing a log are seen through the log.
+  // Opening, repairing and writing segments are tested through the WAL.
   "src/server/storage/wal/segment-writer.ts": "test/unit/server/storage/wal/wal.test.ts",
   "src/server/storage/wal/open.ts": "test/unit/server/storage/wal/replay.test.ts",
   "src/server/storage/wal/recovery.ts": "test/unit/server/storage/wal/damage.test.ts",
   "src/server/storage/snapshot/file.ts": "test/unit/server/storage/snapshot/store.test.ts",
-  // The parts of a transport, over real connections; what is HTTP/2 in it, frame by frame.
+  // The parts of the gRPC server are tested over real connections.
   "src/server/api/grpc/http2/frames.ts": "test/unit/server/api/grpc/http2/connection.test.ts",
   "src/server/api/grpc/grpc-call.ts": "test/unit/server/api/grpc/grpc-server.test.ts",
   "src/server/api/grpc/rejected-call.ts": "test/unit/server/api/grpc/grpc-server.test.ts",
   "src/server/api/grpc/stream-call.ts": "test/unit/server/api/grpc/grpc-server.test.ts",
   "src/server/api/grpc/unary-call.ts": "test/unit/server/api/grpc/grpc-server.test.ts",
   "src/server/api/grpc/http2/stream.ts": "test/unit/server/api/grpc/http2/connection.test.ts",
-  // One call of a service.
+  // These files implement one RPC each, and are tested through their service.
   "src/server/api/services/lease/keep-alive.ts": "test/unit/server/api/services/lease/lease-service.test.ts",
   "src/server/api/services/kv/kv-reads.ts": "test/unit/server/api/services/kv/kv-service.test.ts",
   "src/server/api/services/shared/wait-writable.ts": "test/unit/server/api/services/kv/range-stream.test.ts",

@@ -17,7 +17,7 @@ const rows = readFileSync(`${root}SECURITY.md`, "utf8")
   .map((line) => line.split("|").map((cell) => cell.trim()))
   .map(([, names = "", , file = ""]) => ({ names: names.split(", "), file: `test/${file.slice(1, -1)}` }));
 
-/** The tests of these files that are not skipped, as Mocha knows them. */
+/** Returns the tests in `files` that are not skipped, as listed by a dry run of Mocha. */
 async function testsOf(files: readonly string[]): Promise<{ fullTitle: string; file: string }[]> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-titles-"));
   const output = join(folder, "titles.json");
@@ -30,8 +30,8 @@ async function testsOf(files: readonly string[]): Promise<{ fullTitle: string; f
   }
 }
 
-describe("SECURITY.md", () => {
-  it("has for each name a test with that name in its title", async function () {
+describe("The index of security tests", () => {
+  it("lists only advisories and topics that appear in the title of a test in the named file", async function () {
     this.timeout(180_000);
     assert.ok(rows.length > 60, `${rows.length} rows`);
     const tests = await testsOf([...new Set(rows.map(({ file }) => file))]);
@@ -41,7 +41,7 @@ describe("SECURITY.md", () => {
     assert.deepEqual(missing, []);
   });
 
-  it("names only files that npm test runs", () => {
+  it("lists only test files that npm test runs", () => {
     const files = new Set(defaultSuites.flatMap(({ command }) => command));
     assert.deepEqual(
       rows.filter(({ file }) => !files.has(file)),
@@ -49,7 +49,7 @@ describe("SECURITY.md", () => {
     );
   });
 
-  it("has a row for each advisory that a test names", async () => {
+  it("has a row for every advisory that a test mentions", async () => {
     const { stdout } = await run("git", [
       "grep",
       "-hoE",

@@ -4,7 +4,7 @@ import { loadSync, type MessageTypeDefinition, type PackageDefinition } from "@g
 
 export const protoFolder = fileURLToPath(new URL("../../../proto", import.meta.url));
 
-/** Every proto file, loaded by the library that gRPC clients for Node use. */
+/** The definitions of all proto files, loaded with @grpc/proto-loader as an independent reference. */
 export const protoFiles = [
   "auth.proto",
   "election.proto",
@@ -24,7 +24,7 @@ export const packages: PackageDefinition = loadSync([...protoFiles], {
   oneofs: false,
 });
 
-/** A message as proto-loader holds it: field names of the proto file, int64 as decimal text, bytes as Buffer. */
+/** A message in proto-loader's form, with proto field names, int64 as decimal strings and bytes as Buffers. */
 export type WireObject = Record<string, unknown>;
 
 export interface ReferenceCodec {
@@ -32,7 +32,7 @@ export interface ReferenceCodec {
   decode(bytes: Uint8Array): WireObject;
 }
 
-/** proto-loader's codec of the message `name` ("etcdserverpb.PutRequest"). */
+/** Returns proto-loader's codec for the message `name`, such as "etcdserverpb.PutRequest". */
 export function referenceCodec(name: string): ReferenceCodec {
   const definition = packages[name];
   assert(definition !== undefined && isMessage(definition), `${name} is not in proto/`);

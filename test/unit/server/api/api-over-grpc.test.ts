@@ -106,7 +106,7 @@ describe("The API over gRPC", () => {
       put,
       Buffer.from([0x0a, 0x7f]),
       status.INTERNAL,
-      "grpc: error unmarshalling request: a field is longer than the message it is in",
+      "grpc: error unmarshalling request: a field extends past the end of its message",
     );
     await fails(
       "/etcdserverpb.Maintenance/Downgrade",
