@@ -5,48 +5,60 @@ import { RequestError, StorageFailure } from "../../lib/errors.ts";
 import type { Engine } from "../storage/index.ts";
 import { hashRecords } from "./hash.ts";
 
-const BITE_RECORDS = 500;
-/** Where each record has to be asked for and removed on a disk: with a thousand the p99 of writes was 20 ms more. */
-const DISK_BITE_RECORDS = 200;
+/** Number of records that one batch of a compaction examines in the memory engine. */
+const BATCH_RECORDS = 500;
+/** The batch size for the disk engine. With 1,000 records, the p99 latency of writes was 20 ms higher. */
+const DISK_BATCH_RECORDS = 200;
 const REMEMBERED_HASHES_MAX = 10;
 /**
- * With more records than this a compaction leaves no hash. To take it goes over all that is kept, and removal looks only at
- * what was written since the last one: of a large store that is written to, the hash would be most of the work. It is the same
- * number whatever the engine: members that differ in it answer alike.
+ * A compaction computes a hash only if the store has at most this many records. Hashing scans all records,
+ * while removal examines only those written since the last compaction, so in a large store the hash would be
+ * most of the work. The limit is the same for both engines, so that members with different engines respond
+ * alike.
  */
 const HASHED_RECORDS_MAX = 10_000;
 
-/** The hash of the history a compaction went over (semantics-kv-mvcc 9.1). */
+/**
+ * The hash of the history that a compaction processed. As in etcd, HashKV returns it when asked for that
+ * revision.
+ */
 export interface CompactionHash {
   readonly hash: number;
-  /** The compact revision before it. */
+  /** The compact revision before this compaction. */
   readonly compactRevision: number;
-  /** The revision compacted at. */
+  /** The revision of this compaction. */
   readonly revision: number;
 }
 
-/** What a compactor reports of its work, for metrics and the log. Durations in milliseconds. */
+/** Receives the progress of compactions, for metrics and logging. */
 export interface CompactionObserver {
-  /** A bite of removal begins: the time that this takes is part of it. */
+  /** Called at the start of each batch. The time that this call takes counts towards the batch. */
   compactionBatchStarted?(): void;
-  /** One bite of removal, as long as nothing else could interrupt it. */
+  /** Called with the time for which a batch blocked the event loop. */
   compactionPaused(durationMs: number): void;
-  /** One whole compaction up to `revision`, its hash and the rests between bites included, and how many records it removed. */
+  /**
+   * Called when the compaction at `revision` is complete. The duration includes hashing and the pauses
+   * between batches.
+   */
   compactionFinished(durationMs: number, recordsRemoved: number, revision: number): void;
 }
 
 export interface CompactorOptions {
   readonly engine: Engine;
-  /** How many records have been appended since some time: what is written meanwhile does not count against what is removed. */
+  /**
+   * Returns the running total of appended records, so that concurrent writes do not distort the number of
+   * removed records.
+   */
   readonly recordsWritten: () => number;
-  /** Ends this turn. */
+  /** Yields to the event loop. */
   readonly yieldControl: () => Promise<void>;
   /**
-   * The rest after a bite of removal that took so long (0 where nobody observes). `isBehind`: half as much as this
-   * compaction removes is waiting for the next one already. With long rests it would be more each time.
+   * Pauses after a batch that took `batchMs` (0 without `observed`). `isBehind` is true if the backlog for
+   * the next compaction already exceeds half of this one's revisions; long pauses would then let the backlog
+   * grow.
    */
-  readonly pause: (biteMs: number, isBehind: boolean) => Promise<void>;
-  /** Makes bites smaller than they are by themselves. */
+  readonly pause: (batchMs: number, isBehind: boolean) => Promise<void>;
+  /** Lowers the default batch size. */
   readonly batchRecordsMax?: number | undefined;
   readonly observed?:
     | { readonly clock: Pick<Clock, "nowMs">; readonly observer: CompactionObserver }
@@ -54,25 +66,28 @@ export interface CompactorOptions {
 }
 
 /**
- * Removes what compaction made unreachable, in the background and in bites; nothing that a client can ask for
- * depends on how far it is. Requests that come while one is worked on are done together, as the highest of them.
+ * Removes compacted records in the background, in batches. The results of reads never depend on its progress.
+ * Compactions that are requested while one is running are merged into one, at the highest revision.
  */
 export class Compactor {
   readonly #options: CompactorOptions;
   readonly #pins = new Set<{ readonly compactRevision: number }>();
   #scheduledRevision: number;
   #finishedRevision: number;
-  /** False when a removal may have stopped half-way in an earlier life: its history has no hash worth keeping. */
-  #isHistoryWhole = true;
-  /** Goes up when the store is restored: work on the state before stops. */
+  /**
+   * False if a compaction may have been interrupted by a restart or restore. A hash of the partly removed
+   * history would be meaningless.
+   */
+  #isHistoryIntact = true;
+  /** Incremented when the store is restored, which cancels work on the previous contents. */
   #epoch = 0;
   #isRunning = false;
   #finished: Deferred<void> | undefined = undefined;
   #unpinned: Deferred<void> | undefined = undefined;
-  /** Readers for whom nothing at all may be removed. */
+  /** Number of readers that block all removal (see hold). */
   #holds = 0;
-  /** Settles, and never rejects, with the bite that began last. */
-  #bite: Promise<void> = Promise.resolve();
+  /** Resolves when the most recently started batch has ended. Never rejects. */
+  #lastBatch: Promise<void> = Promise.resolve();
   #hashes: CompactionHash[] = [];
 
   constructor(options: CompactorOptions, finishedRevision: number) {
@@ -81,19 +96,19 @@ export class Compactor {
     this.#finishedRevision = finishedRevision;
   }
 
-  /** Up to where everything has been removed that can be. */
+  /** The revision of the last completed compaction. */
   get finishedRevision(): number {
     return this.#finishedRevision;
   }
 
-  /** Removal up to `revision`, which is above all asked for before, begins soon. */
+  /** Schedules a compaction at `revision`, which must be higher than all revisions scheduled before. */
   schedule(revision: number): void {
-    assert(revision > this.#scheduledRevision, "compaction goes forward");
+    assert(revision > this.#scheduledRevision, "the compact revision must increase");
     this.#scheduledRevision = revision;
     if (!this.#isRunning) void this.#run();
   }
 
-  /** Resolves when everything scheduled by now has been removed. */
+  /** Resolves when all scheduled compactions have completed. */
   finished(): Promise<void> {
     if (this.#finishedRevision === this.#scheduledRevision) return Promise.resolve();
     this.#finished ??= createDeferred<void>();
@@ -101,8 +116,8 @@ export class Compactor {
   }
 
   /**
-   * Holds back removals beyond `compactRevision` until the returned function is called: for readers of the
-   * history that take more than one turn.
+   * Delays compactions above `compactRevision` until the returned function is called. For readers of history
+   * that span several time slices.
    */
   pin(compactRevision: number): () => void {
     const pin = { compactRevision };
@@ -115,9 +130,10 @@ export class Compactor {
   }
 
   /**
-   * Holds back all removal until `release` is called: for readers who take the records as they are. They begin when
-   * `begun` resolves, which is when the bite that is under way has ended: half of a history as it was before and half as
-   * it was after would have a key and not its removal.
+   * Blocks all removal until `release` is called, for readers that copy the stored records as they are.
+   *
+   * Such a reader must wait for `begun`, which resolves when the batch in flight has ended. Otherwise it
+   * could read a key's put from before the batch and miss the tombstone that the batch removes.
    */
   hold(): { readonly begun: Promise<void>; readonly release: () => void } {
     this.#holds++;
@@ -126,10 +142,13 @@ export class Compactor {
       this.#unpinned?.resolve();
       this.#unpinned = undefined;
     };
-    return { begun: this.#bite, release };
+    return { begun: this.#lastBatch, release };
   }
 
-  /** The hash remembered (none where there were many records) of the compaction at exactly `revision`, among the last ten. */
+  /**
+   * Returns the hash of the compaction at exactly `revision`, if it is one of the last ten. Large stores have
+   * no such hashes.
+   */
   hashOf(revision: number): CompactionHash | undefined {
     return this.#hashes.find((remembered) => remembered.revision === revision);
   }
@@ -140,25 +159,29 @@ export class Compactor {
   }
 
   /**
-   * Stops all work: the store gets another content, in which removal has been finished up to `finishedRevision`
-   * and may have gone beyond. To be followed by schedule() once that content is in place, if more was asked for.
+   * Cancels all work because the store's contents are being replaced. In the new contents, compaction is
+   * complete up to `finishedRevision` and may have partly progressed beyond. If their compact revision is
+   * higher, call schedule() once they are in place.
    */
   reset(finishedRevision: number): void {
     this.#epoch++;
     this.#hashes = [];
     this.#finishedRevision = finishedRevision;
     this.#scheduledRevision = finishedRevision;
-    this.#isHistoryWhole = false;
+    this.#isHistoryIntact = false;
     this.#settleFinished();
   }
 
-  /** Any other failure than the engine's is a broken invariant: it is left unhandled, which ends the process. */
+  /**
+   * Runs the scheduled compactions. An error that does not come from the engine is a bug, and is left
+   * unhandled to crash the process.
+   */
   async #run(): Promise<void> {
     this.#isRunning = true;
     try {
       while (this.#finishedRevision < this.#scheduledRevision) await this.#compact();
     } catch (error) {
-      // The engine has told whoever must know, or was closed: the member ends, and nothing is removed any more.
+      // The engine was closed or has already reported its failure. The member is shutting down, so just stop.
       const isClosed = error instanceof RequestError && error.code === "stopped";
       if (isClosed || error instanceof StorageFailure) return;
       throw error;
@@ -176,7 +199,7 @@ export class Compactor {
       batchRecordsMax = Number.POSITIVE_INFINITY,
     } = this.#options;
     const epoch = this.#epoch;
-    // Never within the turn of the request: its answer does not wait for the first bite.
+    // Yield first, so that the response to the Compact request does not wait for the first batch.
     await yieldControl();
     const revision = this.#scheduledRevision;
     await this.#waitForPins(revision);
@@ -184,28 +207,28 @@ export class Compactor {
 
     const startMs = observed?.clock.nowMs() ?? 0;
     const compactRevision = this.#finishedRevision;
-    const isHashed = this.#isHistoryWhole && engine.stats().records <= HASHED_RECORDS_MAX;
+    const isHashed = this.#isHistoryIntact && engine.stats().records <= HASHED_RECORDS_MAX;
     const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
     const hash = isHashed ? await hashRecords(engine, scope, yieldControl) : undefined;
     const unremoved = this.#unremoved;
-    const biteRecords = Math.min(
+    const batchRecords = Math.min(
       batchRecordsMax,
-      engine.loader === undefined ? BITE_RECORDS : DISK_BITE_RECORDS,
+      engine.loader === undefined ? BATCH_RECORDS : DISK_BATCH_RECORDS,
     );
     while (epoch === this.#epoch) {
       await this.#waitForHolds();
       if (epoch !== this.#epoch) return;
-      const biteStartMs = observed?.clock.nowMs() ?? 0;
-      const biteMs = (): number => (observed?.clock.nowMs() ?? 0) - biteStartMs;
+      const batchStartMs = observed?.clock.nowMs() ?? 0;
+      const batchMs = (): number => (observed?.clock.nowMs() ?? 0) - batchStartMs;
       observed?.observer.compactionBatchStarted?.();
-      const step = engine.compactStep(revision, biteRecords);
-      let tookMs = biteMs();
+      const step = engine.compactStep(revision, batchRecords);
+      let tookMs = batchMs();
       observed?.observer.compactionPaused(tookMs);
       let isDone = step;
       if (isDone instanceof Promise) {
-        this.#bite = isDone.then(noMore, noMore);
+        this.#lastBatch = isDone.then(noop, noop);
         isDone = await isDone;
-        tookMs = biteMs();
+        tookMs = batchMs();
       }
       if (isDone) break;
       await pause(tookMs, 2 * (this.#scheduledRevision - revision) > revision - compactRevision);
@@ -215,13 +238,13 @@ export class Compactor {
     observed?.observer.compactionFinished(observed.clock.nowMs() - startMs, removed, revision);
 
     this.#finishedRevision = revision;
-    this.#isHistoryWhole = true;
+    this.#isHistoryIntact = true;
     if (hash !== undefined) {
       this.#hashes = [...this.#hashes, { hash, compactRevision, revision }].slice(-REMEMBERED_HASHES_MAX);
     }
   }
 
-  /** Records held, as if none had been written: it goes down by what is removed and by nothing else. */
+  /** Stored records minus records ever written. This changes only when records are removed. */
   get #unremoved(): number {
     const { engine, recordsWritten } = this.#options;
     return engine.stats().records - recordsWritten();
@@ -247,4 +270,4 @@ export class Compactor {
   }
 }
 
-function noMore(): void {}
+function noop(): void {}

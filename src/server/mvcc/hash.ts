@@ -1,26 +1,33 @@
+/**
+ * Computes the hash of the key-value history for the HashKV RPC and for corruption checks. The result equals
+ * etcd's (server/storage/mvcc/hash.go in etcd) for the same history.
+ */
+
 import { crc32c } from "../../lib/hash/crc32c.ts";
 import type { Engine, EngineView, VersionedRecord } from "../storage/index.ts";
 import { type RecordPage, viewOf } from "./range/pagination.ts";
 import { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 
 const BUFFER_BYTES = 65_536;
-const BITE_RECORDS_MAX = 256;
-const BITE_BYTES_MAX = 262_144;
-/** etcd hashes the name of the bucket first. */
+const SLICE_RECORDS_MAX = 256;
+const SLICE_BYTES_MAX = 262_144;
+/** etcd hashes the name of its bbolt bucket before the records. */
 const BUCKET_NAME = "key";
 
-/** What a hash is of: the state at `revision` of a store compacted at `compactRevision` (semantics-kv-mvcc 9.1). */
+/**
+ * Selects what is hashed: the history up to `revision` of a store that was compacted at `compactRevision`.
+ */
 export interface HashScope {
   readonly compactRevision: number;
   readonly revision: number;
   /**
-   * Whether a tombstone that is the newest record of its key belongs to what is kept: "none" for HashKV, "recent"
-   * (at `revision` itself) for the hash that a compaction leaves.
+   * Which tombstones count as kept if they are their key's newest record: "none" for HashKV, and "recent"
+   * (those at `revision` itself) for the hash of a compaction.
    */
   readonly keptTombstones: "none" | "recent";
 }
 
-/** One checksum over many records, through one buffer. */
+/** Computes a CRC-32C over many records, reusing one encoding buffer. */
 class RecordHash {
   readonly #buffer = Buffer.allocUnsafe(BUFFER_BYTES);
   #filled: number;
@@ -53,33 +60,35 @@ class RecordHash {
 }
 
 /**
- * CRC-32C over the records of the scope as etcd would store them, in bites of about a millisecond with
- * `yieldControl` between them. The answer does not depend on how far the removal up to scope.compactRevision has
- * come; no removal beyond that may begin meanwhile (Compactor.pin).
+ * Computes the CRC-32C of the records in `scope`, encoded as etcd stores them. Yields about every
+ * millisecond.
+ *
+ * The result does not depend on the progress of the compaction at `scope.compactRevision`. The caller must
+ * prevent any later compaction from starting (see Compactor.pin).
  */
 export async function hashRecords(
   engine: Engine,
   scope: HashScope,
   yieldControl: () => Promise<void>,
 ): Promise<number> {
-  const bite = new Bite(yieldControl);
-  const keepsAny = await holdsKept(engine, scope, bite);
+  const timeSlice = new TimeSlice(yieldControl);
+  const keepsAny = await keepsAnyRecord(engine, scope, timeSlice);
   const hash = new RecordHash();
-  const revisionAsked = (record: VersionedRecord): number | undefined => {
+  const lookupRevision = (record: VersionedRecord): number | undefined => {
     if (record.modRevision > scope.compactRevision || record.tombstone) return undefined;
     return keepsAny ? scope.revision : scope.compactRevision;
   };
-  for await (const { records, view } of viewedPages(engine, 0, scope.revision, revisionAsked)) {
+  for await (const { records, view } of viewedPages(engine, 0, scope.revision, lookupRevision)) {
     for (const record of records) {
       if (isHashed(record, view, scope, keepsAny)) hash.add(record);
-      if (bite.isFullWith(record)) await bite.end();
+      if (timeSlice.isFullWith(record)) await timeSlice.end();
     }
   }
   return hash.digest();
 }
 
-/** Counts work, so that it can stop for others in time. */
-class Bite {
+/** Counts the work done since the last yield to the event loop. */
+class TimeSlice {
   readonly #yieldControl: () => Promise<void>;
   #records = 0;
   #bytes = 0;
@@ -91,7 +100,7 @@ class Bite {
   isFullWith(record: VersionedRecord): boolean {
     this.#records++;
     this.#bytes += record.key.length + record.value.length;
-    return this.#records >= BITE_RECORDS_MAX || this.#bytes >= BITE_BYTES_MAX;
+    return this.#records >= SLICE_RECORDS_MAX || this.#bytes >= SLICE_BYTES_MAX;
   }
 
   async end(): Promise<void> {
@@ -103,26 +112,28 @@ class Bite {
 
 interface ViewedPage {
   readonly records: RecordPage;
-  /** Answers newest() for each record's key, at the revision that was said to be asked for. */
+  /** Serves newest() for each record's key, at the revision that `lookupRevision` returned for the record. */
   readonly view: EngineView;
 }
 
-/** The records whose revision is from `from` to `to`. */
+/**
+ * Yields the records with revisions from `from` to `to` in pages, each with a view for looking up their keys.
+ */
 async function* viewedPages(
   engine: Engine,
   from: number,
   to: number,
-  revisionAsked: (record: VersionedRecord) => number | undefined,
+  lookupRevision: (record: VersionedRecord) => number | undefined,
 ): AsyncGenerator<ViewedPage> {
   const cursor = engine.records(from, to);
   try {
     for (;;) {
-      const next = cursor.next(BITE_RECORDS_MAX);
+      const next = cursor.next(SLICE_RECORDS_MAX);
       let rest = next instanceof Promise ? await next : next;
       if (rest.length === 0) return;
       while (rest.length > 0) {
         const { loader } = engine;
-        const viewed = loader === undefined ? undefined : await viewOf(loader, rest, revisionAsked);
+        const viewed = loader === undefined ? undefined : await viewOf(loader, rest, lookupRevision);
         const count = viewed?.count ?? rest.length;
         yield { records: rest.slice(0, count), view: viewed?.view ?? engine };
         rest = rest.slice(count);
@@ -134,17 +145,17 @@ async function* viewedPages(
 }
 
 /**
- * Whether a compaction at scope.revision would keep anything; etcd filters nothing when it would not. Looks from the end:
- * the last records are the most likely to be the newest of their keys.
+ * Returns whether a compaction at `scope.revision` would keep any record. If it would not, etcd filters
+ * nothing. Searches backwards, because recent records are the most likely to be the newest of their keys.
  */
-async function holdsKept(engine: Engine, scope: HashScope, bite: Bite): Promise<boolean> {
+async function keepsAnyRecord(engine: Engine, scope: HashScope, timeSlice: TimeSlice): Promise<boolean> {
   let to = scope.revision;
-  for (let count = BITE_RECORDS_MAX; to >= 0; count *= 2) {
+  for (let count = SLICE_RECORDS_MAX; to >= 0; count *= 2) {
     const from = Math.max(0, to - count);
     for await (const { records, view } of viewedPages(engine, from, to, () => scope.revision)) {
       for (const record of records) {
         if (isKept(record, view, scope)) return true;
-        if (bite.isFullWith(record)) await bite.end();
+        if (timeSlice.isFullWith(record)) await timeSlice.end();
       }
     }
     to = from - 1;
@@ -154,7 +165,8 @@ async function holdsKept(engine: Engine, scope: HashScope, bite: Bite): Promise<
 
 function isHashed(record: VersionedRecord, view: EngineView, scope: HashScope, keepsAny: boolean): boolean {
   if (record.modRevision > scope.compactRevision) return true;
-  // Old etcd removed a tombstone at the compact revision, new etcd keeps it: neither hashes it.
+  // Older etcd versions remove a tombstone at the compact revision and newer ones keep it, but none hashes
+  // it.
   if (record.tombstone) return false;
   if (keepsAny) return isKept(record, view, scope);
   return isNewest(record, view, scope.compactRevision);
@@ -165,7 +177,7 @@ function isKept(record: VersionedRecord, view: EngineView, scope: HashScope): bo
   return !record.tombstone || (scope.keptTombstones === "recent" && record.modRevision === scope.revision);
 }
 
-/** Whether the record, which is not above `revision`, is the newest of its key up to it. */
+/** Returns whether `record`, which must not be above `revision`, is its key's newest record at `revision`. */
 function isNewest(record: VersionedRecord, view: EngineView, revision: number): boolean {
   const newest = view.newest(record.key, revision);
   return newest?.modRevision === record.modRevision && newest.sub === record.sub;

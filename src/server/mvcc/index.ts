@@ -1,4 +1,4 @@
-/** Multi-version store: revisions, transactions, compaction, hashes. */
+/** The multi-version key-value store: revisions, transactions, compaction and hashes. */
 
 export type { CompactionHash, CompactionObserver } from "./compaction.ts";
 export type { OperationCounts } from "./operation-counts.ts";

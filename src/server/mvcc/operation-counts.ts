@@ -2,16 +2,18 @@ import type { PutRequest } from "../../codec/index.ts";
 import type { ChosenTxn } from "./txn/txn.ts";
 
 /**
- * Operations that a store has executed since it was made, reads and writes, for metrics (etcd http.md section 5):
- * what is refused is not counted, a delete that finds nothing is. Reading what a put or delete is to answer is a
- * range, and so is each compare that was looked at. `txns` counts the requests that were more than one operation.
+ * Counts the operations that a store has executed, for the metrics that mirror etcd's.
+ *
+ * Rejected requests are not counted, but a delete that finds no key is. Reading the previous value for a put
+ * or delete counts as a range, and so does each evaluated compare. `txns` counts the requests that consisted
+ * of more than one operation.
  */
 export class OperationCounts {
   ranges = 0;
   puts = 0;
   deletes = 0;
   txns = 0;
-  /** Bytes of the keys and values of all puts, as they were requested. */
+  /** Total size of the keys and values in all put requests, in bytes. */
   putBytes = 0;
 
   put(request: PutRequest): void {
@@ -24,7 +26,7 @@ export class OperationCounts {
     if (request.prevKv) this.txns++;
   }
 
-  /** Keys deleted one by one, in one transaction. */
+  /** Counts a transaction that deletes `count` individually named keys. */
   deleteKeys(count: number): void {
     this.deletes += count;
     if (count > 1) this.txns++;

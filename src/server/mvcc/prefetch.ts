@@ -1,3 +1,13 @@
+/**
+ * Computes the read set of a request: the keys and ranges that the disk engine must prefetch before the
+ * request runs (see EngineLoader).
+ *
+ * A transaction's read set covers both branches, because the branch is chosen only when it runs. Rejections
+ * are not anticipated, so a read set may name a future revision, whose data is then never read. The exception
+ * is a range at a compacted revision. It is left out, because its records could be removed while they are
+ * loaded.
+ */
+
 import {
   compareTarget,
   type DeleteRangeRequest,
@@ -11,23 +21,24 @@ import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { KeyInterval, PrefetchRequest } from "../storage/index.ts";
 import { fetchLimit } from "./range/range-read.ts";
 
-/**
- * What requests read and write, for engines that must know before (EngineLoader). A transaction names what both of
- * both of its branches would touch: which of them runs is known only when it does. Refusals are not foreseen, so a
- * revision may be in the future, and what is wanted of it is never read; but for those at a compacted revision, whose records
- * may be going while they are loaded.
- */
+/** Returns the read set of a put. */
 
 export function readSetOfPut(request: Pick<PutRequest, "key">): PrefetchRequest[] {
-  return [keyWant(request.key, undefined)];
+  return [keyPrefetch(request.key, undefined)];
 }
 
-/** The newest record of the key at that revision, also where it is a removal: of what is wanted as it is now, that is not told. */
+/**
+ * Requests the key's newest record at `revision`, even if it is a tombstone. A request for the current state
+ * may omit tombstones.
+ */
 export function prefetchAtRevision(key: ByteString, revision: number): PrefetchRequest {
-  return keyWant(key, revision);
+  return keyPrefetch(key, revision);
 }
 
-/** Of a range its first page, of `keysMax` at most: the delete asks for the others as it goes on. */
+/**
+ * Returns the read set for the first page of a delete, of at most `keysMax` keys. The delete loads later
+ * pages itself.
+ */
 export function readSetOfDeleteRange(
   { key: start, rangeEnd: end }: Pick<DeleteRangeRequest, "key" | "rangeEnd">,
   keysMax: number,
@@ -36,61 +47,73 @@ export function readSetOfDeleteRange(
 }
 
 export function readSetOfPage(interval: KeyInterval, keysMax: number): PrefetchRequest[] {
-  if (interval.end === EMPTY) return [keyWant(interval.start, undefined)];
+  if (interval.end === EMPTY) return [keyPrefetch(interval.start, undefined)];
   return [{ kind: "page", interval, revision: undefined, limit: keysMax }];
 }
 
-/** Of keys that are deleted one by one. */
+/** Returns the read set for the current records of individually named keys. */
 export function readSetOfKeys(keys: Iterable<ByteString>): PrefetchRequest[] {
-  return Array.from(keys, (key) => keyWant(key, undefined));
+  return Array.from(keys, (key) => keyPrefetch(key, undefined));
 }
 
 /**
- * `now`: the revision that is newest to who asks; undefined where nothing is being written. For a view, or to be read before
- * anything is changed.
+ * Returns the read set of a range request. Use it only for a view, or if the range is read before anything is
+ * appended.
+ *
+ * @param now - The revision to treat as current while an incremental write is in progress, otherwise
+ *   undefined.
  */
 export function readSetOfRange(request: RangeRequest, now?: number, isCounted = true): PrefetchRequest[] {
-  const want = rangeWant(request, now, true);
-  return [want.kind === "range" ? { ...want, isCounted } : want];
+  const prefetch = rangePrefetch(request, now, true);
+  return [prefetch.kind === "range" ? { ...prefetch, isCounted } : prefetch];
 }
 
-/** What is wanted of a transaction, beside what it changes. */
-interface TxnWantOptions {
-  /** That of the store. What is to be read below it is not wanted: the transaction is refused if it comes to that. */
+/** Selects what a transaction's read set includes in addition to the keys that it writes. */
+interface TxnReadSetOptions {
+  /**
+   * The store's compact revision. Ranges below it are not prefetched, because the transaction is rejected if
+   * it reaches one.
+   */
   readonly compactRevision: number;
-  /** False: without what only its answer needs. */
+  /** False leaves out the data that only the response needs. */
   readonly isAwaited?: boolean;
-  /** With what KvWriter.isAffordable asks for. */
+  /** Includes the key counts that KvWriter.isAffordable needs. */
   readonly isCounted?: boolean;
   /** As for readSetOfRange. */
   readonly now?: number | undefined;
-  /** For a view: where only keys are looked at, values may be missing. */
+  /** True if the read set is for a view, which may omit values that are not needed. */
   readonly isView?: boolean;
 }
 
-/** Also of a transaction that is put through no log. Depth is bounded by validation. */
-export function readSetOfTxn(request: TxnRequest, options: TxnWantOptions): PrefetchRequest[] {
-  const wants = new TxnWants(options);
-  wants.addTxn(request);
-  return wants.all;
+/**
+ * Returns the read set of a transaction, including a read-only one. Validation has already limited the
+ * nesting depth.
+ */
+export function readSetOfTxn(request: TxnRequest, options: TxnReadSetOptions): PrefetchRequest[] {
+  const readSet = new TxnReadSet(options);
+  readSet.addTxn(request);
+  return readSet.all;
 }
 
-/** Whether the wants are keys as they are now, and nothing else: any number of such can be loaded together. */
-export function hasOnlyCurrentKeys(wants: readonly PrefetchRequest[]): boolean {
-  return wants.every((want) => want.kind === "key" && want.revision === undefined);
+/**
+ * Returns whether the read set consists only of single keys at the current revision. Any number of such read
+ * sets can be loaded together.
+ */
+export function hasOnlyCurrentKeys(readSet: readonly PrefetchRequest[]): boolean {
+  return readSet.every((prefetch) => prefetch.kind === "key" && prefetch.revision === undefined);
 }
 
-class TxnWants {
+class TxnReadSet {
   readonly all: PrefetchRequest[] = [];
   readonly #compactRevision: number;
   readonly #isAwaited: boolean;
   readonly #isCounted: boolean;
   readonly #now: number | undefined;
   readonly #isView: boolean;
-  /** A range that is asked for a hundred times is loaded once. */
+  /** The ranges added so far, so that a repeated range is loaded only once. */
   readonly #intervals = new Set<string>();
 
-  constructor(options: TxnWantOptions) {
+  constructor(options: TxnReadSetOptions) {
     const { compactRevision, isAwaited = true, isCounted = false, now, isView = false } = options;
     this.#compactRevision = compactRevision;
     this.#isAwaited = isAwaited;
@@ -101,7 +124,7 @@ class TxnWants {
 
   addTxn(request: TxnRequest): void {
     for (const { key, rangeEnd, target } of request.compare)
-      this.#add(wholeWant(key, rangeEnd, this.#now, this.#isView && target !== compareTarget.value));
+      this.#add(intervalPrefetch(key, rangeEnd, this.#now, this.#isView && target !== compareTarget.value));
     for (const operation of request.success) this.#addOperation(operation);
     for (const operation of request.failure) this.#addOperation(operation);
   }
@@ -112,10 +135,10 @@ class TxnWants {
         this.#addRange(operation.request);
         break;
       case "put":
-        this.#add(keyWant(operation.request.key, undefined));
+        this.#add(keyPrefetch(operation.request.key, undefined));
         break;
       case "deleteRange":
-        this.#add(wholeWant(operation.request.key, operation.request.rangeEnd, this.#now, false));
+        this.#add(intervalPrefetch(operation.request.key, operation.request.rangeEnd, this.#now, false));
         break;
       case "txn":
         this.addTxn(operation.request);
@@ -127,18 +150,18 @@ class TxnWants {
 
   #addRange(request: RangeRequest): void {
     const isCompacted = request.revision > 0 && request.revision < this.#compactRevision;
-    if (this.#isAwaited && !isCompacted) this.#add(rangeWant(request, this.#now, this.#isView));
+    if (this.#isAwaited && !isCompacted) this.#add(rangePrefetch(request, this.#now, this.#isView));
     else this.#count(request.key, request.rangeEnd);
   }
 
-  #add(want: PrefetchRequest): void {
-    if (want.kind === "key") {
-      this.all.push(want);
+  #add(prefetch: PrefetchRequest): void {
+    if (prefetch.kind === "key") {
+      this.all.push(prefetch);
       return;
     }
-    const { start, end } = want.interval;
+    const { start, end } = prefetch.interval;
     this.#count(start, end);
-    this.#addOnce(want);
+    this.#addOnce(prefetch);
   }
 
   #count(start: ByteString, end: ByteString): void {
@@ -146,36 +169,40 @@ class TxnWants {
       this.#addOnce({ kind: "count", interval: { start, end }, revision: undefined });
   }
 
-  #addOnce(want: Exclude<PrefetchRequest, { kind: "key" }>): void {
-    const { kind, revision, interval } = want;
-    const shape = kind === "range" ? `${want.limit} ${want.isKeysOnly}` : "";
+  #addOnce(prefetch: Exclude<PrefetchRequest, { kind: "key" }>): void {
+    const { kind, revision, interval } = prefetch;
+    const shape = kind === "range" ? `${prefetch.limit} ${prefetch.isKeysOnly}` : "";
     const name = `${kind} ${revision} ${shape} ${interval.start.length} ${interval.start}${interval.end}`;
     if (this.#intervals.has(name)) return;
     this.#intervals.add(name);
-    this.all.push(want);
+    this.all.push(prefetch);
   }
 }
 
-function keyWant(key: ByteString, revision: number | undefined): PrefetchRequest {
+function keyPrefetch(key: ByteString, revision: number | undefined): PrefetchRequest {
   return { kind: "key", key, revision };
 }
 
-/** Every key of the interval, as it is now. */
-function wholeWant(
+/** Requests all keys of the interval in the current state. */
+function intervalPrefetch(
   start: ByteString,
   end: ByteString,
   now: number | undefined,
   isKeysOnly: boolean,
 ): PrefetchRequest {
-  if (end === EMPTY) return keyWant(start, now);
+  if (end === EMPTY) return keyPrefetch(start, now);
   return { kind: "range", interval: { start, end }, revision: now, limit: 0, isKeysOnly };
 }
 
-/** As readRange reads. */
-function rangeWant(request: RangeRequest, now: number | undefined, mayLackValues: boolean): PrefetchRequest {
+/** Requests the data that readRange reads for `request`. */
+function rangePrefetch(
+  request: RangeRequest,
+  now: number | undefined,
+  mayLackValues: boolean,
+): PrefetchRequest {
   const { key: start, rangeEnd: end } = request;
   const revision = request.revision <= 0 ? now : request.revision;
-  if (end === EMPTY) return keyWant(start, revision);
+  if (end === EMPTY) return keyPrefetch(start, revision);
   if (request.countOnly) return { kind: "count", interval: { start, end }, revision };
   const isKeysOnly = mayLackValues && request.keysOnly && request.sortTarget !== sortTarget.value;
   return { kind: "range", interval: { start, end }, revision, limit: fetchLimit(request), isKeysOnly };

@@ -1,21 +1,24 @@
+/** Estimates how much a request adds to the store's size, for the check against the storage quota. */
+
 import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
 import { limits } from "../../lib/limits.ts";
 
-/** What one record weighs beside its key and value when the quota is checked (semantics-kv-mvcc 10). */
+/** Bytes that a record counts against the quota in addition to its key and value. */
 const RECORD_COST_BYTES = 256;
 
-/** What a lease and an alarm take in memory. */
+/** Approximate memory use of a lease and of an alarm, in bytes. */
 export const leaseCostBytes = 300;
 export const alarmCostBytes = 200;
 
-/** Bytes that a put counts against the quota. */
+/** Returns the number of bytes that a put counts against the quota. */
 export function putCost(request: PutRequest): number {
   return RECORD_COST_BYTES + request.key.length + request.value.length;
 }
 
 /**
- * Bytes that a transaction counts: the dearer of its branches, nested transactions added. The quota is checked
- * before the shape, so levels beyond limits.txnDepthMax, which validation refuses, are not walked.
+ * Returns the number of bytes that a transaction counts against the quota: the cost of its more expensive
+ * branch, including nested transactions. This runs before validation, so it ignores levels beyond
+ * limits.txnDepthMax, which validation rejects.
  */
 export function txnCost(request: TxnRequest): number {
   return costAt(request, 1);

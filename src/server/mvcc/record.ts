@@ -1,7 +1,10 @@
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
-/** Record factories. What storage and snapshots decode has its fields in this order too: one shape, so that reads are fast. */
+/**
+ * Creates the record of a put. All code that creates or decodes records uses this field order, so that V8
+ * sees one object shape.
+ */
 export function putRecord(fields: {
   readonly key: ByteString;
   readonly modRevision: number;
@@ -18,13 +21,13 @@ export function putRecord(fields: {
     createRevision: fields.createRevision,
     version: fields.version,
     value: fields.value,
-    // Most keys have no lease: share one zero rather than keep one for each.
+    // Most keys have no lease. Share one bigint zero instead of keeping one per record.
     lease: fields.lease === 0n ? 0n : fields.lease,
     tombstone: false,
   };
 }
 
-/** The record without its value, for answers. */
+/** Returns a copy of the record with an empty value and the given lease, for keys_only responses. */
 export function blankRecord(record: VersionedRecord, lease: bigint): VersionedRecord {
   const { key, modRevision, sub, createRevision, version } = record;
   return { key, modRevision, sub, createRevision, version, value: EMPTY, lease, tombstone: false };

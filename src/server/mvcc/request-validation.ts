@@ -13,12 +13,12 @@ import { limits } from "../../lib/limits.ts";
 import { assertNoDuplicates } from "./txn/write-set.ts";
 
 /**
- * What a request must be before it is proposed, checked in etcd's order, so that a request with two faults gets
- * the same answer (semantics-kv-mvcc 2, 3.2, 3.9, 4, 5.1). Compaction has no rule of shape: its revision is
- * checked against the store when it is applied.
+ * Validates requests before they are proposed. The checks run in etcd's order, so that a request with several
+ * faults gets the same error. Compaction requests are not checked here, because their revision is checked
+ * against the store when they are applied.
  */
 
-/** Throws emptyKey or invalidSortOption. */
+/** Validates a Range request. Throws the RequestError emptyKey or invalidSortOption. */
 export function assertValidRange(request: RangeRequest): void {
   assertKey(request.key);
   if (!isOneOf(request.sortOrder, sortOrder) || !isOneOf(request.sortTarget, sortTarget)) {
@@ -26,7 +26,10 @@ export function assertValidRange(request: RangeRequest): void {
   }
 }
 
-/** Throws what assertValidRange throws, rangeStreamSort or rangeStreamFilter. */
+/**
+ * Validates a RangeStream request. Throws the errors of assertValidRange, rangeStreamSort or
+ * rangeStreamFilter.
+ */
 export function assertValidRangeStream(request: RangeRequest): void {
   assertValidRange(request);
   const isInKeyOrder =
@@ -43,21 +46,22 @@ export function assertValidRangeStream(request: RangeRequest): void {
   }
 }
 
-/** Throws emptyKey, valueProvided or leaseProvided. */
+/** Validates a Put request. Throws the RequestError emptyKey, valueProvided or leaseProvided. */
 export function assertValidPut(request: PutRequest): void {
   assertKey(request.key);
   if (request.ignoreValue && request.value !== EMPTY) throw new RequestError("valueProvided");
   if (request.ignoreLease && request.lease !== 0n) throw new RequestError("leaseProvided");
 }
 
-/** Throws emptyKey. */
+/** Validates a DeleteRange request. Throws the RequestError emptyKey. */
 export function assertValidDeleteRange(request: DeleteRangeRequest): void {
   assertKey(request.key);
 }
 
 /**
- * Throws tooManyOps (also for more than `limits.txnDepthMax` levels), emptyKey, keyNotFound for an empty operation,
- * what the rules of the operations throw, or duplicateKey.
+ * Validates a Txn request. Throws the RequestError tooManyOps (also for more than `limits.txnDepthMax`
+ * levels), emptyKey, keyNotFound (for an empty operation) or duplicateKey, or the validation error of an
+ * operation.
  */
 export function assertValidTxn(request: TxnRequest, operationsMax: number): void {
   assertTxnShape(request, operationsMax, limits.txnDepthMax);
@@ -66,7 +70,7 @@ export function assertValidTxn(request: TxnRequest, operationsMax: number): void
   assertNoDuplicates(request);
 }
 
-/** Nested ones too. */
+/** Returns the number of operations in a transaction, including nested ones. */
 function operationsIn({ success, failure }: TxnRequest): number {
   let count = success.length + failure.length;
   for (const operations of [success, failure])
@@ -75,7 +79,10 @@ function operationsIn({ success, failure }: TxnRequest): number {
   return count;
 }
 
-/** A nested transaction gets what its parent's longest list leaves of the budget. */
+/**
+ * Validates a transaction recursively. A nested transaction's operation limit is its parent's, minus the
+ * length of the parent's longest list.
+ */
 function assertTxnShape(request: TxnRequest, operationsMax: number, levelsLeft: number): void {
   if (levelsLeft === 0) throw new RequestError("tooManyOps");
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
@@ -93,14 +100,15 @@ function assertValidOperation(operation: RequestOp, operationsMax: number, level
   else assertTxnShape(operation.request, operationsMax, levelsLeft - 1);
 }
 
-/** Whether both branches hold nothing but ranges: such a transaction is not put through the log (5.2). */
+/** Returns whether both branches contain only ranges. Such a transaction does not go through the Raft log. */
 export function isReadOnlyTxn(request: TxnRequest): boolean {
   return request.success.every(isRange) && request.failure.every(isRange);
 }
 
 /**
- * Whether it asks for nothing but serializable ranges, and for one at least: it may be read without a quorum. Compares
- * alone are linearizable; etcd lets a member that is behind answer them (found by its own client against three members).
+ * Returns whether a transaction has at least one operation and all are serializable ranges, so that it needs
+ * no quorum. A transaction with only compares is linearizable here, whereas etcd lets a lagging member serve
+ * it.
  */
 export function isSerializableTxn(request: TxnRequest): boolean {
   const { success, failure } = request;

@@ -1,24 +1,29 @@
+/** Constants and checks for revisions, the logical clock of the store. */
+
 import type { ResponseHeader } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 
-/** Revision of an empty store: the first write makes 2 (semantics-kv-mvcc 1). */
+/** Revision of an empty store. As in etcd, the first write creates revision 2. */
 export const FIRST_REVISION = 1;
 /** The compact revision of a store that was never compacted. */
 export const NEVER_COMPACTED = -1;
 
-/** What bounds the revisions a request may name. */
+/** The range of revisions that can be read. */
 export interface RevisionWindow {
   readonly currentRevision: number;
   readonly compactRevision: number;
 }
 
-/** Throws futureRevision or compacted when history at `revision` cannot be read; reading at the compact revision can. */
+/**
+ * Throws the RequestError futureRevision or compacted if `revision` cannot be read. The compact revision
+ * itself is readable.
+ */
 export function assertReadable(revision: number, window: RevisionWindow): void {
   if (revision > window.currentRevision) throw new RequestError("futureRevision");
   if (revision < window.compactRevision) throw new RequestError("compacted");
 }
 
-/** The store knows only the revision; the services fill in the rest. */
+/** Returns a response header with only the revision set. The API services fill in the other fields. */
 export function headerAt(revision: number): ResponseHeader {
   return { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
 }

@@ -1,22 +1,26 @@
+/**
+ * Encodes records byte for byte as etcd stores them in its database. Hashes and backups use this to match
+ * etcd's.
+ */
+
 import type { VersionedRecord } from "../storage/index.ts";
 
 /** Field tags of mvccpb.KeyValue (proto/kv.proto). */
 const tag = { key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
 const UNDERSCORE = 0x5f;
 const TOMBSTONE_MARK = 0x74;
-/** Storage key, tags, lengths and numbers together never need more. */
+/** Upper bound on the size of an encoded record, excluding its key and value. */
 const FIXED_BYTES_MAX = 96;
 
-/**
- * Upper bound of what encodeRecord writes for the record.
- */
+/** Returns an upper bound on the number of bytes that encodeRecord writes for `record`. */
 export function encodedBytesMax(record: VersionedRecord): number {
   return FIXED_BYTES_MAX + record.key.length + record.value.length;
 }
 
 /**
- * Writes the record at `offset` as etcd stores it (semantics-kv-mvcc 8): the key of 17 bytes, 18 for a tombstone,
- * then KeyValue in field order with zero fields left out. Returns the offset after it.
+ * Writes a record at `offset` as etcd stores it, and returns the offset after it. The revision key comes
+ * first (17 bytes, or 18 for a tombstone), then the KeyValue message with its fields in order and zero values
+ * omitted.
  */
 export function encodeRecord(record: VersionedRecord, into: Buffer, offset: number): number {
   let at = writeRevisionPart(record.modRevision, into, offset);
@@ -64,7 +68,7 @@ function writeVarint(number: number, into: Buffer, at: number): number {
 function writeLease(lease: bigint, into: Buffer, at: number): number {
   if (lease === 0n) return at;
   into[at++] = tag.lease;
-  // A negative int64 goes on the wire as its two's complement of 64 bits.
+  // Protobuf encodes a negative int64 as its 64-bit two's complement.
   let rest = BigInt.asUintN(64, lease);
   while (rest >= 0x80n) {
     into[at++] = Number(rest & 0x7fn) | 0x80;

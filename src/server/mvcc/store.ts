@@ -44,71 +44,87 @@ import { assertPuttable, type WriteSteps, WriteTransaction } from "./txn/write-t
 import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
-const DELETES_PER_TURN_MAX = 1_000;
+const DELETES_PER_SLICE_MAX = 1_000;
 
-/** What a store reports of its long work, for metrics. Durations in milliseconds. */
+/** Receives the durations of the store's long-running work, for metrics. */
 export interface StoreObserver extends CompactionObserver {
-  /** One hash of the history was computed, the turns that others had between its bites included. */
+  /** Called after a hash has been computed, with the elapsed time including the time between its slices. */
   hashed(durationMs: number): void;
 }
 
 export interface StoreOptions {
-  /** Empty, and the store's own from now on. */
+  /** The storage engine, for this store's exclusive use. If it is not empty, call recover() first. */
   readonly engine: Engine;
   readonly leases: LeaseDirectory;
-  /** Resolves in a later turn of the event loop: between bites of long work. */
+  /** Yields to the event loop. Called between the time slices of long-running work. */
   readonly yieldControl: () => Promise<void>;
-  /** So many keys are deleted in one turn of the event loop: 1,000 when left out, some milliseconds of work. */
+  /** Maximum number of keys deleted in one time slice. Default: 1,000, which takes a few milliseconds. */
   readonly deletesPerSliceMax?: number;
-  /** A transaction that looks at more keys is refused: limits.txnKeysMax when left out. All members must have the same. */
+  /**
+   * Maximum number of keys that a transaction may examine. It must be the same on all members. Default:
+   * limits.txnKeysMax.
+   */
   readonly txnKeysMax?: number;
-  /** The rest after a bite of a compaction (CompactorOptions.pause); yieldControl when left out. */
+  /** Pauses between the batches of a compaction (see CompactorOptions.pause). Default: `yieldControl`. */
   readonly pauseCompaction?: CompactorOptions["pause"];
   /** CompactorOptions.batchRecordsMax. */
   readonly compactionBatchRecordsMax?: number | undefined;
-  /** Who is told of long work, and the clock that times it; nothing but rests is decided by it. */
+  /**
+   * The observer of long-running work and the clock that times it. The clock affects nothing but the length
+   * of pauses.
+   */
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
 
-/** The revisions of a store: what a snapshot has to say beside the records. */
+/** The store's revisions, which a snapshot holds in addition to the records. */
 export interface StoreState {
   readonly currentRevision: number;
   readonly compactRevision: number;
-  /** Up to where removal was finished when the snapshot was taken; at most compactRevision. */
+  /**
+   * The revision of the last compaction that had completed when the snapshot was taken. At most
+   * `compactRevision`.
+   */
   readonly finishedCompactRevision: number;
 }
 
-/** The history as it was when the snapshot was opened, to be read at leisure. */
+/**
+ * The store's history as of the time the snapshot was opened. Later writes and compactions do not affect it.
+ */
 export interface StoreSnapshot extends StoreState {
   /**
-   * The records in ascending (modRevision, sub), to be gone through once. Throws leaderChanged when the store is restored
-   * from elsewhere meanwhile.
+   * The records in ascending (modRevision, sub) order. Iterate only once. Throws the RequestError
+   * leaderChanged if the store is restored from another snapshot meanwhile.
    */
   readonly pages: MaybeAsyncIterable<RecordPage>;
-  /** Lets compaction go on; to be called once, whatever became of the reading. */
+  /** Lets compaction resume. Call this exactly once, also after an error. */
   close(): void;
 }
 
-/** A hash being computed: who asks for the same shares it, who asks for another waits until it has ended. */
-interface HashUnderWay {
+/**
+ * A hash computation in progress. A request for the same hash shares it, and a request for another waits for
+ * it to end.
+ */
+interface RunningHash {
   readonly scope: HashScope;
   readonly epoch: number;
   readonly hash: Promise<number>;
-  /** Never rejects. */
+  /** Resolves when the computation has ended. Never rejects. */
   readonly ended: Promise<void>;
 }
 
 /**
- * The multi-version store: every read and write of keys (semantics-kv-mvcc). DESIGN.md of this folder.
+ * The multi-version key-value store, which executes every read and write of keys with etcd's semantics (see
+ * DESIGN.md in this folder).
  *
- * Where the engine has a loader, reads are promises, and what a write touches (prefetch.ts) must have been loaded.
+ * If the engine has a loader, reads return promises, and the caller must prefetch a write's read set
+ * (prefetch.ts) before the write.
  */
 export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
-  /** Keys that are deleted in one turn. */
+  /** Maximum number of keys deleted in one time slice. */
   readonly deletesPerSliceMax: number;
   readonly #txnKeysMax: number;
   readonly #observed: StoreOptions["observed"];
@@ -117,15 +133,21 @@ export class Store implements KvReader, KvWriter {
   readonly #commitListeners: CommitListener[] = [];
   #currentRevision = FIRST_REVISION;
   #compactRevision = NEVER_COMPACTED;
-  /** One that takes many turns has not ended. */
+  /** True while a write that spans several time slices is in progress. */
   #isWriting = false;
-  /** Goes up with each restore. */
+  /** Incremented by each restore. */
   #epoch = 0;
   #recordsWritten = 0;
-  /** Long reads take turns: a hundred of them, each with a bite in every turn, would hold the loop as one long bite does. */
-  #readTurn: Promise<void> = Promise.resolve();
-  /** One at a time: over a large store it takes seconds, and clients that lost patience ask again. */
-  #hashing: HashUnderWay | undefined;
+  /**
+   * Queue in which long reads wait for their next slice. If a hundred reads each ran a slice per event-loop
+   * iteration, they would block the loop as one long read does.
+   */
+  #readQueue: Promise<void> = Promise.resolve();
+  /**
+   * The running hash computation. Only one runs at a time, because it takes seconds on a large store and
+   * clients retry when they time out.
+   */
+  #hashing: RunningHash | undefined;
 
   constructor(options: StoreOptions) {
     const { engine, leases, yieldControl, observed } = options;
@@ -134,7 +156,7 @@ export class Store implements KvReader, KvWriter {
     this.#engine = engine;
     this.#leases = leases;
     this.#yieldControl = yieldControl;
-    this.deletesPerSliceMax = options.deletesPerSliceMax ?? DELETES_PER_TURN_MAX;
+    this.deletesPerSliceMax = options.deletesPerSliceMax ?? DELETES_PER_SLICE_MAX;
     this.#txnKeysMax = options.txnKeysMax ?? limits.txnKeysMax;
     this.#observed = observed;
     const recordsWritten = (): number => this.#recordsWritten;
@@ -161,22 +183,27 @@ export class Store implements KvReader, KvWriter {
     return this.#compactor.hashes;
   }
 
-  /** A write takes many turns and has not ended: what is read is the state before it. */
+  /**
+   * True while a write that spans several time slices is in progress. Reads then see the state before that
+   * write.
+   */
   get isWriting(): boolean {
     return this.#isWriting;
   }
 
-  /** Goes on counting while it is held. */
+  /** The operation counters. The returned object keeps being updated. */
   get operations(): Readonly<OperationCounts> {
     return this.#operations;
   }
 
-  /** Calls `listener` after each revision from now on, in order of registration. */
+  /**
+   * Registers a listener that is called after each new revision. Listeners run in the order of registration.
+   */
   onCommit(listener: CommitListener): void {
     this.#commitListeners.push(listener);
   }
 
-  /** What a watch hub reads. */
+  /** The interface through which the watch hub reads the store. */
   get watchSource(): WatchSource {
     return watchSourceOf(this, this.#engine);
   }
@@ -193,7 +220,7 @@ export class Store implements KvReader, KvWriter {
     const { loader } = this;
     return loader === undefined
       ? lastChangeIn(this.#engine, key, this)
-      : this.#lastChangeLater(loader, key, this.#window());
+      : this.#lastChangeAsync(loader, key, this.#window());
   }
 
   range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
@@ -201,16 +228,16 @@ export class Store implements KvReader, KvWriter {
     this.#operations.ranges++;
     const { loader } = this;
     return loader === undefined
-      ? this.#readOverTurns(readRange(this.#engine, request, this.#currentRevision, isCounted))
-      : this.#rangeLater(loader, request, isCounted, loadedBytesMax);
+      ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, isCounted))
+      : this.#rangeAsync(loader, request, isCounted, loadedBytesMax);
   }
 
   readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse> {
     this.assertAffordable(request);
     const { loader } = this;
     return loader === undefined
-      ? this.#readOverTurns(this.#readTxnIn(this.#engine, request, this.#window()))
-      : this.#readTxnLater(loader, request, this.#window(), loadedBytesMax);
+      ? this.#readSliced(this.#readTxnIn(this.#engine, request, this.#window()))
+      : this.#readTxnAsync(loader, request, this.#window(), loadedBytesMax);
   }
 
   assertAffordable(request: TxnRequest): void {
@@ -241,20 +268,23 @@ export class Store implements KvReader, KvWriter {
     request: DeleteRangeRequest,
     previousBytesMax = Number.POSITIVE_INFINITY,
   ): MaybePromise<DeleteRangeResponse> {
-    return this.#run(this.#deleteRange(request, previousBytesMax));
+    return this.#runWrite(this.#deleteRange(request, previousBytesMax));
   }
 
   txn(request: TxnRequest, isAwaited = true, isLoaded = true): MaybePromise<TxnResponse> {
-    return this.#run(this.#txn(request, isAwaited, isLoaded));
+    return this.#runWrite(this.#txn(request, isAwaited, isLoaded));
   }
 
-  deleteKeys(keys: Iterable<ByteString>, also?: () => void): MaybePromise<boolean> {
-    return this.#run(this.#deleteKeys([...keys], also));
+  deleteKeys(keys: Iterable<ByteString>, onCommit?: () => void): MaybePromise<boolean> {
+    return this.#runWrite(this.#deleteKeys([...keys], onCommit));
   }
 
-  /** Whether deleteKeys() loads so many by itself, bite by bite: they need not be loaded before. */
+  /**
+   * Returns whether deleteKeys() prefetches `count` keys itself, in batches, so that the caller need not
+   * prefetch them.
+   */
   loadsKeys(count: number): boolean {
-    return this.loader !== undefined && count > this.#keysPerBite;
+    return this.loader !== undefined && count > this.#keysPerSlice;
   }
 
   compact(revision: number): void {
@@ -264,12 +294,12 @@ export class Store implements KvReader, KvWriter {
     this.#compactor.schedule(revision);
   }
 
-  /** WatchSource.pin. */
+  /** Delays later compactions until the returned function is called (see WatchSource.pin). */
   pin(): () => void {
     return this.#compactor.pin(this.#compactRevision);
   }
 
-  /** Resolves when the removal up to the present compact revision is finished. */
+  /** Resolves when all records up to the current compact revision have been removed. */
   compactionFinished(): Promise<void> {
     return this.#compactor.finished();
   }
@@ -285,22 +315,22 @@ export class Store implements KvReader, KvWriter {
       const hashRevision = revision === 0 ? this.#currentRevision : revision;
       const compactRevision = this.#compactRevision;
       const scope = { compactRevision, revision: hashRevision, keptTombstones: "none" } as const;
-      const isUnderWay =
+      const isSameHash =
         this.#hashing?.epoch === epoch &&
         this.#hashing.scope.revision === hashRevision &&
         this.#hashing.scope.compactRevision === compactRevision;
-      if (this.#hashing !== undefined && !isUnderWay) {
+      if (this.#hashing !== undefined && !isSameHash) {
         await this.#hashing.ended;
         continue;
       }
       this.#hashing ??= this.#beginHash(scope);
       const hash = await this.#hashing.hash;
-      // Half of one state and half of another is no answer: begin again.
+      // If the store was restored meanwhile, the hash mixes two states and must be computed again.
       if (epoch === this.#epoch) return { hash, compactRevision, hashRevision };
     }
   }
 
-  #beginHash(scope: HashScope): HashUnderWay {
+  #beginHash(scope: HashScope): RunningHash {
     const unpin = this.#compactor.pin(scope.compactRevision);
     const startMs = this.#observed?.clock.nowMs() ?? 0;
     const hash = hashRecords(this.#engine, scope, this.#yieldControl);
@@ -316,8 +346,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * A view of the history after `afterRevision` that writes and compactions do not change. Until it is closed nothing is
-   * removed that it has.
+   * Opens a snapshot of the history after `afterRevision`. None of its records are removed until it is
+   * closed.
    */
   openSnapshot(afterRevision = 0): StoreSnapshot {
     const epoch = this.#epoch;
@@ -330,10 +360,11 @@ export class Store implements KvReader, KvWriter {
     const state = { currentRevision, compactRevision };
     const { finishedRevision } = this.#compactor;
     const isAtHand = this.loader === undefined;
-    // Where it costs no read, what is to be removed is left out: nobody loads, and removes, it again; it may go meanwhile.
-    const isLeftOut = isAtHand && finishedRevision < compactRevision;
-    const kept = isLeftOut ? this.#engine.kept?.(from, currentRevision, compactRevision) : undefined;
-    assert(!isLeftOut || kept !== undefined, "an engine without a loader tells what a compaction keeps");
+    // In memory it is cheap to omit compacted records. They then need not be loaded and removed again, and
+    // their removal can continue.
+    const omitsCompacted = isAtHand && finishedRevision < compactRevision;
+    const kept = omitsCompacted ? this.#engine.kept?.(from, currentRevision, compactRevision) : undefined;
+    assert(!omitsCompacted || kept !== undefined, "an engine without a loader must implement kept()");
     const hold = isAtHand ? undefined : this.#compactor.hold();
     const release = hold?.release ?? this.#compactor.pin(compactRevision);
     if (kept !== undefined) {
@@ -354,18 +385,24 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Begins to take the content of a snapshot in place of its own: the returned restore is fed with all records, and
-   * when it is finished they replace everything at once. Leases are restored right before finish().
+   * Starts replacing the store's contents with a snapshot. Pass all records to the returned object, restore
+   * the leases, then call finish().
    */
   restore(state: StoreState): StoreRestore {
-    assert(state.finishedCompactRevision <= state.compactRevision, "removal does not overtake compaction");
-    assert(state.compactRevision <= state.currentRevision, "nothing is compacted that has not been");
+    assert(
+      state.finishedCompactRevision <= state.compactRevision,
+      "the finished compact revision must not exceed the compact revision",
+    );
+    assert(
+      state.compactRevision <= state.currentRevision,
+      "the compact revision must not exceed the current revision",
+    );
     const replacement = this.#engine.beginReplacement();
     const attachments = new LeaseAttachments();
     return {
       append: (records) => {
         for (const { modRevision } of records)
-          assert(modRevision <= state.currentRevision, "a snapshot holds its own past");
+          assert(modRevision <= state.currentRevision, "a record must not be newer than its snapshot");
         attachments.follow(records);
         return replacement.append(records);
       },
@@ -383,7 +420,9 @@ export class Store implements KvReader, KvWriter {
     };
   }
 
-  /** Where the store stood when its engine, which has its content already, was last written. Before anything else. */
+  /**
+   * Adopts the revisions that belong to the records already in the engine. Call this before any other method.
+   */
   recover(state: StoreState): void {
     this.#compactor.reset(state.finishedCompactRevision);
     this.#currentRevision = state.currentRevision;
@@ -392,14 +431,17 @@ export class Store implements KvReader, KvWriter {
       this.#compactor.schedule(state.compactRevision);
   }
 
-  /** Up to where removal is finished. */
+  /** The revision of the last compaction whose records have all been removed. */
   get finishedCompactRevision(): number {
     return this.#compactor.finishedRevision;
   }
 
-  // ---- Reads of the moment that they were asked in: the view, and where the store stood, are taken before any wait.
+  // ---- Reads. Each captures its view and the store's revisions before its first await.
 
-  /** Undefined: what the engine has as newest. While a write takes many turns that is more than anybody may see. */
+  /**
+   * The revision that reads must treat as current during an incremental write, whose records are not visible
+   * yet. Otherwise undefined.
+   */
   get #now(): number | undefined {
     return this.#isWriting ? this.#currentRevision : undefined;
   }
@@ -408,7 +450,7 @@ export class Store implements KvReader, KvWriter {
     return { currentRevision: this.#currentRevision, compactRevision: this.#compactRevision };
   }
 
-  async #lastChangeLater(
+  async #lastChangeAsync(
     loader: EngineLoader,
     key: ByteString,
     window: RevisionWindow,
@@ -416,48 +458,51 @@ export class Store implements KvReader, KvWriter {
     return lastChangeIn(await loader.view([prefetchAtRevision(key, window.currentRevision)]), key, window);
   }
 
-  async #rangeLater(
+  async #rangeAsync(
     loader: EngineLoader,
     request: RangeRequest,
     isCounted: boolean,
     loadedBytesMax: number | undefined,
   ): Promise<RangeResponse> {
     const revision = this.#currentRevision;
-    const wants = readSetOfRange(request, this.#now, isCounted);
-    const view = await loader.view(wants, loadedBytesMax !== undefined, loadedBytesMax);
+    const readSet = readSetOfRange(request, this.#now, isCounted);
+    const view = await loader.view(readSet, loadedBytesMax !== undefined, loadedBytesMax);
     return await runSliced(readRange(view, request, revision), this.#yieldControl);
   }
 
-  async #readTxnLater(
+  async #readTxnAsync(
     loader: EngineLoader,
     request: TxnRequest,
     window: RevisionWindow,
     loadedBytesMax: number | undefined,
   ): Promise<TxnResponse> {
     const { compactRevision } = window;
-    const wants = readSetOfTxn(request, { compactRevision, now: this.#now, isView: true });
-    const view = await loader.view(wants, true, loadedBytesMax);
+    const readSet = readSetOfTxn(request, { compactRevision, now: this.#now, isView: true });
+    const view = await loader.view(readSet, true, loadedBytesMax);
     return await runSliced(this.#readTxnIn(view, request, window), this.#yieldControl);
   }
 
   *#readTxnIn(view: EngineView, request: TxnRequest, window: RevisionWindow): WriteSteps<TxnResponse> {
     const { currentRevision } = window;
-    const pace = new TxnTimeSlice(view.keysPerSlice);
-    const chosen = yield* chooseTxn(request, view, currentRevision, pace);
+    const timeSlice = new TxnTimeSlice(view.keysPerSlice);
+    const chosen = yield* chooseTxn(request, view, currentRevision, timeSlice);
     yield* assertRunnable(chosen, view, this.#leases, window);
     this.#operations.txn(chosen);
-    return yield* runReadTxn(chosen, view, currentRevision, pace);
+    return yield* runReadTxn(chosen, view, currentRevision, timeSlice);
   }
 
-  /** Reads the engine as it is at this moment, for as long as it takes: nothing is removed of that meanwhile. */
-  #readOverTurns<T>(steps: Steps<T, unknown>): MaybePromise<T> {
+  /**
+   * Runs a read of the memory engine in time slices. Compaction is pinned meanwhile, so that the read sees
+   * one state.
+   */
+  #readSliced<T>(steps: Steps<T, unknown>): MaybePromise<T> {
     const epoch = this.#epoch;
-    const answer = runSliced(steps, async () => {
-      this.#readTurn = this.#readTurn.then(this.#yieldControl);
-      await this.#readTurn;
+    const result = runSliced(steps, async () => {
+      this.#readQueue = this.#readQueue.then(this.#yieldControl);
+      await this.#readQueue;
       if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
     });
-    return answer instanceof Promise ? answer.finally(this.#compactor.pin(this.#compactRevision)) : answer;
+    return result instanceof Promise ? result.finally(this.#compactor.pin(this.#compactRevision)) : result;
   }
 
   *#deleteRange(request: DeleteRangeRequest, previousBytesMax: number): WriteSteps<DeleteRangeResponse> {
@@ -470,19 +515,19 @@ export class Store implements KvReader, KvWriter {
     return response;
   }
 
-  *#deleteKeys(keys: readonly ByteString[], also: (() => void) | undefined): WriteSteps<boolean> {
-    const perBite = this.#keysPerBite;
+  *#deleteKeys(keys: readonly ByteString[], onCommit: (() => void) | undefined): WriteSteps<boolean> {
+    const perSlice = this.#keysPerSlice;
     const writes = this.#begin();
-    if (keys.length <= perBite) for (const key of [...keys].sort(compare)) writes.deleteKey(key);
-    else yield* writes.deleteKeys(yield* ascending(keys, this.deletesPerSliceMax), perBite);
+    if (keys.length <= perSlice) for (const key of [...keys].sort(compare)) writes.deleteKey(key);
+    else yield* writes.deleteKeys(yield* ascending(keys, this.deletesPerSliceMax), perSlice);
     this.#operations.deleteKeys(keys.length);
-    also?.();
+    onCommit?.();
     this.#commit(writes);
     return writes.count > 0;
   }
 
-  /** How many keys that are named one by one are deleted in one turn. */
-  get #keysPerBite(): number {
+  /** Number of individually named keys that are deleted in one time slice. */
+  get #keysPerSlice(): number {
     return this.loader === undefined
       ? this.deletesPerSliceMax
       : Math.min(keysLoadedMin, this.deletesPerSliceMax);
@@ -490,47 +535,51 @@ export class Store implements KvReader, KvWriter {
 
   *#txn(request: TxnRequest, isAwaited: boolean, isLoaded: boolean): WriteSteps<TxnResponse> {
     const { loader, deletesPerSliceMax: keysPerPageMax } = this;
-    // Before the first turn may end.
+    // Begin the write before the first yield.
     const writes = this.#begin(loader === undefined || !isLoaded ? keysPerPageMax : 0);
     const answerBytesMax = isAwaited && loader !== undefined ? loader.responseBytesMax : 0;
-    const loading = isLoaded
+    const prefetcher = isLoaded
       ? undefined
-      : new TxnPrefetcher({ engine: this.#engine, writes, keysPerPageMax, answerBytesMax });
-    const pace = new TxnTimeSlice(this.#engine.keysPerSlice);
-    const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, pace, loading);
-    yield* assertRunnable(chosen, this.#engine, this.#leases, this, loading);
-    const response = yield* runTxn(chosen, writes, pace, isAwaited, loading);
+      : new TxnPrefetcher({ engine: this.#engine, writes, keysPerPageMax, responseBytesMax: answerBytesMax });
+    const timeSlice = new TxnTimeSlice(this.#engine.keysPerSlice);
+    const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, timeSlice, prefetcher);
+    yield* assertRunnable(chosen, this.#engine, this.#leases, this, prefetcher);
+    const response = yield* runTxn(chosen, writes, timeSlice, isAwaited, prefetcher);
     this.#operations.txn(chosen);
     this.#commit(writes);
-    if (isAwaited && loading?.isAnswerCut === true) throw new RequestError("responseLost");
+    if (isAwaited && prefetcher?.isResponseTruncated === true) throw new RequestError("responseLost");
     return response;
   }
 
-  #run<T>(steps: WriteSteps<T>): MaybePromise<T> {
-    let change: IncrementalWrite | undefined;
-    const between = async (wants: readonly PrefetchRequest[] = []): Promise<void> => {
-      change ??= this.loader?.beginIncrementalWrite();
-      if (change === undefined || wants.length === 0) await this.#yieldControl();
-      else await change.load(wants);
+  #runWrite<T>(steps: WriteSteps<T>): MaybePromise<T> {
+    let incrementalWrite: IncrementalWrite | undefined;
+    const between = async (readSet: readonly PrefetchRequest[] = []): Promise<void> => {
+      incrementalWrite ??= this.loader?.beginIncrementalWrite();
+      if (incrementalWrite === undefined || readSet.length === 0) await this.#yieldControl();
+      else await incrementalWrite.load(readSet);
     };
-    const answer = runSliced(
-      this.#whole(steps, () => change),
+    const result = runSliced(
+      this.#runToEnd(steps, () => incrementalWrite),
       between,
     );
-    if (answer instanceof Promise) this.#isWriting = true;
-    return answer;
+    if (result instanceof Promise) this.#isWriting = true;
+    return result;
   }
 
-  /** In the turn in which the last change is made the write is over: nobody sees the one without the other. */
-  *#whole<T>(steps: WriteSteps<T>, changeOf: () => IncrementalWrite | undefined): WriteSteps<T> {
+  /**
+   * Runs a write and ends it in the same time slice as its last change, so that no other code sees one
+   * without the other.
+   */
+  *#runToEnd<T>(steps: WriteSteps<T>, writeOf: () => IncrementalWrite | undefined): WriteSteps<T> {
     try {
       const result = yield* steps;
-      changeOf()?.end();
+      writeOf()?.end();
       return result;
     } catch (error) {
-      // A refusal came before the first change; anything else may have left half of one.
-      if (error instanceof RequestError) changeOf()?.end();
-      else changeOf()?.fail(error as Error);
+      // A RequestError is thrown before the first change. Any other error may have left the write partly
+      // applied.
+      if (error instanceof RequestError) writeOf()?.end();
+      else writeOf()?.fail(error as Error);
       throw error;
     } finally {
       this.#isWriting = false;
@@ -538,7 +587,7 @@ export class Store implements KvReader, KvWriter {
   }
 
   #begin(deletesPerSliceMax = this.deletesPerSliceMax): WriteTransaction {
-    assert(!this.#isWriting, "writes come one after the other");
+    assert(!this.#isWriting, "another write is still in progress");
     return new WriteTransaction(this.#engine, this.#leases, this.#currentRevision, deletesPerSliceMax);
   }
 
@@ -550,11 +599,11 @@ export class Store implements KvReader, KvWriter {
   }
 }
 
-/** In byte order, each once; a turn ends after so many. */
-function* ascending(keys: readonly ByteString[], perTurnMax: number): WriteSteps<Iterable<ByteString>> {
+/** Returns the keys in ascending order without duplicates, yielding after every `perSliceMax` keys. */
+function* ascending(keys: readonly ByteString[], perSliceMax: number): WriteSteps<Iterable<ByteString>> {
   const sorted = new SortedMap<true>();
   for (const [i, key] of keys.entries()) {
-    if (i > 0 && i % perTurnMax === 0) yield [];
+    if (i > 0 && i % perSliceMax === 0) yield [];
     sorted.set(key, true);
   }
   return keysOf(sorted);
@@ -566,13 +615,16 @@ function* keysOf(sorted: SortedMap<true>): Generator<ByteString> {
 
 function lastChangeIn(view: EngineView, key: ByteString, window: RevisionWindow): LastChange | undefined {
   const record = view.newest(key, window.currentRevision);
-  // Whether compaction has come to a removal yet differs between members; the answer must not.
+  // Members differ in whether compaction has already removed this tombstone, but must return the same result.
   if (record === undefined || (record.tombstone && record.modRevision < window.compactRevision))
     return undefined;
   return { revision: record.modRevision, isRemoval: record.tombstone };
 }
 
-/** Which keys have a lease by the records so far: to ask for all keys at the end would take long at once. */
+/**
+ * Tracks the lease of each key while a snapshot's records are loaded. Scanning all keys at the end would
+ * block the event loop.
+ */
 class LeaseAttachments {
   readonly #leases = new Map<ByteString, bigint>();
 
@@ -588,12 +640,15 @@ class LeaseAttachments {
   }
 }
 
-/** The loading end of a restore. */
+/** Receives the records of a snapshot that is being restored. */
 export interface StoreRestore {
-  /** In ascending (modRevision, sub), over all calls. The next call waits for this one. */
+  /**
+   * Adds records, in ascending (modRevision, sub) order across all calls. Await the result before the next
+   * call.
+   */
   append(records: RecordPage): MaybePromise<void>;
-  /** After the last append, before finish(). */
+  /** Finishes loading. Call this after the last append() and before finish(). */
   prepare(): Promise<void>;
-  /** All at once: readers see the old content or the new. To be called once. */
+  /** Atomically replaces the store's contents. Call this only once. */
   finish(): void;
 }

@@ -1,3 +1,5 @@
+/** The interfaces through which the rest of the server reads, writes and watches the key-value store. */
+
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -22,7 +24,10 @@ export interface ContentHash {
   readonly hashRevision: number;
 }
 
-/** What a write needs to know of leases; the lessor implements it (lease is a floor above). */
+/**
+ * What the store needs to know about leases. The lessor implements this, so that mvcc does not depend on the
+ * lease layer.
+ */
 export interface LeaseDirectory {
   has(id: bigint): boolean;
   attach(id: bigint, key: ByteString): void;
@@ -30,115 +35,145 @@ export interface LeaseDirectory {
 }
 
 /**
- * Called once per write transaction that changed something, after its records are visible. `records` undefined: they are
- * not in memory, and to be read in history.
+ * Called once for each write transaction that changed something, after its records have become visible. If
+ * `records` is undefined, they are not in memory and must be read from history.
  */
 export type CommitListener = (revision: number, records: readonly VersionedRecord[] | undefined) => void;
 
+/** The most recent change to a key. */
 export interface LastChange {
   readonly revision: number;
-  /** Whether it removed the key. */
+  /** True if the change deleted the key. */
   readonly isRemoval: boolean;
 }
 
 /**
- * Reads: what the services use. Each is of the moment it is asked in, also where its answer is a promise because the
- * disk must be asked. All throw or reject with RequestError; none changes anything.
+ * The read side of the store, used by the API services. Each read sees the state at the time of the call,
+ * even if it returns a promise. Methods throw or reject with RequestError.
  */
 export interface KvReader {
-  /** 1 on an empty store. */
+  /** The current revision, which is 1 for an empty store. */
   readonly currentRevision: number;
-  /** -1 when never compacted. */
+  /** The compact revision, or -1 if the store was never compacted. */
   readonly compactRevision: number;
-  /** Whether all records are in memory: a read brings nothing into it that is not there. */
+  /** True if all records are in memory, so that reads load nothing from disk. */
   readonly isInMemory: boolean;
   /**
-   * Validated shape assumed (services/validate); header holds the revision only. `isCounted` false: where there is more, nobody
-   * looks at the count, for which all keys of the past would be visited. `loadedBytesMax`: rejects with responseTooLarge where
-   * more would have to be brought into memory.
+   * Executes a validated Range request. Only the revision is set in the response header.
+   *
+   * @param isCounted - False if the caller ignores `count` when `more` is set. At a past revision, that saves
+   *   visiting all keys.
+   * @param loadedBytesMax - The read is rejected if it would load more than this from disk.
    */
   range(request: RangeRequest, isCounted?: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse>;
-  /** A transaction of ranges only (isReadOnlyTxn). `loadedBytesMax` as in range(). */
+  /**
+   * Executes a transaction that contains only ranges (see isReadOnlyTxn). `loadedBytesMax` is as in range().
+   */
   readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse>;
-  /** Throws txnKeysTooMany for a transaction that is certain to look at too many keys: to be asked before it is proposed. */
+  /**
+   * Throws txnKeysTooMany if the transaction is certain to examine too many keys. Call this before proposing
+   * it.
+   */
   assertAffordable(request: TxnRequest): void;
-  /** What changed `key` last; undefined when it never was a key, or was removed before the compact revision. */
+  /**
+   * Returns the last change to `key`, or undefined if the key never existed or was deleted before the compact
+   * revision.
+   */
   lastChange(key: ByteString): MaybePromise<LastChange | undefined>;
-  /** HashKV by etcd's algorithm (semantics-kv-mvcc 9.1); revision 0 = current. In bites, yielding between them. */
+  /** Computes HashKV with etcd's algorithm, in time slices. Revision 0 means the current revision. */
   hashKv(revision: number): Promise<ContentHash>;
   stats(): EngineStats;
-  /** Bytes that the records take where they are kept (Engine.storedBytes). */
+  /** Returns the storage used, in bytes (see Engine.storedBytes). */
   storedBytes(): number;
 }
 
 /**
- * Writes: called by apply only, in log order. Deterministic; RequestError = the same answer on every member. One that deletes
- * very many keys answers with a promise and lets others have turns: until it resolves readers see the state before, and
- * nothing else may be written.
+ * The write side of the store. Only the state machine calls it, in log order. Writes are deterministic, and a
+ * RequestError is the same on every member.
+ *
+ * A very large write runs in time slices and returns a promise. Until that resolves, readers see the previous
+ * state and no other write may start.
  */
 export interface KvWriter {
   put(request: PutRequest): PutResponse;
-  /** Throws responseTooLarge, and deletes nothing, where the request asks for more than `previousBytesMax` of what it deletes. */
+  /**
+   * Deletes a range. If the request asks for previous key-values and they exceed `previousBytesMax`, throws a
+   * RequestError and deletes nothing.
+   */
   deleteRange(request: DeleteRangeRequest, previousBytesMax?: number): MaybePromise<DeleteRangeResponse>;
   /**
-   * `isAwaited` false: the answer tells what was written, not what ranges have read. `isLoaded` false: what it touches did not
-   * fit in memory, and is loaded as it goes on; of an answer that does not fit either, responseLost tells when all is done.
+   * Executes a transaction.
+   *
+   * @param isAwaited - False if no client is waiting. The response then omits the results of ranges.
+   * @param isLoaded - False if the read set did not fit in memory and must be loaded step by step. If the
+   *   response does not fit either, a RequestError says so after the transaction has been applied.
    */
   txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): MaybePromise<TxnResponse>;
-  /** Whether the transaction looks at no more keys than one may: the same on every member. */
+  /**
+   * Returns whether the transaction stays within the limit on examined keys. The result is the same on every
+   * member.
+   */
   isAffordable(request: TxnRequest): boolean;
   /**
-   * Deletes the keys that exist, ascending, in one revision (a lease revoke). True when anything was deleted. `also` is done
-   * in the turn in which all of it becomes visible.
+   * Deletes the existing keys in ascending order and in one revision, as a lease revocation does. Returns
+   * true if any key was deleted. `onCommit` runs in the same time slice in which the deletion becomes
+   * visible.
    */
-  deleteKeys(keys: Iterable<ByteString>, also?: () => void): MaybePromise<boolean>;
-  /** Makes `revision` the compact revision at once; removal goes on in the background (compactStep). */
+  deleteKeys(keys: Iterable<ByteString>, onCommit?: () => void): MaybePromise<boolean>;
+  /** Sets the compact revision immediately. The records are removed in the background. */
   compact(revision: number): void;
 }
 
-/** Where a watch stream's answers go. The hub never waits for it: `send` false means "no more now". */
+/**
+ * Receives the responses of a watch stream. The hub never waits for a sink; `send` returns false to signal
+ * backpressure.
+ */
 export interface WatchSink {
   /**
-   * One response for one watcher, or for the whole stream (watchId -1: progress). The sink fills the header's
-   * cluster, member and term.
+   * Sends one response for one watcher, or a progress notification for the whole stream (watchId -1). The
+   * sink fills in the header's cluster id, member id and term.
    */
   send(delivery: WatchDelivery): boolean;
   /** True for the single watcher of a Lock or Election call. The limit on streams bounds these, so the hub never rejects one. */
   readonly isInternal?: boolean;
 }
 
+/** One watch response, as the hub passes it to a sink. */
 export interface WatchDelivery {
   readonly watchId: WatchId;
-  /** header.revision; 0 for a compaction cancel. */
+  /** The revision for the response header. It is 0 if the watcher is canceled because of a compaction. */
   readonly revision: number;
   readonly created: boolean;
   readonly canceled: boolean;
   readonly compactRevision: number;
   readonly cancelReason: string;
   readonly events: readonly WatchEvent[];
-  /** The watcher asked for its large responses to be split (create_request.fragment). */
+  /** True if the watcher asked for large responses to be split (create_request.fragment). */
   readonly fragment: boolean;
 }
 
 /**
- * An event as the hub hands it out: `event` is shared by all watchers that see it without prev_kv; `encoded` is a
- * place where the sink keeps the encoded form, so that it is made once for all of them.
+ * An event that is shared by all watchers that receive it. The sink caches the encoded form in `encoded`, so
+ * that each event is encoded only once.
  */
 export interface WatchEvent {
   readonly event: Event;
   encoded: Uint8Array | undefined;
 }
 
-/** One gRPC watch stream's watchers. Answers (created, canceled, progress too) come through the sink, in order. */
+/**
+ * The watchers of one gRPC watch stream. All responses, including created, canceled and progress, go to the
+ * sink in order.
+ */
 export interface WatchStream {
-  /** Follows semantics-watch-lease A2; a refused creation is answered through the sink too. */
+  /** Creates a watcher. A rejection is also reported through the sink. */
   create(request: WatchCreateRequest): void;
   cancel(watchId: WatchId): void;
-  /** Manual progress (A6). */
+  /** Handles a client's progress request. */
   requestProgress(): void;
-  /** Cancels, with that reason, the watchers of ranges that are not allowed any more. */
+  /** Cancels, with the given reason, the watchers whose range `isAllowed` rejects. */
   retain(isAllowed: (key: ByteString, rangeEnd: ByteString) => boolean, reason: () => string): void;
-  /** The sink can take more after `send` said false. */
+  /** Signals that the sink can accept responses again after `send` returned false. */
   resume(): void;
   close(): void;
 }

@@ -1,22 +1,27 @@
+/** Connects the store to the watch hub (server/watch/), and converts records to watch events. */
+
 import type { Event } from "../../codec/index.ts";
 import { eventType } from "../../codec/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Engine, EngineLoader, RecordCursor, VersionedRecord } from "../storage/index.ts";
 import type { WatchEvent } from "./types.ts";
 
-/** What the hub needs of the store. Both the store and a test's model provide it. */
+/** What the watch hub needs from the store. Tests implement it with a model. */
 export interface WatchSource {
   /** The newest revision whose records are visible. */
   readonly currentRevision: number;
-  /** -1 when never compacted. */
+  /** The compact revision, or -1 if the store was never compacted. */
   readonly compactRevision: number;
-  /** Engine.records. */
+  /** Returns a cursor over history (see Engine.records). */
   records(fromRevision: number, toRevision: number): RecordCursor;
-  /** Engine.at: the record of `key` alive at `revision`. With a loader: of keys whose commit is being told only. */
+  /**
+   * Returns the record of `key` at `revision` (see Engine.at). With a loader, this works only for the keys of
+   * the commit that is being delivered.
+   */
   at(key: ByteString, revision: number): VersionedRecord | undefined;
-  /** Engine.loader. */
+  /** See Engine.loader. */
   readonly loader?: EngineLoader | undefined;
-  /** Keeps what is not compacted yet from being removed, whatever is compacted, until the returned function is called. */
+  /** Keeps later compactions from removing any records until the returned function is called. */
   pin(): () => void;
 }
 
@@ -38,7 +43,7 @@ export function watchSourceOf(
   };
 }
 
-/** One record as the events that watchers see: made once each, and shared by all that see them. */
+/** Creates the watch events for one record lazily, so that all watchers share them. */
 export class RecordEvents {
   readonly record: VersionedRecord;
   #plain: WatchEvent | undefined;
@@ -53,7 +58,10 @@ export class RecordEvents {
     return this.#plain;
   }
 
-  /** With prev_kv: the key just before this revision; left out where there was none or it was compacted away. */
+  /**
+   * Returns the event with prev_kv, the key's state just before this revision. prev_kv is omitted if the key
+   * did not exist or that revision is compacted.
+   */
   withPrevious(source: PreviousSource): WatchEvent {
     if (this.#withPrevious === undefined) {
       const previous = hasPrevious(this.record, source)
@@ -66,10 +74,13 @@ export class RecordEvents {
   }
 }
 
-/** Where prev_kv is read. */
+/** The source from which prev_kv is read. */
 export type PreviousSource = Pick<WatchSource, "compactRevision" | "at">;
 
-/** Whether there may be a key just before this revision. */
+/**
+ * Returns whether the record's event can have a prev_kv: the record did not create the key, and the previous
+ * revision is not compacted.
+ */
 export function hasPrevious(
   record: VersionedRecord,
   { compactRevision }: Pick<WatchSource, "compactRevision">,

@@ -52,7 +52,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "wal/wal.ts",
     from: "    frame.snapshotRecord(metadata);\n",
     to: `    frame.snapshotRecord(metadata);
-    this.#marks.push({ index: metadata.index, segmentSequence: this.#writer.active.sequence });
+    this.#snapshots.push({ index: metadata.index, segmentSequence: this.#writer.active.sequence });
 `,
   },
   {
@@ -116,14 +116,14 @@ export const storageMutants: readonly Mutant[] = [
     number: 224,
     rule: "names that were found are made durable before anyone relies on them",
     file: "wal/open.ts",
-    from: "  await settleNames(options);\n",
+    from: "  await syncDirectoryEntries(options);\n",
     to: "",
   },
   {
     number: 517,
     rule: "names that a failed sync left in the cache alone are written again",
     file: "wal/open.ts",
-    from: "  await settleNames(options);\n",
+    from: "  await syncDirectoryEntries(options);\n",
     to: "  await options.fs.syncDirectory(options.directory);\n",
   },
   {

@@ -1,3 +1,8 @@
+/**
+ * Helpers for reading the store's history page by page, as snapshots, hashes and watches do. Pages are
+ * returned synchronously by the memory engine and as promises by the disk engine.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import type { MaybeAsyncIterable, MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
@@ -13,10 +18,10 @@ import type {
 export type RecordPage = readonly VersionedRecord[];
 
 const PAGE_RECORDS = 256;
-/** To look at one takes a fraction of a microsecond. */
-const LOOKED_AT_RECORDS = 1_024;
+/** Number of records that pagesKept scans per page. Each takes a fraction of a microsecond. */
+const SCANNED_RECORDS = 1_024;
 
-/** The cursor, from which nothing is read before `begun`. */
+/** Wraps `cursor` so that its first read waits for `begun`. */
 export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCursor {
   let hasBegun = false;
   return {
@@ -29,51 +34,55 @@ export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCu
   };
 }
 
-/** Where the keys of the first `count` records of a page can be looked up; no view where none of them is. */
+/**
+ * A view for looking up the keys of the first `count` records of a page. `view` is undefined if no record
+ * needs a lookup.
+ */
 export interface PageView {
   readonly view: EngineView | undefined;
   readonly count: number;
 }
 
 /**
- * Looks up the key of each record at the revision that `lookupRevision` tells, if any: records of a few bytes may stand for
- * values of a megabyte, so it may be for some of the page only, one record at least.
+ * Prefetches each record's key at the revision that `lookupRevision` returns for it, if any. A small record
+ * can refer to a very large value, so the view may cover only the start of the page. It covers at least one
+ * record.
  */
 export function viewOf(
   loader: EngineLoader,
   page: RecordPage,
   lookupRevision: (record: VersionedRecord) => number | undefined,
 ): MaybePromise<PageView> {
-  const wants: KeyPrefetchRequest[] = [];
-  const places: number[] = [];
-  const asked = new Map<ByteString, number>();
-  for (const [place, record] of page.entries()) {
+  const readSet: KeyPrefetchRequest[] = [];
+  const indexes: number[] = [];
+  const requested = new Map<ByteString, number>();
+  for (const [index, record] of page.entries()) {
     const revision = lookupRevision(record);
-    if (revision === undefined || asked.get(record.key) === revision) continue;
-    asked.set(record.key, revision);
-    wants.push({ kind: "key", key: record.key, revision });
-    places.push(place);
+    if (revision === undefined || requested.get(record.key) === revision) continue;
+    requested.set(record.key, revision);
+    readSet.push({ kind: "key", key: record.key, revision });
+    indexes.push(index);
   }
-  if (wants.length === 0) return { view: undefined, count: page.length };
-  return loader.viewKeys(wants).then(({ view, count }) => ({ view, count: places[count] ?? page.length }));
+  if (readSet.length === 0) return { view: undefined, count: page.length };
+  return loader.viewKeys(readSet).then(({ view, count }) => ({ view, count: indexes[count] ?? page.length }));
 }
 
-/** A cursor that may be closed at any time and more than once, also while a page is on its way. */
+/** Wraps a cursor so that it can be closed at any time and more than once, even while a read is in flight. */
 export class PageReader {
   readonly #cursor: RecordCursor;
-  #isPageOnItsWay = false;
+  #isReading = false;
   #isClosed = false;
 
   constructor(cursor: RecordCursor) {
     this.#cursor = cursor;
   }
 
-  /** RecordCursor.next. */
+  /** Returns the next page (see RecordCursor.next). */
   next(countMax: number): MaybePromise<RecordPage> {
-    assert(!this.#isClosed, "nothing is read after the end");
+    assert(!this.#isClosed, "the reader is closed");
     const page = this.#cursor.next(countMax);
     if (page instanceof Promise) {
-      this.#isPageOnItsWay = true;
+      this.#isReading = true;
       page.then(this.#settle, this.#settle);
     }
     return page;
@@ -82,27 +91,30 @@ export class PageReader {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (!this.#isPageOnItsWay) this.#cursor.close();
+    if (!this.#isReading) this.#cursor.close();
   }
 
   readonly #settle = (): void => {
-    this.#isPageOnItsWay = false;
+    this.#isReading = false;
     if (this.#isClosed) this.#cursor.close();
   };
 }
 
-/** The pages up to the end, at once where the records are. `check` may throw before each; closed whatever happens. */
+/**
+ * Iterates over all pages, synchronously if `isInMemory` is set. `check` runs before each page is yielded and
+ * may throw. The reader is closed when the iteration ends.
+ */
 export function pagesOf(
   reader: PageReader,
-  isAtHand: boolean,
+  isInMemory: boolean,
   check: () => void,
 ): MaybeAsyncIterable<RecordPage> {
-  return isAtHand ? pagesNow(reader, check) : pagesLater(reader, check);
+  return isInMemory ? pagesSync(reader, check) : pagesAsync(reader, check);
 }
 
 /**
- * The pages of what is kept, with `check` before each. A turn ends where nothing is kept of a page: there may be millions
- * of records in a row that are to go.
+ * Iterates over the records that survive a compaction, calling `check` before each page. Yields to the event
+ * loop after an empty page, because millions of consecutive records may be skipped.
  */
 export async function* pagesKept(
   cursor: KeptCursor,
@@ -111,18 +123,18 @@ export async function* pagesKept(
 ): AsyncGenerator<RecordPage> {
   for (let isLast = false; !isLast; ) {
     check();
-    const page = cursor.next(LOOKED_AT_RECORDS);
+    const page = cursor.next(SCANNED_RECORDS);
     ({ isLast } = page);
     if (page.records.length > 0) yield page.records;
     else if (!isLast) await yieldControl();
   }
 }
 
-function* pagesNow(reader: PageReader, check: () => void): Generator<RecordPage> {
+function* pagesSync(reader: PageReader, check: () => void): Generator<RecordPage> {
   try {
     for (;;) {
       const page = reader.next(PAGE_RECORDS);
-      assert(!(page instanceof Promise), "an engine without a loader has all records at hand");
+      assert(!(page instanceof Promise), "an engine without a loader must return pages synchronously");
       check();
       if (page.length === 0) return;
       yield page;
@@ -132,7 +144,7 @@ function* pagesNow(reader: PageReader, check: () => void): Generator<RecordPage>
   }
 }
 
-async function* pagesLater(reader: PageReader, check: () => void): AsyncGenerator<RecordPage> {
+async function* pagesAsync(reader: PageReader, check: () => void): AsyncGenerator<RecordPage> {
   try {
     for (;;) {
       const page = await reader.next(PAGE_RECORDS);

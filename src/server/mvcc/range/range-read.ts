@@ -3,12 +3,18 @@ import type { Steps } from "../../../lib/async/time-slicing.ts";
 import type { EngineView, KeyInterval, RangeRead, VersionedRecord } from "../../storage/index.ts";
 import { blankRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
-import { inOrder, isReordered } from "./sort.ts";
+import { isReordered, sortRecords } from "./sort.ts";
 
 /**
- * Answers a Range in the order of semantics-kv-mvcc 3.4: fetch, filter, sort, limit, blank. `currentRevision` is
- * where revision 0 reads and what the header says. The revision asked for has been checked (assertReadable), and what can
- * be read there stays until the end (Compactor.pin). `isCounted` as in KvReader.range.
+ * Executes a Range request in the same steps as etcd: fetch, filter, sort, apply the limit, and drop values
+ * for keys_only.
+ *
+ * The caller must have checked the requested revision (assertReadable) and must keep it from being compacted
+ * (Compactor.pin).
+ *
+ * @param currentRevision - The revision to read if the request names none. It also goes into the response
+ *   header.
+ * @param isCounted - See KvReader.range.
  */
 export function* readRange(
   engine: EngineView,
@@ -24,15 +30,15 @@ export function* readRange(
   }
   const fetched = yield* fetch(engine, interval, revision, fetchLimit(request), isCounted);
   let records = fetched.records;
-  if (hasFilter(request)) records = yield* passing(records, request, engine.keysPerSlice);
+  if (hasFilter(request)) records = yield* filter(records, request, engine.keysPerSlice);
   const more = request.limit > 0 && records.length > request.limit;
-  if (isReordered(request)) records = yield* inOrder(records, request, engine.keysPerSlice);
+  if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerSlice);
   if (request.limit > 0 && records.length > request.limit) records = records.slice(0, request.limit);
-  if (request.keysOnly) records = yield* blank(records, request, engine.keysPerSlice);
+  if (request.keysOnly) records = yield* withoutValues(records, request, engine.keysPerSlice);
   return { header, kvs: records, more, count: fetched.count };
 }
 
-/** EngineView.range, in bites where that may take long. */
+/** Reads a range as EngineView.range does, in time slices if the engine supports them. */
 export function* fetch(
   engine: EngineView,
   interval: KeyInterval,
@@ -50,8 +56,8 @@ function* count(engine: EngineView, interval: KeyInterval, revision: number): St
 }
 
 /**
- * How many records to fetch, 0 = all. etcd looks at the order only: with a sort target but no order the limit cuts
- * by key before the sort.
+ * Returns how many records to fetch, or 0 for all. As in etcd, a sort target without a sort order does not
+ * prevent the limit from being applied in key order, before sorting.
  */
 export function fetchLimit(request: RangeRequest): number {
   const isInKeyOrder =
@@ -69,14 +75,14 @@ function hasFilter(request: RangeRequest): boolean {
   );
 }
 
-function* passing(
+function* filter(
   records: readonly VersionedRecord[],
   request: RangeRequest,
-  perTurnMax: number,
+  perSliceMax: number,
 ): Steps<VersionedRecord[]> {
   const found: VersionedRecord[] = [];
   for (const [i, record] of records.entries()) {
-    if (i > 0 && i % perTurnMax === 0) yield;
+    if (i > 0 && i % perSliceMax === 0) yield;
     if (passesFilters(record, request)) found.push(record);
   }
   return found;
@@ -92,19 +98,19 @@ function passesFilters(record: VersionedRecord, request: RangeRequest): boolean 
 }
 
 /**
- * Without values. etcd answers keys_only from its index, which knows no leases, unless it had to read the values for the
- * sort.
+ * Returns the records without their values. etcd serves keys_only from its index, which has no leases, so the
+ * lease is dropped too unless the request sorts by value.
  */
-function* blank(
+function* withoutValues(
   records: readonly VersionedRecord[],
   request: RangeRequest,
-  perTurnMax: number,
+  perSliceMax: number,
 ): Steps<VersionedRecord[]> {
   const hasLeases = request.sortTarget === sortTarget.value;
-  const blanks: VersionedRecord[] = [];
+  const stripped: VersionedRecord[] = [];
   for (const record of records) {
-    blanks.push(blankRecord(record, hasLeases ? record.lease : 0n));
-    if (blanks.length % perTurnMax === 0) yield;
+    stripped.push(blankRecord(record, hasLeases ? record.lease : 0n));
+    if (stripped.length % perSliceMax === 0) yield;
   }
-  return blanks;
+  return stripped;
 }

@@ -1,15 +1,19 @@
+/** Evaluates the compares of a transaction with etcd's semantics. */
+
 import { type Compare, compareResult, compareTarget } from "../../../codec/index.ts";
 import { compare, EMPTY } from "../../../lib/bytes.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
 
-/** What a missing key compares as: all zero (semantics-kv-mvcc 5.3). */
+/** The field values that a missing key has in a compare. */
 const missing = { version: 0, createRevision: 0, modRevision: 0, value: EMPTY, lease: 0n };
 type Comparable = Pick<VersionedRecord, keyof typeof missing>;
 
-/** Whether the compare holds for every key of its range; `records`: those that are alive there. */
+/**
+ * Returns whether the compare holds for every key in its range. `records` are the live records in that range.
+ */
 export function holds(condition: Compare, records: readonly VersionedRecord[]): boolean {
   if (records.length === 0) {
-    // No comparand could stand for a missing value, so every compare with one fails.
+    // A missing key has no value, so every compare of its value fails.
     return condition.target !== compareTarget.value && holdsFor(condition, missing);
   }
   return records.every((record) => holdsFor(condition, record));
@@ -27,14 +31,15 @@ function holdsFor(condition: Compare, record: Comparable): boolean {
     case compareResult.less:
       return difference < 0;
     default:
-      // etcd takes a result it does not know as true.
+      // etcd treats an unknown comparison operator as true.
       return true;
   }
 }
 
 /**
- * Negative, zero or positive as the record's field is below, at or above the comparand. A comparand of another
- * kind than the target counts as zero or empty; an unknown target compares as equal.
+ * Returns a negative number, zero or a positive number if the record's field is less than, equal to or
+ * greater than the operand. An operand whose type does not match the target counts as zero or empty. An
+ * unknown target compares as equal.
  */
 function compareTo({ target, union }: Compare, record: Comparable): number {
   switch (target) {

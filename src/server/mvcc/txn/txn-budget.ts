@@ -1,23 +1,29 @@
+/**
+ * Limits the number of keys that one transaction may examine, so that a small request cannot cause an
+ * unbounded amount of work.
+ */
+
 import type { RangeRequest, RequestOp, TxnRequest } from "../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import type { KeyInterval } from "../../storage/index.ts";
 import { fetchLimit } from "../range/range-read.ts";
 
-/** To find the ends of an interval costs as much as looking at so many keys. */
+/** Cost of locating the ends of an interval, expressed as a number of keys. */
 const INTERVAL_KEYS = 10;
 
-/** How many keys there are in an interval, or in one of its past. */
-export type KeyCount = (interval: KeyInterval, isPast: boolean) => number;
+/** Returns the number of keys in an interval, or the number that a read at a past revision would visit. */
+export type KeyCount = (interval: KeyInterval, isHistorical: boolean) => number;
 
 /**
- * Whether a transaction looks at no more than `keysMax` keys. Both branches count, for which of them runs is known
- * only when the compares have been looked at. Where keys are counted as they are before it, all members say the same.
+ * Returns whether a transaction examines at most `keysMax` keys. Both branches count, because the branch is
+ * not known before the compares run. If `countKeys` is exact for the state before the transaction, all
+ * members get the same result.
  */
 export function isAffordable(request: TxnRequest, keysMax: number, countKeys: KeyCount): boolean {
   return new TxnBudget(keysMax, countKeys).coversTxn(request);
 }
 
-/** How many of the `count` keys in its interval a range looks at. */
+/** Returns how many of the `count` keys in its interval a range request examines. */
 export function keysVisited(request: RangeRequest, count: number): number {
   if (request.revision > 0) return count;
   const limit = request.countOnly ? 1 : fetchLimit(request);
@@ -27,7 +33,7 @@ export function keysVisited(request: RangeRequest, count: number): number {
 class TxnBudget {
   readonly #countKeys: KeyCount;
   #keysLeft: number;
-  /** So many keys more than before may be in an interval by now. */
+  /** Number of puts so far. Any interval may have gained that many keys. */
   #keysPut = 0;
 
   constructor(keysMax: number, countKeys: KeyCount) {
@@ -35,7 +41,10 @@ class TxnBudget {
     this.#countKeys = countKeys;
   }
 
-  /** Depth is bounded by validation. */
+  /**
+   * Charges a transaction to the budget and returns whether it fits. Validation has already limited the
+   * nesting depth.
+   */
   coversTxn({ compare, success, failure }: TxnRequest): boolean {
     return (
       compare.every(({ key, rangeEnd }) => this.#coversAll(key, rangeEnd, false)) &&
@@ -67,7 +76,10 @@ class TxnBudget {
     return this.#spend(INTERVAL_KEYS + keysVisited(request, count));
   }
 
-  /** Compares look at the state before the transaction, deletes at what it has put too. */
+  /**
+   * Charges all keys of an interval. A delete also sees the keys that the transaction has put, but a compare
+   * does not.
+   */
   #coversAll(start: ByteString, end: ByteString, isAfterPuts: boolean): boolean {
     if (end === EMPTY) return this.#spend(1);
     const count = this.#countKeys({ start, end }, false);

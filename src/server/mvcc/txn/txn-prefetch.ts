@@ -15,7 +15,7 @@ import { headerAt } from "../revision.ts";
 import { holds } from "./compare.ts";
 import type { WriteSteps, WriteTransaction } from "./write-transaction.ts";
 
-/** What is looked at of the operations that are to run. */
+/** The part of a chosen operation that the prefetcher needs. */
 type Operation =
   | { readonly case: "put"; readonly request: PutRequest }
   | { readonly case: "range" | "deleteRange" | "txn" };
@@ -24,35 +24,36 @@ export interface TxnPrefetcherOptions {
   readonly engine: Engine;
   readonly writes: WriteTransaction;
   readonly keysPerPageMax: number;
-  /** What the answer may take in memory; 0 where nobody waits for it. */
-  readonly answerBytesMax: number;
+  /** Maximum size of the response in memory, in bytes. 0 if no client is waiting for it. */
+  readonly responseBytesMax: number;
 }
 
 /**
- * For a transaction that touches more than fits in memory: brings what each step needs right before it, and keeps of the
- * answer no more than fits. What is written, and whether it is, does not depend on that.
+ * Runs the operations of a transaction whose read set does not fit in memory. It prefetches each step's data
+ * just before the step, and truncates the response at the size limit. Neither affects what the transaction
+ * writes.
  */
 export class TxnPrefetcher {
   readonly #options: TxnPrefetcherOptions;
-  #answerBytesLeft: number;
-  /** Puts that come next, whose keys are at hand. */
+  #responseBytesLeft: number;
+  /** Number of upcoming puts whose keys are already loaded. */
   #putsLoaded = 0;
 
   constructor(options: TxnPrefetcherOptions) {
     this.#options = options;
-    this.#answerBytesLeft = options.answerBytesMax;
+    this.#responseBytesLeft = options.responseBytesMax;
   }
 
-  /** Something is missing from the answer. */
-  get isAnswerCut(): boolean {
-    return this.#answerBytesLeft < 0;
+  /** True if data was dropped from the response. */
+  get isResponseTruncated(): boolean {
+    return this.#responseBytesLeft < 0;
   }
 
   *holds(condition: Compare): WriteSteps<boolean> {
     const { engine, writes, keysPerPageMax } = this.#options;
     let interval: KeyInterval = { start: condition.key, end: condition.rangeEnd };
     for (;;) {
-      yield* writes.needs(readSetOfPage(interval, keysPerPageMax));
+      yield* writes.prefetch(readSetOfPage(interval, keysPerPageMax));
       const { records, isLast } = engine.page(interval, keysPerPageMax);
       if (!holds(condition, records)) return false;
       if (isLast) return true;
@@ -60,18 +61,18 @@ export class TxnPrefetcher {
     }
   }
 
-  /** For assertPuttable. */
+  /** Prefetches the key if assertPuttable needs to read it. */
   *beforeChecking({ key, ignoreValue, ignoreLease }: PutRequest): WriteSteps<void> {
-    if (ignoreValue || ignoreLease) yield* this.#options.writes.needs(readSetOfKeys([key]));
+    if (ignoreValue || ignoreLease) yield* this.#options.writes.prefetch(readSetOfKeys([key]));
   }
 
-  /** Runs the put at that place of the operations. */
+  /** Runs the put at index `at` of `operations`. */
   *put(operations: readonly Operation[], at: number, request: PutRequest): WriteSteps<PutResponse> {
     const { writes } = this.#options;
     if (this.#putsLoaded === 0) {
       const keys = keysOfPuts(operations, at);
       this.#putsLoaded = keys.length;
-      yield* writes.needs(readSetOfKeys(keys));
+      yield* writes.prefetch(readSetOfKeys(keys));
     }
     this.#putsLoaded--;
     const response = writes.put(request);
@@ -81,30 +82,32 @@ export class TxnPrefetcher {
 
   *deleteRange(request: DeleteRangeRequest): WriteSteps<DeleteRangeResponse> {
     const { writes, keysPerPageMax } = this.#options;
-    yield* writes.needs(readSetOfDeleteRange(request, keysPerPageMax));
+    yield* writes.prefetch(readSetOfDeleteRange(request, keysPerPageMax));
     return yield* writes.deleteRange(request, (record) => this.#keeps(record));
   }
 
   *range(request: RangeRequest): WriteSteps<RangeResponse> {
     const { writes } = this.#options;
-    yield* writes.needs(readSetOfRange(request));
+    yield* writes.prefetch(readSetOfRange(request));
     try {
       const response = yield* writes.range(request);
       return { ...response, kvs: response.kvs.filter((record) => this.#keeps(record)) };
     } catch (error) {
       if (!(error instanceof RequestError) || error.code !== "responseTooLarge") throw error;
-      this.#answerBytesLeft = -1;
+      this.#responseBytesLeft = -1;
       return { header: headerAt(writes.revision), kvs: [], more: false, count: 0 };
     }
   }
 
   #keeps({ key, value }: Pick<VersionedRecord, "key" | "value">): boolean {
-    if (!this.isAnswerCut) this.#answerBytesLeft -= key.length + value.length + 1;
-    return !this.isAnswerCut;
+    if (!this.isResponseTruncated) this.#responseBytesLeft -= key.length + value.length + 1;
+    return !this.isResponseTruncated;
   }
 }
 
-/** Of the put at that place and those right behind it, as many as are loaded together. */
+/**
+ * Returns the keys of the consecutive puts starting at index `at`, up to the number that are loaded together.
+ */
 function keysOfPuts(operations: readonly Operation[], at: number): ByteString[] {
   const keys: ByteString[] = [];
   for (let i = at; i < operations.length && keys.length < keysLoadedMin; i++) {

@@ -1,3 +1,8 @@
+/**
+ * Executes a Txn request in three phases, as etcd does: evaluate the compares to choose the branches, check
+ * that no chosen operation can fail, then run the operations.
+ */
+
 import type { RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../codec/index.ts";
 import { assert, unreachable } from "../../../lib/assert.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
@@ -11,19 +16,22 @@ import { keysVisited } from "./txn-budget.ts";
 import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
-/** A transaction copies little of what it looks at, and may look at so many times as many keys in a turn as a range reads. */
-const LOOKS_PER_READ = 2;
-/** To delete a key costs as much as to look at so many. */
+/**
+ * A transaction copies little of what it examines, so it may examine this many times more keys per time slice
+ * than a range reads.
+ */
+const VISITS_PER_READ = 2;
+/** Deleting a key costs as much as examining this many keys. */
 const KEYS_PER_DELETE = 20;
 
-/** How much a transaction has read and deleted since others had a turn. */
+/** Tracks how much a transaction has read and deleted since it last yielded to the event loop. */
 export class TxnTimeSlice {
   readonly #keysMax: number;
   #keys = 0;
 
-  /** `keysPerSlice`: as EngineView has it. */
+  /** `keysPerSlice` is the engine's EngineView.keysPerSlice. */
   constructor(keysPerSlice: number) {
-    this.#keysMax = LOOKS_PER_READ * keysPerSlice;
+    this.#keysMax = VISITS_PER_READ * keysPerSlice;
   }
 
   visited(keys: number): void {
@@ -34,8 +42,8 @@ export class TxnTimeSlice {
     this.#keys += keys * KEYS_PER_DELETE;
   }
 
-  /** To be followed by the end of the turn. */
-  isTurnOver(): boolean {
+  /** Returns whether the slice is used up, and starts a new one if so. The caller must then yield. */
+  isUsedUp(): boolean {
     if (this.#keys < this.#keysMax) return false;
     this.#keys = 0;
     return true;
@@ -43,12 +51,12 @@ export class TxnTimeSlice {
 }
 
 /**
- * A transaction with its branches chosen: the operations that will run, in order. All compares, those of nested
- * transactions too, look at the state before the transaction (semantics-kv-mvcc 5.3).
+ * A transaction whose branches have been chosen, with the operations to run in order. All compares, including
+ * those of nested transactions, see the state before the transaction.
  */
 export interface ChosenTxn {
   readonly succeeded: boolean;
-  /** Compares looked at until one failed, without those of nested transactions. */
+  /** Number of compares evaluated, up to the first that failed. Excludes those of nested transactions. */
   readonly comparesDone: number;
   readonly operations: readonly ChosenOperation[];
 }
@@ -56,46 +64,49 @@ export interface ChosenTxn {
 type ChosenOperation = Exclude<RequestOp, { case: "txn" | undefined }> | { case: "txn"; chosen: ChosenTxn };
 
 /**
- * Depth is bounded by validation (request-validation.ts), so the walks below may recurse. `loading`, here and there: where not
- * all that the transaction touches has been loaded.
+ * Evaluates the compares and chooses the branches. Recursion is safe because validation has limited the
+ * nesting depth.
+ *
+ * @param prefetcher - Given, here and in the functions below, only if the transaction's read set was not
+ *   loaded in advance.
  */
 export function chooseTxn(
   request: TxnRequest,
   engine: EngineView,
   revision: number,
-  pace: TxnTimeSlice,
-  loading?: TxnPrefetcher,
+  timeSlice: TxnTimeSlice,
+  prefetcher?: TxnPrefetcher,
 ): WriteSteps<ChosenTxn> {
-  return choose(request, engine, revision, pace, loading, 1);
+  return choose(request, engine, revision, timeSlice, prefetcher, 1);
 }
 
 function* choose(
   request: TxnRequest,
   engine: EngineView,
   revision: number,
-  pace: TxnTimeSlice,
-  loading: TxnPrefetcher | undefined,
+  timeSlice: TxnTimeSlice,
+  prefetcher: TxnPrefetcher | undefined,
   depth: number,
 ): WriteSteps<ChosenTxn> {
-  assert(depth <= limits.txnDepthMax, "a transaction nested too deep was refused by validation");
+  assert(depth <= limits.txnDepthMax, "validation must reject a transaction that is nested too deeply");
   let comparesDone = 0;
   let succeeded = true;
   for (const condition of request.compare) {
     comparesDone++;
-    if (loading === undefined) {
-      if (pace.isTurnOver()) yield;
+    if (prefetcher === undefined) {
+      if (timeSlice.isUsedUp()) yield;
       const interval = { start: condition.key, end: condition.rangeEnd };
       const { records } = yield* fetch(engine, interval, revision, 0);
-      pace.visited(records.length);
+      timeSlice.visited(records.length);
       succeeded = holds(condition, records);
-    } else succeeded = yield* loading.holds(condition);
+    } else succeeded = yield* prefetcher.holds(condition);
     if (!succeeded) break;
   }
   const operations: ChosenOperation[] = [];
   for (const operation of succeeded ? request.success : request.failure) {
-    assert(operation.case !== undefined, "an empty operation was refused by validation");
+    assert(operation.case !== undefined, "validation must reject an empty operation");
     if (operation.case === "txn") {
-      const chosen = yield* choose(operation.request, engine, revision, pace, loading, depth + 1);
+      const chosen = yield* choose(operation.request, engine, revision, timeSlice, prefetcher, depth + 1);
       operations.push({ case: "txn", chosen });
     } else {
       operations.push(operation);
@@ -105,28 +116,29 @@ function* choose(
 }
 
 /**
- * Throws what any operation of the chosen path would meet (compacted, futureRevision, leaseNotFound, keyNotFound),
- * in order of the operations, before anything is changed (5.4).
+ * Throws the first error that a chosen operation would cause (compacted, futureRevision, leaseNotFound or
+ * keyNotFound). Call this before anything is changed.
  */
 export function* assertRunnable(
   chosen: ChosenTxn,
   engine: EngineView,
   leases: LeaseDirectory,
   window: RevisionWindow,
-  loading?: TxnPrefetcher,
+  prefetcher?: TxnPrefetcher,
 ): WriteSteps<void> {
   for (const operation of chosen.operations) {
     switch (operation.case) {
       case "range":
-        // Revision 0 alone means the newest here: unlike in a plain Range, a negative one may be compacted.
+        // Only revision 0 skips the check. Unlike in a plain Range, a negative revision can be rejected as
+        // compacted.
         if (operation.request.revision !== 0) assertReadable(operation.request.revision, window);
         break;
       case "put":
-        if (loading !== undefined) yield* loading.beforeChecking(operation.request);
+        if (prefetcher !== undefined) yield* prefetcher.beforeChecking(operation.request);
         assertPuttable(operation.request, engine, leases);
         break;
       case "txn":
-        yield* assertRunnable(operation.chosen, engine, leases, window, loading);
+        yield* assertRunnable(operation.chosen, engine, leases, window, prefetcher);
         break;
       case "deleteRange":
         break;
@@ -137,57 +149,60 @@ export function* assertRunnable(
 }
 
 /**
- * Runs the chosen operations on one write transaction; inner headers hold the revision each one saw or made (5.5). Where
- * nobody waits for the answer what ranges read is left out of it: they change nothing.
+ * Runs the chosen operations in one write transaction. Each operation's response header has the revision that
+ * it saw or created. If no client is waiting (`isAwaited` is false), ranges are skipped, since they change
+ * nothing.
  */
 export function* runTxn(
   chosen: ChosenTxn,
   writes: WriteTransaction,
-  pace: TxnTimeSlice,
+  timeSlice: TxnTimeSlice,
   isAwaited: boolean,
-  loading?: TxnPrefetcher,
+  prefetcher?: TxnPrefetcher,
 ): WriteSteps<TxnResponse> {
-  const responses = yield* runAll(chosen, writes, pace, isAwaited, loading);
+  const responses = yield* runAll(chosen, writes, timeSlice, isAwaited, prefetcher);
   return { header: headerAt(writes.revision), succeeded: chosen.succeeded, responses };
 }
 
 function* runAll(
   chosen: ChosenTxn,
   writes: WriteTransaction,
-  pace: TxnTimeSlice,
+  timeSlice: TxnTimeSlice,
   isAwaited: boolean,
-  loading: TxnPrefetcher | undefined,
+  prefetcher: TxnPrefetcher | undefined,
 ): WriteSteps<ResponseOp[]> {
   const responses: ResponseOp[] = [];
-  const from = loading ?? writes;
+  const from = prefetcher ?? writes;
   for (const [at, operation] of chosen.operations.entries()) {
     switch (operation.case) {
       case "range": {
         if (!isAwaited) break;
-        if (pace.isTurnOver()) yield;
+        if (timeSlice.isUsedUp()) yield;
         const response = yield* from.range(operation.request);
-        pace.visited(keysVisited(operation.request, response.count));
+        timeSlice.visited(keysVisited(operation.request, response.count));
         responses.push({ case: "range", response });
         break;
       }
       case "put": {
         const { request } = operation;
         const response =
-          loading === undefined ? writes.put(request) : yield* loading.put(chosen.operations, at, request);
+          prefetcher === undefined
+            ? writes.put(request)
+            : yield* prefetcher.put(chosen.operations, at, request);
         responses.push({ case: "put", response });
         break;
       }
       case "deleteRange": {
-        if (pace.isTurnOver()) yield;
+        if (timeSlice.isUsedUp()) yield;
         const response = yield* from.deleteRange(operation.request);
-        pace.deleted(response.deleted);
+        timeSlice.deleted(response.deleted);
         responses.push({ case: "deleteRange", response });
         break;
       }
       case "txn": {
-        const inner = yield* runAll(operation.chosen, writes, pace, isAwaited, loading);
+        const inner = yield* runAll(operation.chosen, writes, timeSlice, isAwaited, prefetcher);
         const { succeeded } = operation.chosen;
-        // A nested answer has a header, and nothing in it.
+        // The response of a nested transaction has an empty header.
         responses.push({ case: "txn", response: { header: headerAt(0), succeeded, responses: inner } });
         break;
       }
@@ -198,19 +213,19 @@ function* runAll(
   return responses;
 }
 
-/** Runs a transaction of ranges only. */
+/** Runs a transaction that contains only ranges. */
 export function* runReadTxn(
   chosen: ChosenTxn,
   engine: EngineView,
   revision: number,
-  pace: TxnTimeSlice,
+  timeSlice: TxnTimeSlice,
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   for (const operation of chosen.operations) {
-    assert(operation.case === "range", "a read-only transaction has nothing but ranges");
-    if (pace.isTurnOver()) yield;
+    assert(operation.case === "range", "a read-only transaction must contain only ranges");
+    if (timeSlice.isUsedUp()) yield;
     const response = yield* readRange(engine, operation.request, revision);
-    pace.visited(keysVisited(operation.request, response.count));
+    timeSlice.visited(keysVisited(operation.request, response.count));
     responses.push({ case: "range", response });
   }
   return { header: headerAt(revision), succeeded: chosen.succeeded, responses };

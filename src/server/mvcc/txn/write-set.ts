@@ -3,27 +3,29 @@ import { type ByteString, compare, EMPTY, OPEN_END } from "../../../lib/bytes.ts
 import { RequestError } from "../../../lib/errors.ts";
 
 /**
- * Throws duplicateKey when a transaction could write a key twice: etcd's rule, for the success and the failure
- * list apart (semantics-kv-mvcc 5.1.4). Two things are as in etcd rather than as one would expect: deletes may
- * overlap, and a delete with an open end forbids no put (the rule takes its end "\0" literally). Only a put that
- * keeps the old value or lease is refused beside such a delete: after it there would be nothing to keep (etcd
- * stops with a panic there).
+ * Throws the RequestError duplicateKey if a transaction could write a key twice. This is etcd's rule, applied
+ * to the success and failure branches separately.
+ *
+ * As in etcd, deletes may overlap, and a delete with an open end does not conflict with a put, because the
+ * rule takes the end "\0" literally. The exception is a put with ignore_value or ignore_lease. It is
+ * rejected, because the delete would leave nothing to keep (etcd panics in that case).
  */
 export function assertNoDuplicates(request: TxnRequest): void {
   collect(request.success);
   collect(request.failure);
 }
 
-/** What a list of operations may write. */
+/** The keys that a list of operations may write. */
 interface WriteSet {
-  /** Keys put, and whether the put keeps the old value or lease. */
+  /** Maps each key that is put to whether the put keeps the old value or lease. */
   puts: Map<ByteString, boolean>;
   deletes: DeletedKeys;
 }
 
 /**
- * Depth is bounded by validation before. Sets go up by adding the smaller to the larger, so that a deep
- * transaction does not copy its keys at each level.
+ * Returns the write set of `operations`, and throws on a duplicate. Validation has already limited the
+ * nesting depth. The smaller set is always merged into the larger, so that a deep transaction does not copy
+ * its keys at every level.
  */
 function collect(operations: readonly RequestOp[]): WriteSet {
   const all: WriteSet = { puts: new Map(), deletes: new DeletedKeys() };
@@ -34,9 +36,9 @@ function collect(operations: readonly RequestOp[]): WriteSet {
     if (operation.case !== "txn") continue;
     const success = collect(operation.request.success);
     const failure = collect(operation.request.failure);
-    assertApart(all, success.puts);
-    assertApart(all, failure.puts);
-    // The branches exclude each other: the same key in both is no duplicate.
+    assertDisjoint(all, success.puts);
+    assertDisjoint(all, failure.puts);
+    // Only one of the two branches runs, so a key that appears in both is not a duplicate.
     all.puts = union(all.puts, union(success.puts, failure.puts));
     all.deletes = all.deletes.union(success.deletes).union(failure.deletes);
   }
@@ -50,7 +52,7 @@ function collect(operations: readonly RequestOp[]): WriteSet {
   return all;
 }
 
-function assertApart(all: WriteSet, puts: ReadonlyMap<ByteString, boolean>): void {
+function assertDisjoint(all: WriteSet, puts: ReadonlyMap<ByteString, boolean>): void {
   const [fewer, more] = all.puts.size < puts.size ? [all.puts, puts] : [puts, all.puts];
   for (const key of fewer.keys()) if (more.has(key)) throw new RequestError("duplicateKey");
   if (all.deletes.isEmpty) return;
@@ -59,7 +61,7 @@ function assertApart(all: WriteSet, puts: ReadonlyMap<ByteString, boolean>): voi
   }
 }
 
-/** The union, made in the larger of the two maps. */
+/** Merges the smaller map into the larger and returns the larger. */
 function union(left: Map<ByteString, boolean>, right: Map<ByteString, boolean>): Map<ByteString, boolean> {
   const [smaller, larger] = left.size < right.size ? [left, right] : [right, left];
   for (const [key, isKeeping] of smaller) larger.set(key, isKeeping || larger.get(key) === true);
@@ -75,7 +77,7 @@ interface Interval {
 class DeletedKeys {
   #points = new Set<ByteString>();
   #intervals: Interval[] = [];
-  /** The intervals are sorted and apart from each other. */
+  /** True if the intervals are sorted and disjoint. */
   #isOrdered = true;
   /** The lowest start of a delete with an open end. */
   #openStart: ByteString | undefined = undefined;
@@ -95,7 +97,7 @@ class DeletedKeys {
     }
   }
 
-  /** The union, made in the larger of the two. */
+  /** Merges the smaller set into the larger and returns the larger. */
   union(other: DeletedKeys): DeletedKeys {
     const [smaller, larger] =
       this.#points.size + this.#intervals.length < other.#points.size + other.#intervals.length
@@ -107,7 +109,7 @@ class DeletedKeys {
     return larger;
   }
 
-  /** Whether a put of `key` may not stand beside these deletes. */
+  /** Returns whether a put of `key` conflicts with these deletes. */
   forbids(key: ByteString, isKeeping: boolean): boolean {
     if (this.#points.has(key)) return true;
     if (isKeeping && this.#openStart !== undefined && key >= this.#openStart) return true;
@@ -129,13 +131,14 @@ class DeletedKeys {
 
   #order(): void {
     this.#intervals.sort((left, right) => compare(left.start, right.start));
-    const apart: Interval[] = [];
+    const disjoint: Interval[] = [];
     for (const interval of this.#intervals) {
-      const last = apart.at(-1);
-      if (last === undefined || last.end < interval.start) apart.push(interval);
-      else if (last.end < interval.end) apart[apart.length - 1] = { start: last.start, end: interval.end };
+      const last = disjoint.at(-1);
+      if (last === undefined || last.end < interval.start) disjoint.push(interval);
+      else if (last.end < interval.end)
+        disjoint[disjoint.length - 1] = { start: last.start, end: interval.end };
     }
-    this.#intervals = apart;
+    this.#intervals = disjoint;
     this.#isOrdered = true;
   }
 }

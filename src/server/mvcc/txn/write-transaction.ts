@@ -25,8 +25,8 @@ import { headerAt } from "../revision.ts";
 import type { LeaseDirectory } from "../types.ts";
 
 /**
- * Throws leaseNotFound or keyNotFound when the put cannot be done in the engine's present state, in the order of
- * semantics-kv-mvcc 2.
+ * Throws the RequestError leaseNotFound or keyNotFound if the put cannot be applied to the current state. As
+ * in etcd, the lease is checked first.
  */
 export function assertPuttable(request: PutRequest, engine: EngineView, leases: LeaseDirectory): void {
   if (request.lease !== 0n && !leases.has(request.lease)) throw new RequestError("leaseNotFound");
@@ -35,23 +35,29 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
   }
 }
 
-/** Writes in bites. Each tells what the next one touches, which is to be loaded where there is a loader. */
+/**
+ * A time-sliced write. Each slice yields the read set of the next slice, which is prefetched if the engine
+ * has a loader.
+ */
 export type WriteSteps<T> = Steps<T, readonly PrefetchRequest[] | undefined>;
 
 /**
- * The changes of one revision, in order: each is visible to the next one. Changes go straight to the engine, so
- * all that can be refused must have been refused before the first of them.
+ * Makes the changes of one revision in order, each visible to the next. Changes go directly to the engine and
+ * cannot be rolled back, so every check that can reject the request must run before the first change.
  */
 export class WriteTransaction {
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #beginRevision: number;
   readonly #deletesPerSliceMax: number;
-  /** Undefined: more than is kept in memory. */
+  /** Undefined once the records are no longer kept in memory. */
   #records: VersionedRecord[] | undefined = [];
   #count = 0;
 
-  /** `deletesPerSliceMax` 0: all that is touched has been loaded, and is read in one piece. */
+  /**
+   * A `deletesPerSliceMax` of 0 means that the whole read set is loaded, and ranges are deleted without
+   * paging.
+   */
   constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
     this.#engine = engine;
     this.#leases = leases;
@@ -60,19 +66,19 @@ export class WriteTransaction {
   }
 
   /**
-   * What has been changed so far, in order of sub revision. Undefined where it was loaded bite by bite: neither is it in
-   * memory, nor is what was there before.
+   * The records written so far, in order. Undefined if the write loaded its data in batches, because neither
+   * its records nor the previous values are all in memory then.
    */
   get records(): readonly VersionedRecord[] | undefined {
     return this.#records;
   }
 
-  /** How many records there are. */
+  /** Number of records written so far. */
   get count(): number {
     return this.#count;
   }
 
-  /** The revision of the state as the transaction sees it: one more as soon as it has changed something. */
+  /** The revision that the transaction sees. It increases by one with the first change. */
   get revision(): number {
     return this.#count === 0 ? this.#beginRevision : this.#beginRevision + 1;
   }
@@ -81,17 +87,17 @@ export class WriteTransaction {
     return readRange(this.#engine, request, this.revision);
   }
 
-  /** assertPuttable has passed. */
+  /** Applies a put. The request must have passed assertPuttable. */
   put(request: PutRequest): PutResponse {
     const previous = this.#engine.latest(request.key);
     assert(
       previous !== undefined || !(request.ignoreValue || request.ignoreLease),
-      "a put that keeps something has a key to keep it from",
+      "a put with ignore_value or ignore_lease needs an existing key",
     );
     const modRevision = this.#beginRevision + 1;
     const lease = previous !== undefined && request.ignoreLease ? previous.lease : request.lease;
     const record = putRecord({
-      // The same string for all records of a key: one copy in memory.
+      // Reuse the existing key string, so that all records of a key share one copy.
       key: previous?.key ?? request.key,
       modRevision,
       sub: this.#count,
@@ -112,12 +118,15 @@ export class WriteTransaction {
     };
   }
 
-  /** Ends the turn, and has the wants loaded. */
-  *needs(wants: readonly PrefetchRequest[]): WriteSteps<void> {
-    yield this.#next(wants);
+  /** Ends the time slice and has `readSet` prefetched. */
+  *prefetch(readSet: readonly PrefetchRequest[]): WriteSteps<void> {
+    yield this.#endSlice(readSet);
   }
 
-  /** `isKept`: which of the records that the request asks for go into the answer. */
+  /**
+   * Deletes a range. If the request asks for the previous key-values, `isKept` selects those that go into the
+   * response.
+   */
   *deleteRange(
     request: DeleteRangeRequest,
     isKept: (record: VersionedRecord) => boolean = () => true,
@@ -132,7 +141,10 @@ export class WriteTransaction {
     return { header: headerAt(this.revision), deleted, prevKvs };
   }
 
-  /** Throws responseTooLarge when the keys and values that the request deletes have more bytes. Changes nothing. */
+  /**
+   * Throws a RequestError if the keys and values that the request would delete exceed `sizeBytesMax`. Changes
+   * nothing.
+   */
   *assertPreviousWithin(request: DeleteRangeRequest, sizeBytesMax: number): WriteSteps<void> {
     const interval = { start: request.key, end: request.rangeEnd };
     let sizeBytes = 0;
@@ -140,34 +152,37 @@ export class WriteTransaction {
       sizeBytes += key.length + value.length;
       if (sizeBytes > sizeBytesMax) throw new RequestError("responseTooLarge");
     });
-    // What follows begins with the first page again.
+    // The delete that follows needs the first page to be loaded again.
     if (pages > 1) yield readSetOfPage(interval, this.#deletesPerSliceMax);
   }
 
-  /** Deletes those of the keys that are there, so many in one turn. They come ascending, each once. */
-  *deleteKeys(keys: Iterable<ByteString>, perTurnMax: number): WriteSteps<void> {
-    let bite: ByteString[] = [];
+  /**
+   * Deletes those of `keys` that exist, `perSliceMax` per time slice. The keys must be ascending and
+   * distinct.
+   */
+  *deleteKeys(keys: Iterable<ByteString>, perSliceMax: number): WriteSteps<void> {
+    let batch: ByteString[] = [];
     for (const key of keys) {
-      bite.push(key);
-      if (bite.length < perTurnMax) continue;
-      yield* this.#deleteBite(bite);
-      bite = [];
+      batch.push(key);
+      if (batch.length < perSliceMax) continue;
+      yield* this.#deleteBatch(batch);
+      batch = [];
     }
-    yield* this.#deleteBite(bite);
+    yield* this.#deleteBatch(batch);
   }
 
-  *#deleteBite(keys: readonly ByteString[]): WriteSteps<void> {
-    yield this.#next(readSetOfKeys(keys));
+  *#deleteBatch(keys: readonly ByteString[]): WriteSteps<void> {
+    yield this.#endSlice(readSetOfKeys(keys));
     for (const key of keys) this.deleteKey(key);
   }
 
-  /** Deletes `key` when it is there. */
+  /** Deletes `key` if it exists. */
   deleteKey(key: ByteString): void {
     const record = this.#engine.latest(key);
     if (record !== undefined) this.#delete(record);
   }
 
-  /** Takes the live keys of the interval in their order, page by page. Answers how many pages there were. */
+  /** Visits the live keys of the interval in order, one page per time slice. Returns the number of pages. */
   *#visit({ start, end }: KeyInterval, take: (record: VersionedRecord) => void): WriteSteps<number> {
     let interval: KeyInterval = { start, end };
     for (let pages = 1; ; pages++) {
@@ -175,7 +190,7 @@ export class WriteTransaction {
       for (const record of records) take(record);
       if (isLast) return pages;
       interval = { start: keyAfter((records.at(-1) as VersionedRecord).key), end };
-      yield this.#next(readSetOfPage(interval, this.#deletesPerSliceMax));
+      yield this.#endSlice(readSetOfPage(interval, this.#deletesPerSliceMax));
     }
   }
 
@@ -184,10 +199,13 @@ export class WriteTransaction {
     return { records: this.#engine.range(interval, this.revision, 0).records, isLast: true };
   }
 
-  /** Others have a turn. What has to be loaded takes the place of what was. */
-  #next(wants: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
+  /**
+   * Prepares to end the time slice. With a loader, the next load replaces the loaded data, so the records are
+   * no longer collected.
+   */
+  #endSlice(readSet: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
     if (this.#engine.loader !== undefined) this.#records = undefined;
-    return wants;
+    return readSet;
   }
 
   #delete(record: VersionedRecord): void {

@@ -1,4 +1,4 @@
-/** The write-ahead log. */
+/** The write-ahead log (WAL), which stores Raft entries, the hard state and snapshot records. */
 export { readUint64, writeUint64 } from "./format/layout.ts";
 export { decodeRecords, encodeSnapshotRecord, snapshotRecordBytes } from "./format/record.ts";
 export { parseSegmentName } from "./format/segment.ts";

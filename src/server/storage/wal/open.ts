@@ -1,3 +1,5 @@
+/** Creates a write-ahead log, or opens an existing one and prepares it for appends after a crash. */
+
 import { join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
@@ -16,16 +18,19 @@ import { type ActiveSegment, createSegment, type SegmentIdentity, SegmentWriter 
 import type { WalOptions } from "./types.ts";
 import { Wal } from "./wal.ts";
 
-/** The log as it was found. */
+/** An opened log and the contents that were recovered from it. */
 export interface OpenedWal {
   readonly wal: Wal;
-  /** All zero when none was ever written. */
+  /** The last hard state in the log. All fields are zero if none was ever written. */
   readonly hardState: HardState;
-  /** Entries behind the snapshot mark, or all; their data are views of the files as read. */
+  /**
+   * The entries after the newest snapshot, or all entries if there is none. Their data are views of the
+   * segments' buffers.
+   */
   readonly entries: readonly Entry[];
-  /** The newest snapshot that the log counts on; its file must exist. */
+  /** The newest snapshot that the log records. Its file must exist. */
   readonly snapshotRecord: SnapshotMetadata | undefined;
-  /** What was cut off: the rest of a write that was never acknowledged. */
+  /** Describes the torn write that was discarded, if there was one. That write was never acknowledged. */
   readonly repaired: string | undefined;
 }
 
@@ -33,8 +38,8 @@ const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;
 const SEGMENT_BYTES_MIN = 4096;
 
 /**
- * Creates the first segment of a log in an empty directory; the log is opened by openWal. `salt` is for tests that
- * must repeat. Throws StorageFailure.
+ * Creates the first segment of a new log, which openWal can then open. Tests pass `salt` to be reproducible.
+ * Throws StorageFailure.
  */
 export async function createWal(options: WalOptions, salt = secretUint32()): Promise<void> {
   const identity = identityOf(options, salt);
@@ -43,7 +48,10 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
   try {
     const names = await options.fs.readDirectory(options.directory);
     if (names.some((name) => parseSegmentName(name) !== undefined)) {
-      throw new StorageFailure(`${options.directory} already holds a log`, "Start with another --data-dir.");
+      throw new StorageFailure(
+        `${options.directory} already contains a write-ahead log`,
+        "Start with a different --data-dir.",
+      );
     }
     const segment = await createSegment(identity, preparer, start, 0);
     await segment.file.close();
@@ -53,8 +61,10 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
 }
 
 /**
- * Reads, checks and repairs the log, and makes what was read durable before anyone relies on it. Throws
- * StorageFailure when the log is damaged, incomplete, another member's or of a newer format.
+ * Reads and validates the log, discards a torn final write, and makes everything that was read durable.
+ *
+ * @throws StorageFailure if the log is corrupt or incomplete, belongs to another member, or has a newer
+ *   format.
  */
 export async function openWal(options: WalOptions): Promise<OpenedWal> {
   const recovered = await recoverLog(options, LogReplay);
@@ -67,7 +77,7 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
   try {
     await breakHardLink(options.fs, last.path);
     const file = await options.fs.open(last.path, { access: "write", durable: true });
-    await settle(options, recovered, file);
+    await makeDurable(options, recovered, file);
     const active: ActiveSegment = { ...last, file, sizeBytes, seed: recovered.seed };
     writer = new SegmentWriter(identity, preparer, active, { ...scan, offset: scan.endOffset });
     await writer.writeMarker();
@@ -76,12 +86,17 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
   }
   const repaired = repairOf(recovered, last.path);
   if (repaired !== undefined) options.log.warn(repaired);
-  const marks = replay.marks.map(({ metadata, segmentSequence }) => ({
+  const marks = replay.snapshots.map(({ metadata, segmentSequence }) => ({
     index: metadata.index,
     segmentSequence,
   }));
-  const { state: hardState, lastIndex, entries, newestMark: snapshotRecord } = replay;
-  const wal = new Wal(options, writer, preparer, { segments: [...segments], hardState, lastIndex, marks });
+  const { state: hardState, lastIndex, entries, newestSnapshot: snapshotRecord } = replay;
+  const wal = new Wal(options, writer, preparer, {
+    segments: [...segments],
+    hardState,
+    lastIndex,
+    snapshots: marks,
+  });
   return { wal, hardState, entries, snapshotRecord, repaired };
 }
 
@@ -95,15 +110,18 @@ async function breakHardLink(fs: Fs, path: string): Promise<void> {
 }
 
 /**
- * What was read may still sit in the page cache only, when the last process was killed in a write or a write of it
- * failed: it is made durable now, by writing it again. After a failure the cache counts as clean what the disk has never
- * got, and a sync alone would leave it at that. The rest of a torn write is zeroed, and an end mark that a crash kept from being written is set.
+ * Makes the recovered log durable. Zeroes a torn write, and writes the previous segment's end marker if a
+ * crash prevented that.
+ *
+ * If the last process was killed during a write or a write failed, the final frames may exist only in the
+ * page cache. They are written again rather than synced, because after a failed write the kernel marks pages
+ * as clean that never reached the disk.
  */
-async function settle(options: WalOptions, recovered: RecoveredLog, file: FsFile): Promise<void> {
-  const { scan, header, unproven } = recovered;
+async function makeDurable(options: WalOptions, recovered: RecoveredLog, file: FsFile): Promise<void> {
+  const { scan, header, unsyncedFrames } = recovered;
   await zeroTorn(file, scan, header.sizeBytes);
-  await writeFully(file, [unproven], scan.durableOffset);
-  await settleNames(options);
+  await writeFully(file, [unsyncedFrames], scan.durableOffset);
+  await syncDirectoryEntries(options);
   const { unended } = recovered;
   if (unended === undefined) return;
   const before = await options.fs.open(unended.path, { access: "write", durable: true });
@@ -115,27 +133,27 @@ async function settle(options: WalOptions, recovered: RecoveredLog, file: FsFile
 }
 
 /**
- * Makes the names durable that were read. After a failed sync the cache counts them too as clean: the system writes them
- * again once another beside them has changed.
+ * Makes the directory's entries durable. After a failed sync the kernel may consider them clean too, so a
+ * file is created and removed to force the directory to be written again.
  */
-async function settleNames({ fs, directory }: WalOptions): Promise<void> {
+async function syncDirectoryEntries({ fs, directory }: WalOptions): Promise<void> {
   const path = join(directory, "names.tmp");
-  const draft = await fs.open(path, { access: "create" });
-  await draft.close();
+  const file = await fs.open(path, { access: "create" });
+  await file.close();
   await fs.unlink(path);
   await fs.syncDirectory(directory);
 }
 
 function repairOf({ scan }: RecoveredLog, path: string): string | undefined {
   if (scan.torn === undefined) return undefined;
-  return `${path}: cut off bytes ${scan.endOffset} to ${scan.torn.end}: ${scan.torn.reason}`;
+  return `${path}: discarded an incomplete, unacknowledged write at bytes ${scan.endOffset} to ${scan.torn.end}: ${scan.torn.reason}`;
 }
 
 function identityOf(options: WalOptions, salt: number): SegmentIdentity {
   const { fs, directory, clusterId, memberId, segmentBytes = DEFAULT_SEGMENT_BYTES } = options;
   assert(
     segmentBytes >= SEGMENT_BYTES_MIN && segmentBytes % sectorBytes === 0,
-    `segmentBytes is ${segmentBytes}`,
+    `segmentBytes must be a multiple of ${sectorBytes} and at least ${SEGMENT_BYTES_MIN}, but segmentBytes is ${segmentBytes}`,
   );
   return { fs, directory, clusterId, memberId, salt, segmentBytes };
 }

@@ -1,3 +1,5 @@
+/** Read-only access to a write-ahead log, for `metastore wal dump` and for backups of a stopped member. */
+
 import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
 import { type RecoveryOptions, recoverLog } from "./recovery.ts";
 import { LogReplay } from "./replay.ts";
@@ -15,11 +17,11 @@ export interface WalContents {
 
 /** Reads and validates a log without changing any file. Throws StorageFailure if the log is corrupt. */
 export async function readWal(options: RecoveryOptions): Promise<WalContents> {
-  const { replay } = await recoverLog({ ...options, keepsDrafts: true }, RetainingReplay);
+  const { replay } = await recoverLog({ ...options, keepsTempFiles: true }, RetainingReplay);
   return {
     hardState: replay.state,
     entries: [...replay.covered.flat(), ...replay.entries],
-    snapshots: replay.marks.map(({ metadata }) => metadata),
+    snapshots: replay.snapshots.map(({ metadata }) => metadata),
   };
 }
 

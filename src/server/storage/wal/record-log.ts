@@ -4,27 +4,36 @@ import type { KeyHistory } from "../key-history.ts";
 
 const CHUNK_RECORDS_MAX = 512;
 
-/** Some records in order, in columns. Only the last chunk grows, as long as its columns of numbers have room. */
+/**
+ * Consecutive records, stored as parallel arrays. Only the last chunk grows, up to the capacity of its typed
+ * arrays.
+ */
 interface Chunk {
-  /** Undefined where one was removed. */
+  /** The records, with undefined in the slots of removed ones. */
   readonly records: (VersionedRecord | undefined)[];
-  /** Of the key of each. */
+  /** The history of each record's key. */
   readonly histories: (KeyHistory | undefined)[];
-  /** The modRevision and sub of each, those removed too: to look into the records themselves takes longer. */
+  /**
+   * The modRevision of each slot, including removed ones. Searching this and `subs` is faster than reading
+   * the records.
+   */
   readonly revisions: Float64Array;
   readonly subs: Uint32Array;
   readonly sizesBytes: Uint32Array;
-  /** Without those removed. */
+  /** Number of records, excluding removed ones. */
   count: number;
 }
 
 /**
- * Every record in ascending (modRevision, sub), in chunks: what history is read from (watch, hash, snapshot) and what
- * compaction walks. The history of its key is beside each record: to look it up would take longer than all the rest of
- * the walk.
+ * All records of the memory engine in ascending (modRevision, sub) order. Watches, hashes and snapshots read
+ * history from it, and compaction scans it. Each record is stored with its key's history, because looking
+ * that up would dominate the cost of a scan.
  */
 export class RecordLog {
-  /** Each has a record at least, and fewer places without one than with one. The list is another one after replaceBy(). */
+  /**
+   * The chunks. In each, more than half of the slots hold a record. replaceBy() swaps the array, which is how
+   * cursors detect it.
+   */
   #chunks: Chunk[] = [];
   #count = 0;
   #sizeBytes = 0;
@@ -33,12 +42,12 @@ export class RecordLog {
     return this.#count;
   }
 
-  /** The sum of what append() was told, without what was removed. */
+  /** Sum of the sizes passed to append(), excluding removed records. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** -1: there are no records. */
+  /** The revision in the log's last slot, or -1 if the log is empty. */
   get newestRevision(): number {
     const last = this.#chunks.at(-1);
     return last === undefined ? -1 : (last.revisions[last.records.length - 1] as number);
@@ -49,7 +58,7 @@ export class RecordLog {
     let last = this.#chunks.at(-1);
     assert(
       last === undefined || isBefore(last, last.records.length - 1, modRevision, sub),
-      "records are appended in ascending order",
+      "records must be appended in ascending order",
     );
     if (last === undefined || last.records.length === last.revisions.length) {
       last = createChunk(CHUNK_RECORDS_MAX);
@@ -60,7 +69,7 @@ export class RecordLog {
     this.#sizeBytes += sizeBytes;
   }
 
-  /** Takes the chunks of `other`, which is not to be used any more. */
+  /** Replaces this log's contents with those of `other`, which must not be used afterwards. */
   replaceBy(other: RecordLog): void {
     this.#chunks = other.#chunks;
     this.#count = other.#count;
@@ -68,8 +77,8 @@ export class RecordLog {
   }
 
   /**
-   * Records with fromRevision <= modRevision <= toRevision. The cursor goes on correctly while records are appended
-   * and removed: it neither repeats nor leaves out a record that was there all the time. replaceBy() ends it.
+   * Returns a cursor over the records with fromRevision <= modRevision <= toRevision. Concurrent appends and
+   * removals never make it repeat a record or skip one that is still present. replaceBy() ends the cursor.
    */
   cursor(fromRevision: number, toRevision: number): RecordCursor {
     const chunks = this.#chunks;
@@ -87,9 +96,11 @@ export class RecordLog {
   }
 
   /**
-   * Shows `visit` records with fromRevision <= modRevision <= toRevision and the histories of their keys, `recordsMax`
-   * of them, behind `after` where it is given. Returns the last one, to go on after, which may have been removed by then;
-   * undefined when there are no more. `visit` must not touch the log.
+   * Calls `visit` for up to `recordsMax` records with fromRevision <= modRevision <= toRevision, starting
+   * after `after` if given. `visit` must not modify the log.
+   *
+   * @returns The last record visited, or undefined at the end. It is valid as the next `after` even if it has
+   *   been removed by then.
    */
   visit(
     fromRevision: number,
@@ -118,17 +129,17 @@ export class RecordLog {
     return after;
   }
 
-  /** The history of the record's key is another one than it was appended with. */
+  /** Replaces the key history that is stored with `record`. */
   setHistory(record: VersionedRecord, history: KeyHistory): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     (this.#chunks[chunkIndex] as Chunk).histories[index] = history;
   }
 
-  /** Removes one record, which must be there. */
+  /** Removes a record, which must be in the log. */
   remove(record: VersionedRecord): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     const chunk = this.#chunks[chunkIndex];
-    assert(chunk?.records[index] === record, "a record that is removed is there");
+    assert(chunk?.records[index] === record, "the record to remove is not in the log");
     chunk.records[index] = undefined;
     chunk.histories[index] = undefined;
     chunk.count--;
@@ -137,14 +148,14 @@ export class RecordLog {
     if (2 * chunk.count <= chunk.records.length) this.#pack(chunkIndex);
   }
 
-  /** Takes the places of removed records out of a chunk, which goes into the one before or after it if there is room. */
+  /** Removes the empty slots from a chunk, and merges it with an adjacent chunk if the two fit in one. */
   #pack(chunkIndex: number): void {
     const { count } = this.#chunks[chunkIndex] as Chunk;
-    const hasRoom = (neighbour: Chunk | undefined): boolean =>
+    const canMergeWith = (neighbour: Chunk | undefined): boolean =>
       neighbour !== undefined && neighbour.count + count <= CHUNK_RECORDS_MAX;
     let [first, end] = [chunkIndex, chunkIndex + 1];
-    if (count > 0 && hasRoom(this.#chunks[first - 1])) first--;
-    else if (count > 0 && hasRoom(this.#chunks[end])) end++;
+    if (count > 0 && canMergeWith(this.#chunks[first - 1])) first--;
+    else if (count > 0 && canMergeWith(this.#chunks[end])) end++;
     const sparse = this.#chunks.slice(first, end);
     const packed = createChunk(sparse.reduce((sum, chunk) => sum + chunk.count, 0));
     for (const { records, histories, sizesBytes } of sparse) {
@@ -156,7 +167,9 @@ export class RecordLog {
     this.#chunks.splice(first, end - first, ...(packed.count === 0 ? [] : [packed]));
   }
 
-  /** Chunk and index of the first place at or after (modRevision, sub); past the end when there is none. */
+  /**
+   * Returns the chunk and index of the first slot at or after (modRevision, sub), or a position past the end.
+   */
   #locate(modRevision: number, sub: number): [chunkIndex: number, index: number] {
     let low = 0;
     let high = this.#chunks.length;

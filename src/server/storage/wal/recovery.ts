@@ -1,3 +1,8 @@
+/**
+ * Reads all segments of a write-ahead log at startup, verifies that they form one unbroken log of this
+ * member, and replays their records.
+ */
+
 import { join } from "node:path";
 import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
 import { lastNonZero, readWhole, writeZeros } from "../../../lib/fs/file-operations.ts";
@@ -17,23 +22,26 @@ import {
 import type { LogReplay } from "./replay.ts";
 import { type SegmentScan, scanSegment } from "./scan.ts";
 
-/** A segment as the running log knows it. */
+/** A segment that is currently part of the log. */
 export interface LiveSegment {
   readonly path: string;
   readonly sequence: number;
   readonly firstIndex: number;
 }
 
-/** What was found on disk, oldest segment first; the last one has been scanned into `scan`. */
+/**
+ * The result of recovery. `segments` is ordered oldest first. `header`, `seed` and `scan` describe the last
+ * segment.
+ */
 export interface RecoveredLog<Replay = LogReplay> {
   readonly segments: readonly LiveSegment[];
   readonly header: SegmentHeader;
   readonly seed: number;
   readonly scan: SegmentScan;
-  /** The frames from scan.durableOffset on, as they were read. */
-  readonly unproven: Buffer;
+  /** The raw bytes of the frames from `scan.durableOffset` on, which are not known to be durable. */
+  readonly unsyncedFrames: Buffer;
   readonly replay: Replay;
-  /** The segment before the last when its end is not marked: where the mark belongs. */
+  /** Where to write the end marker of the second-to-last segment, if that marker is missing. */
   readonly unended: UnendedSegment | undefined;
 }
 
@@ -51,7 +59,7 @@ export interface RecoveryOptions {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** Leaves unfinished segment files in place, so that nothing in the directory changes. */
-  readonly keepsDrafts?: boolean;
+  readonly keepsTempFiles?: boolean;
 }
 
 interface ReadSegment {
@@ -62,7 +70,10 @@ interface ReadSegment {
   readonly asRead: Buffer;
 }
 
-/** Reads and checks all segments; changes nothing but to remove drafts. Throws StorageFailure. */
+/**
+ * Reads and validates all segments. Changes nothing except for removing temporary files. Throws
+ * StorageFailure.
+ */
 export async function recoverLog<Replay extends LogReplay>(
   options: RecoveryOptions,
   ReplayClass: new (...args: ConstructorParameters<typeof LogReplay>) => Replay,
@@ -90,27 +101,28 @@ export async function recoverLog<Replay extends LogReplay>(
   }
   if (replay === undefined || previous === undefined) {
     throw new StorageFailure(
-      `${options.directory} holds no log segment`,
-      "The log of this member is gone. Restore the data directory from a backup, or remove the member and add it " +
-        "again with an empty directory.",
+      `${options.directory} contains no write-ahead log segment`,
+      `The member's log is missing. If its .wal files were moved, put them back. ${recoveryHint}`,
     );
   }
   if (previous.scan.isEnded) {
     throw new StorageFailure(
       `${options.directory}: the segment after ${previous.path} is missing`,
-      "The newest part of the log is gone. Restore the data directory from a backup.",
+      `The newest part of the write-ahead log is missing. If the file was moved, put it back. ${recoveryHint}`,
     );
   }
   replay.finish(options.directory);
   const { header, seed, scan, asRead } = previous;
-  const unproven = asRead.subarray(scan.durableOffset, scan.endOffset);
-  return { segments, header, seed, scan, unproven, replay, unended };
+  const unsyncedFrames = asRead.subarray(scan.durableOffset, scan.endOffset);
+  return { segments, header, seed, scan, unsyncedFrames, replay, unended };
 }
 
 /**
- * Overwrites the rest of an unfinished write, so that nothing can ever take it for a frame. The header slot goes
- * last: until then it shows that what stands behind it is torn, should this be interrupted too. Up to the end of the
- * segment: what failed here before may be zero in the cache alone.
+ * Overwrites a torn write with zeros, so that it can never be mistaken for a frame.
+ *
+ * The frame header is zeroed last. If this is interrupted, the header still shows that the bytes after it are
+ * torn. The zeros extend to the end of the segment, because after an earlier failed attempt some bytes may be
+ * zero only in the page cache.
  */
 export async function zeroTorn(
   file: FsFile,
@@ -123,22 +135,22 @@ export async function zeroTorn(
   await writeZeros(file, endOffset, slotEnd);
 }
 
-async function listSegments({ fs, directory, log, keepsDrafts }: RecoveryOptions): Promise<SegmentName[]> {
+async function listSegments({ fs, directory, log, keepsTempFiles }: RecoveryOptions): Promise<SegmentName[]> {
   const names: SegmentName[] = [];
   for (const name of await reading(directory, fs.readDirectory(directory))) {
     const segment = parseSegmentName(name);
     if (segment !== undefined) names.push(segment);
-    else if (keepsDrafts) continue;
+    else if (keepsTempFiles) continue;
     else if (name.endsWith(".tmp")) await reading(directory, fs.unlink(join(directory, name)));
-    else log.warn("a file that does not belong in the log directory is left alone", { directory, name });
+    else log.warn("ignoring an unexpected file in the write-ahead log directory", { directory, name });
   }
   names.sort((left, right) => left.sequence - right.sequence);
   for (let i = 1; i < names.length; i++) {
     const expected = names[i - 1]!.sequence + 1;
     if (names[i]!.sequence === expected) continue;
     throw new StorageFailure(
-      `${directory}: segment ${expected} of the log is missing or doubled (found ${names[i]!.name})`,
-      "Put the missing segment file back, or restore the data directory from a backup.",
+      `${directory}: segment ${expected} of the write-ahead log is missing, or an earlier one is duplicated (found ${names[i]!.name})`,
+      `If a segment file was moved away, put it back. If one was copied in, remove it. ${recoveryHint}`,
     );
   }
   return names;
@@ -176,36 +188,38 @@ function checkIdentity(
     throw new StorageFailure(
       `${path} belongs to member ${header.memberId.toString(16)} of cluster ${header.clusterId.toString(16)}, ` +
         `not to member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}`,
-      "The data directories of two members were swapped or mixed: give each member its own.",
+      "Files from the data directories of different members were mixed up. Start each member with its own, complete data directory.",
     );
   }
   if (header.sequence !== name.sequence || header.firstIndex !== name.firstIndex) {
     throw corruptSegment(
       path,
-      `its header says segment ${header.sequence} from entry ${header.firstIndex}, its name does not`,
+      `the header (segment ${header.sequence}, first entry ${header.firstIndex}) does not match the file name`,
     );
   }
   if (sizeBytes < header.sizeBytes) {
     throw corruptSegment(path, `the segment is truncated: ${sizeBytes} of ${header.sizeBytes} bytes`);
   }
   if (sizeBytes > header.sizeBytes) {
-    throw corruptSegment(path, `the segment has grown: ${sizeBytes} bytes instead of ${header.sizeBytes}`);
+    throw corruptSegment(path, `the segment is too large: ${sizeBytes} bytes instead of ${header.sizeBytes}`);
   }
 }
 
 function checkContinues(header: SegmentHeader, before: SegmentHeader, scan: SegmentScan, path: string): void {
   if (header.salt !== before.salt) {
-    throw corruptSegment(path, "it comes from another log than the segment before it");
+    throw corruptSegment(path, "the segment belongs to a different log than the previous segment");
   }
   if (header.frameSequence === scan.frameSequence && header.chain === scan.chain) return;
   throw corruptSegment(
     path,
-    `it continues after frame ${header.frameSequence - 1}, the segment before it ends with frame ` +
-      `${scan.frameSequence - 1} or with another content`,
+    `the segment does not continue the previous one: it expects that to end with frame ${header.frameSequence - 1}, but found frame ${scan.frameSequence - 1} or a different checksum`,
   );
 }
 
-/** A crash between the creation of a segment and the end mark in the one before leaves the mark to be written. */
+/**
+ * Returns the position of the previous segment's end marker if it is missing, as after a crash just after the
+ * last segment was created.
+ */
 function unendedBefore(previous: ReadSegment | undefined, isLast: boolean): UnendedSegment | undefined {
   if (!isLast || previous === undefined || previous.scan.isEnded) return undefined;
   const { scan, seed, path } = previous;
@@ -213,8 +227,8 @@ function unendedBefore(previous: ReadSegment | undefined, isLast: boolean): Unen
 }
 
 /**
- * Entries keep views of the segment they were read from. Where most of it is the zeros of unused space, a copy of
- * the used part lets the rest go.
+ * Returns a copy of the used part of a segment if at most half is used. Entries keep views of the buffer,
+ * which would otherwise keep all the unused space in memory.
  */
 function withoutUnusedEnd(bytes: Buffer): Buffer {
   const used = lastNonZero(bytes, segmentHeaderBytes, bytes.length) + 1;

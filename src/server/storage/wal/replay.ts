@@ -4,23 +4,24 @@ import { recoveryHint } from "../recovery-hint.ts";
 import type { RecordSink } from "./format/record.ts";
 import { corruptSegment } from "./format/segment.ts";
 
-/** A snapshot mark and the segment it was read from. */
-export interface PlacedMark {
+/** A snapshot record and the segment that contains it. */
+export interface LocatedSnapshot {
   readonly metadata: SnapshotMetadata;
   readonly segmentSequence: number;
 }
 
 /**
- * Rebuilds the log from its records: a later entry replaces the one of the same index and all behind it, a
- * snapshot mark replaces what it covers, and a gap is damage.
+ * Rebuilds the Raft log from the records of the write-ahead log. An entry replaces any earlier entry with the
+ * same index and all entries after that. A snapshot record drops the entries that it covers. A gap in the
+ * indexes is corruption.
  */
 export class LogReplay implements RecordSink {
-  /** The entries behind index `base`. */
+  /** The entries after index `#base`. */
   entries: Entry[] = [];
   state: HardState;
-  marks: PlacedMark[] = [];
+  snapshots: LocatedSnapshot[] = [];
   #base: number;
-  /** The first segment is not the log's first: entries before it were released. */
+  /** True if earlier segments were deleted, so that replay does not start at the beginning of the log. */
   readonly #isContinuation: boolean;
   #path = "";
   #segmentSequence = 0;
@@ -35,11 +36,11 @@ export class LogReplay implements RecordSink {
     return this.#base + this.entries.length;
   }
 
-  get newestMark(): SnapshotMetadata | undefined {
-    return this.marks.at(-1)?.metadata;
+  get newestSnapshot(): SnapshotMetadata | undefined {
+    return this.snapshots.at(-1)?.metadata;
   }
 
-  /** Names the segment that the next records come from. */
+  /** Sets the segment that the following records come from. */
   enter(path: string, segmentSequence: number): void {
     this.#path = path;
     this.#segmentSequence = segmentSequence;
@@ -56,48 +57,58 @@ export class LogReplay implements RecordSink {
       return;
     }
     if (position > this.entries.length) {
-      throw corruptSegment(this.#path, `entry ${entry.index} follows entry ${this.lastIndex}`);
+      throw corruptSegment(
+        this.#path,
+        `gap in the log: entry ${entry.index} follows entry ${this.lastIndex}`,
+      );
     }
     if (position >= 0) {
       this.entries.length = position;
       this.entries.push(entry);
       return;
     }
-    const mark = this.newestMark;
-    if (!this.#isContinuation || (mark !== undefined && entry.index <= mark.index)) {
-      throw corruptSegment(this.#path, `entry ${entry.index} follows a snapshot at ${this.#base}`);
+    const snapshot = this.newestSnapshot;
+    if (!this.#isContinuation || (snapshot !== undefined && entry.index <= snapshot.index)) {
+      throw corruptSegment(
+        this.#path,
+        `entry ${entry.index} is already covered by the snapshot at index ${this.#base}`,
+      );
     }
     this.#base = entry.index - 1;
     this.entries = [entry];
   }
 
   snapshotRecord(metadata: SnapshotMetadata): void {
-    const previous = this.newestMark;
+    const previous = this.newestSnapshot;
     if (previous !== undefined && metadata.index < previous.index) {
-      throw corruptSegment(this.#path, `snapshot mark ${metadata.index} follows mark ${previous.index}`);
+      throw corruptSegment(
+        this.#path,
+        `the snapshot record for index ${metadata.index} follows one for the higher index ${previous.index}`,
+      );
     }
-    this.marks.push({ metadata, segmentSequence: this.#segmentSequence });
+    this.snapshots.push({ metadata, segmentSequence: this.#segmentSequence });
     const covered = metadata.index - this.#base;
     if (covered <= 0) return;
-    const atMark = this.entries[covered - 1];
-    // Raft keeps the entries behind a snapshot only when the log agrees with it at its index.
-    this.entries = atMark?.term === metadata.term ? this.entries.slice(covered) : [];
+    const atSnapshot = this.entries[covered - 1];
+    // Raft keeps the entries after a snapshot only if the log has the snapshot's term at the snapshot's
+    // index.
+    this.entries = atSnapshot?.term === metadata.term ? this.entries.slice(covered) : [];
     this.#base = metadata.index;
   }
 
-  /** Checks what can only be seen at the end. `path` names the log. */
+  /** Runs the checks that need the whole log. `path` appears in error messages. */
   finish(path: string): void {
-    const markIndex = this.newestMark?.index ?? 0;
-    if (markIndex < this.#base) {
+    const snapshotIndex = this.newestSnapshot?.index ?? 0;
+    if (snapshotIndex < this.#base) {
       throw new StorageFailure(
-        `${path}: the log starts behind entry ${this.#base}, and its newest snapshot mark is at ${markIndex}`,
-        "Segment files were removed. Restore the data directory from a backup.",
+        `${path}: the write-ahead log starts after entry ${this.#base}, but its newest snapshot covers only entries up to ${snapshotIndex}`,
+        `The oldest segment files are missing. If they were moved, put them back. ${recoveryHint}`,
       );
     }
     if (this.state.commit > this.lastIndex) {
       throw new StorageFailure(
-        `${path}: entries up to ${this.state.commit} were committed, and the log ends at ${this.lastIndex}`,
-        "The end of the log is missing. Restore the data directory from a backup.",
+        `${path}: entries up to ${this.state.commit} were committed, but the write-ahead log ends at entry ${this.lastIndex}`,
+        `The end of the log is missing, so this member has lost committed entries. ${recoveryHint}`,
       );
     }
   }

@@ -1,3 +1,5 @@
+/** Scans the frames of one segment, and distinguishes a write that was torn by a crash from corruption. */
+
 import { DecodeError } from "../../../lib/errors.ts";
 import { isZero, lastNonZero } from "../../../lib/fs/file-operations.ts";
 import {
@@ -16,28 +18,36 @@ import { sectorBytes } from "./format/layout.ts";
 import { decodeRecords, type RecordSink } from "./format/record.ts";
 import { corruptSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./format/segment.ts";
 
-/** Where a segment's whole frames end, and how. */
+/** Where a segment's valid frames end, and in what state. */
 export interface SegmentScan {
-  /** File position of the next frame. */
+  /** File offset for the next frame. */
   readonly endOffset: number;
-  /** Sequence and chain value for the next data frame. */
+  /** Sequence number for the next data frame. `chain` is the checksum that it continues. */
   readonly frameSequence: number;
   readonly chain: number;
-  /** All before is on disk: the last marker, or the first frame, stands here. The marker itself may be in the cache only. */
+  /**
+   * Offset of the last marker, or of the first frame if there is none. Everything before it is durable. The
+   * marker itself may not be.
+   */
   readonly durableOffset: number;
-  /** No data frame follows the last marker. */
-  readonly isVouched: boolean;
-  /** The segment was ended because a next one follows. */
+  /** True if no data frame follows the last marker. */
+  readonly endsWithMarker: boolean;
+  /** True if the segment has an end marker, which means that another segment follows. */
   readonly isEnded: boolean;
-  /** The end of an unfinished write: to be zeroed from endOffset up to this position (exclusive). */
+  /**
+   * Set if the segment ends with a torn write, which occupies the bytes from `endOffset` up to `end`
+   * (exclusive).
+   */
   readonly torn: { readonly end: number; readonly reason: string } | undefined;
 }
 
 /**
- * Reads the frames of a whole segment and hands their records to `sink`. What a crash in mid-write leaves at the
- * end of the last segment is reported as torn; every other deviation throws StorageFailure (DESIGN.md, "Torn or
- * damaged"). `bytes` is the segment, or its beginning when the rest is zero; it is unmasked in place, and entries
- * keep views of it.
+ * Reads the frames of a segment and passes their records to `sink`. An interrupted write at the end of the
+ * last segment is reported as torn. Any other defect throws StorageFailure (see "Torn writes and corruption"
+ * in ../DESIGN.md).
+ *
+ * `bytes` holds the segment; trailing zeros may be omitted. It is unmasked in place, and the entries keep
+ * views of it.
  */
 export function scanSegment(
   bytes: Buffer,
@@ -51,11 +61,11 @@ export function scanSegment(
   let { frameSequence, chain } = header;
   let at = segmentHeaderBytes;
   let durableOffset = at;
-  let isVouched = true;
+  let endsWithMarker = true;
   let isEnded = false;
   let torn: SegmentScan["torn"];
   while (at < dataEnd) {
-    if (isEnded) throw corruptSegment(path, `at byte ${at}: the segment has ended, but more bytes follow`);
+    if (isEnded) throw corruptSegment(path, `at byte ${at}: unexpected data after the end marker`);
     const frame = decodeFrameHeader(bytes, at, seed);
     if (frame === undefined) {
       torn = { end: dataEnd, reason: tornHeader(bytes, at, dataEnd, seed, path, isLast) };
@@ -64,7 +74,7 @@ export function scanSegment(
     checkSequence(frame, frameSequence, at, path);
     if (frame.type !== frameType.data) {
       durableOffset = at;
-      isVouched = true;
+      endsWithMarker = true;
       isEnded = frame.type === frameType.end;
       at += frameHeaderBytes;
       continue;
@@ -83,10 +93,10 @@ export function scanSegment(
     decodeBody(bytes, at, frame, path, sink);
     chain = next;
     frameSequence++;
-    isVouched = false;
+    endsWithMarker = false;
     at = end;
   }
-  return { endOffset: at, frameSequence, chain, durableOffset, isVouched, isEnded, torn };
+  return { endOffset: at, frameSequence, chain, durableOffset, endsWithMarker, isEnded, torn };
 }
 
 function decodeBody(bytes: Buffer, at: number, frame: FrameHeader, path: string, sink: RecordSink): void {
@@ -102,10 +112,13 @@ function decodeBody(bytes: Buffer, at: number, frame: FrameHeader, path: string,
 function checkSequence(frame: FrameHeader, next: number, at: number, path: string): void {
   const expected = frame.type === frameType.data ? next : next - 1;
   if (frame.sequence === expected) return;
-  throw corruptSegment(path, `at byte ${at}: frame ${frame.sequence} stands where ${expected} belongs`);
+  throw corruptSegment(path, `at byte ${at}: found frame ${frame.sequence}, expected frame ${expected}`);
 }
 
-/** Why the bytes at `at`, which are no frame header, are the rest of an unfinished write; throws otherwise. */
+/**
+ * Classifies an invalid frame header at `at`. Returns a description if it is a torn write, and throws if it
+ * is corruption.
+ */
 function tornHeader(
   bytes: Buffer,
   at: number,
@@ -114,18 +127,21 @@ function tornHeader(
   path: string,
   isLast: boolean,
 ): string {
-  const what = `at byte ${at}: there is no valid frame header`;
+  const what = `at byte ${at}: invalid frame header`;
   const slotEnd = at + slotBytes;
-  // A whole data frame has a non-zero end beyond its header. So this is a marker, which carries nothing, or a write
-  // that was cut off in its first bytes. Before the last segment it can only be the end mark of a segment that was
-  // left last: the header of the next one tells whether a frame is missing here.
-  if (dataEnd <= slotEnd) return "a frame header that was not written whole";
-  refuseIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
-  if (isZero(bytes, at, slotEnd)) return "a write whose first sector is missing";
-  throw corruptSegment(path, `${what}, and the write was not cut short`);
+  // A complete data frame has non-zero bytes after its header. So this is either a marker, which holds no
+  // data, or a write that was torn in its first bytes. In any segment but the last it can only be the end
+  // marker, and the next segment's header reveals whether a frame is missing.
+  if (dataEnd <= slotEnd) return "incomplete frame header";
+  throwIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
+  if (isZero(bytes, at, slotEnd)) return "the first sector of a frame was not written";
+  throw corruptSegment(path, `${what}, with no sign of an interrupted write`);
 }
 
-/** The same for a data frame in [at, end) whose header is valid and whose body or trailer is not. */
+/**
+ * Classifies a data frame in [at, end) with a valid header but an invalid body or trailer. Returns a
+ * description if it is a torn write, and throws if it is corruption.
+ */
 function tornBody(
   bytes: Buffer,
   at: number,
@@ -135,24 +151,23 @@ function tornBody(
   path: string,
   isLast: boolean,
 ): string {
-  const what = `at byte ${at}: the checksum of a frame of ${end - at} bytes does not match`;
-  refuseIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
-  if (end > dataEnd || bytes[end - 1] === 0)
-    return `a frame of ${end - at} bytes that was not written to its end`;
+  const what = `at byte ${at}: checksum mismatch in a frame of ${end - at} bytes`;
+  throwIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
+  if (end > dataEnd || bytes[end - 1] === 0) return `the end of a frame of ${end - at} bytes was not written`;
   const first = at - (at % sectorBytes) + sectorBytes;
   for (let sector = first; sector + sectorBytes <= end - frameTrailerBytes; sector += sectorBytes) {
     if (isZero(bytes, sector, sector + sectorBytes)) {
-      return `a frame of ${end - at} bytes whose sector at byte ${sector} was not written`;
+      return `the sector at byte ${sector} of a frame of ${end - at} bytes was not written`;
     }
   }
-  throw corruptSegment(path, `${what}, and the write was not cut short`);
+  throw corruptSegment(path, `${what}, with no sign of an interrupted write`);
 }
 
 /**
- * One write is in flight at a time, so any frame after `at` proves that what stood at `at` was durable, and an
- * end or a later segment proves it for the whole segment.
+ * Throws if the invalid data at `at` must once have been durable. Only one write is in flight at a time, so
+ * any later frame, marker or segment proves that the write at `at` had completed.
  */
-function refuseIfProvenDurable(
+function throwIfProvenDurable(
   bytes: Buffer,
   at: number,
   dataEnd: number,
@@ -161,9 +176,9 @@ function refuseIfProvenDurable(
   isLast: boolean,
   what: string,
 ): void {
-  if (!isLast) throw corruptSegment(path, `${what}, and a later segment proves that it was written`);
+  if (!isLast) throw corruptSegment(path, `${what}; a later segment proves that this write had completed`);
   for (let slot = at + slotBytes; slot < dataEnd; slot += slotBytes) {
     if (decodeFrameHeader(bytes, slot, seed) === undefined) continue;
-    throw corruptSegment(path, `${what}, and the frame at byte ${slot} proves that it was written`);
+    throw corruptSegment(path, `${what}; the frame at byte ${slot} proves that this write had completed`);
   }
 }

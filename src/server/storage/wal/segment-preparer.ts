@@ -3,16 +3,17 @@ import { writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
-/** A file of zeros under a temporary name, open for durable writes. */
+/** A zero-filled file with a temporary name, open for durable writes. */
 export interface PreparedFile {
   readonly file: FsFile;
   readonly path: string;
 }
 
 /**
- * Makes the files of coming segments ahead of time, so that the log goes on in a next segment without waiting for
- * its zeros. The zeros are really written: blocks that only the file system's metadata knows of would cost each
- * later sync a journal write, and a file could be shorter than it says after a crash.
+ * Preallocates the next segment file in the background, so that the log can switch segments without waiting.
+ *
+ * The zeros are actually written. With blocks that are only reserved in the file system's metadata, every
+ * later sync would need a journal write, and after a crash the file could be shorter than its header says.
  */
 export class SegmentPreparer {
   readonly #fs: Fs;
@@ -29,16 +30,19 @@ export class SegmentPreparer {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** Starts to make the next file in the background, unless there is one. */
+  /** Starts creating the next file in the background, unless that has already been done. */
   begin(): void {
     this.#next ??= this.#create(this.#sizeBytes).catch((error: unknown) => {
-      // Not fatal yet: take() tries again, and its caller fails when that fails too.
-      this.#log.warn("the next log segment could not be prepared", { directory: this.#directory, error });
+      // This is not fatal yet. take() tries again, and the log fails only if that attempt fails too.
+      this.#log.warn("could not preallocate the next write-ahead log segment; will retry when it is needed", {
+        directory: this.#directory,
+        error,
+      });
       return undefined;
     });
   }
 
-  /** The prepared file, or a new one when there is none of this size. */
+  /** Returns the preallocated file, or creates one if there is none of this size. */
   async take(sizeBytes: number): Promise<PreparedFile> {
     if (sizeBytes !== this.#sizeBytes) return this.#create(sizeBytes);
     const next = this.#next;
@@ -46,7 +50,10 @@ export class SegmentPreparer {
     return (await next) ?? this.#create(sizeBytes);
   }
 
-  /** Removes what was prepared, unless the directory is another's, who may have a file of that name. */
+  /**
+   * Closes and removes the preallocated file. If another process has taken the directory, the name may be
+   * that process's file and is left alone.
+   */
   async discard(isTaken = false): Promise<void> {
     const prepared = await this.#next;
     this.#next = undefined;

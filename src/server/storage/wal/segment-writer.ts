@@ -1,3 +1,5 @@
+/** Creates the segment files of the write-ahead log and writes frames to the newest one. */
+
 import { join } from "node:path";
 import { writeFully } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
@@ -9,7 +11,7 @@ import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } fro
 import type { LiveSegment } from "./recovery.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
 
-/** What every segment of one log has in common. */
+/** The settings that all segments of one log share. */
 export interface SegmentIdentity {
   readonly fs: Fs;
   readonly directory: string;
@@ -19,7 +21,7 @@ export interface SegmentIdentity {
   readonly segmentBytes: number;
 }
 
-/** Where the log goes on: what a new segment's header states. */
+/** The state of the log at the start of a new segment, which is recorded in its header. */
 export interface SegmentStart {
   readonly sequence: number;
   readonly firstIndex: number;
@@ -28,7 +30,7 @@ export interface SegmentStart {
   readonly hardState: HardState;
 }
 
-/** The segment being written; its file makes each write durable. */
+/** The segment being written. Its file is opened so that every write is durable. */
 export interface ActiveSegment extends LiveSegment {
   readonly file: FsFile;
   readonly sizeBytes: number;
@@ -40,12 +42,12 @@ export interface WritePosition {
   readonly offset: number;
   readonly frameSequence: number;
   readonly chain: number;
-  readonly isVouched: boolean;
+  readonly endsWithMarker: boolean;
 }
 
 /**
- * Creates a segment whose first frame will have up to `bodyBytes` bytes of records: zeros and header durable first,
- * then its name, so that a segment that can be seen is whole.
+ * Creates a segment that is large enough for a frame with `bodyBytes` bytes of records. The zeros and the
+ * header are made durable before the file gets its final name, so a visible segment is always complete.
  */
 export async function createSegment(
   identity: SegmentIdentity,
@@ -71,7 +73,10 @@ export async function createSegment(
   return { path, sequence, firstIndex, file: prepared.file, sizeBytes, seed: segmentSeed(header) };
 }
 
-/** Writes frames at the end of the log and moves on to a next segment; the caller has one call in flight at a time. */
+/**
+ * Appends frames to the log and switches to new segments. The caller must have only one call in flight at a
+ * time.
+ */
 export class SegmentWriter {
   readonly #identity: SegmentIdentity;
   readonly #preparer: SegmentPreparer;
@@ -79,7 +84,7 @@ export class SegmentWriter {
   #offset: number;
   #frameSequence: number;
   #chain: number;
-  #isVouched: boolean;
+  #endsWithMarker: boolean;
 
   constructor(
     identity: SegmentIdentity,
@@ -93,24 +98,24 @@ export class SegmentWriter {
     this.#offset = position.offset;
     this.#frameSequence = position.frameSequence;
     this.#chain = position.chain;
-    this.#isVouched = position.isVouched;
+    this.#endsWithMarker = position.endsWithMarker;
   }
 
   get active(): LiveSegment {
     return this.#active;
   }
 
-  /** Whether a marker stands behind the last data frame, or could not. */
-  get isVouched(): boolean {
-    return this.#isVouched || !this.#hasRoom(frameHeaderBytes);
+  /** True if a marker follows the last data frame, or if there is no space for one. */
+  get endsWithMarker(): boolean {
+    return this.#endsWithMarker || !this.#hasSpace(frameHeaderBytes);
   }
 
-  /** Whether a frame with `bodyBytes` bytes of records fits in the active segment. */
+  /** Returns whether a frame with `bodyBytes` bytes of records fits in the active segment. */
   fits(bodyBytes: number): boolean {
-    return this.#hasRoom(dataFrameBytes(bodyBytes));
+    return this.#hasSpace(dataFrameBytes(bodyBytes));
   }
 
-  /** Writes the frame, which must fit; `done` gets its size in bytes once it is durable. */
+  /** Writes a frame, which must fit. `done` receives the frame's size in bytes once it is durable. */
   writeFrame(frame: FrameBuilder, done: (error: Error | undefined, bytes: number) => void): void {
     const { bytes, chain } = frame.seal(this.#frameSequence, this.#offset, this.#chain, this.#active.seed);
     this.#active.file.write([bytes], this.#offset, (error) => {
@@ -118,24 +123,27 @@ export class SegmentWriter {
         this.#offset += bytes.length;
         this.#frameSequence++;
         this.#chain = chain;
-        this.#isVouched = false;
+        this.#endsWithMarker = false;
         if (this.#offset > this.#active.sizeBytes / 2) this.#preparer.begin();
       }
       done(error, bytes.length);
     });
   }
 
-  /** States that all frames so far are durable. Nothing to do when that stands there already. */
+  /**
+   * Writes a sync marker, which states that all earlier frames are durable. Does nothing if the log already
+   * ends with one.
+   */
   async writeMarker(): Promise<void> {
-    if (this.isVouched) return;
+    if (this.endsWithMarker) return;
     await this.#writeMarker(frameType.marker);
     this.#offset += frameHeaderBytes;
-    this.#isVouched = true;
+    this.#endsWithMarker = true;
   }
 
   /**
-   * Goes on in a new segment with room for `bodyBytes`. The end mark in the old one is written once the new one is
-   * durable: from then on a missing newest segment is noticed.
+   * Switches to a new segment that can hold a frame of `bodyBytes`. The old segment gets its end marker once
+   * the new one is durable. From then on, recovery notices if the newest segment is missing.
    */
   async cut(bodyBytes: number, firstIndex: number, hardState: HardState): Promise<void> {
     const old = this.#active;
@@ -151,7 +159,7 @@ export class SegmentWriter {
     await old.file.close();
     this.#active = next;
     this.#offset = segmentHeaderBytes;
-    this.#isVouched = true;
+    this.#endsWithMarker = true;
   }
 
   close(): Promise<void> {
@@ -163,8 +171,8 @@ export class SegmentWriter {
     return writeFully(this.#active.file, [marker], this.#offset);
   }
 
-  /** Every segment keeps a slot for its end mark. */
-  #hasRoom(bytes: number): boolean {
+  /** Returns whether `bytes` more fit in the segment while leaving space for its end marker. */
+  #hasSpace(bytes: number): boolean {
     return this.#offset + bytes + slotBytes <= this.#active.sizeBytes;
   }
 }

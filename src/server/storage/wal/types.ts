@@ -1,3 +1,5 @@
+/** The options and data types of the write-ahead log (wal.ts). */
+
 import type { Clock } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
 import type { Fs } from "../../../lib/fs/fs.ts";
@@ -9,19 +11,25 @@ export interface WalOptions {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Must exist. */
+  /** The directory of the segment files, which must exist. */
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Size of a segment file; a multiple of 512, at least 4096. Default 64 MiB. */
+  /** Size of a segment file in bytes: a multiple of 512, at least 4096. Default: 64 MiB. */
   readonly segmentBytes?: number;
-  /** Quiet time after which the log states that all before is durable. Default 50. */
+  /**
+   * Idle time, in milliseconds, after which the log writes a pending commit index or a sync marker. Default:
+   * 50.
+   */
   readonly idleMarkerMs?: number;
-  /** Called before the log goes on in a new segment, and before it removes old ones. What it rejects with ends the log. */
+  /**
+   * Verifies that this process still holds the directory lock. Called before a segment is created or removed.
+   * A rejection fails the log.
+   */
   readonly assertHeld?: () => Promise<void>;
   /** Called after each durable write of records. */
   readonly onSync?: (sync: WalSync) => void;
-  /** The disk failed: called once; nothing is acknowledged from then on. */
+  /** Called once if the log fails. No write is acknowledged afterwards. */
   readonly onFailure: (failure: StorageFailure) => void;
 }
 
@@ -31,7 +39,7 @@ export interface WalSync {
   readonly durationMs: number;
 }
 
-/** Counts since the log was opened. */
+/** Statistics since the log was opened. */
 export interface WalStats {
   readonly syncs: number;
   readonly entries: number;
@@ -41,25 +49,28 @@ export interface WalStats {
   readonly segments: number;
 }
 
-/** What must be durable together. */
+/** A hard state and entries that must become durable atomically. */
 export interface WalBatch {
   readonly hardState: HardState | undefined;
-  /** Consecutive indexes; the first at most one above the last entry. A lower one replaces the log from there. */
+  /**
+   * Entries with consecutive indexes, starting at most one above the log's last index. A lower start
+   * overwrites the log from there.
+   */
   readonly entries: readonly Entry[];
-  /** Done means that the commit index, too, is on disk, though nothing else is new. */
+  /** Makes the callback wait until the commit index is durable, even if nothing else has changed. */
   readonly isCommitAwaited?: boolean;
 }
 
-/** What opening the log found out, for the log to go on from. */
+/** The recovered state from which an opened log continues. */
 export interface WalState {
   readonly segments: LiveSegment[];
   readonly hardState: HardState;
   readonly lastIndex: number;
-  readonly marks: readonly PlacedIndex[];
+  readonly snapshots: readonly SnapshotLocation[];
 }
 
-/** A snapshot mark's index and the segment that holds it. */
-export interface PlacedIndex {
+/** The index of a snapshot record and the segment that contains the record. */
+export interface SnapshotLocation {
   readonly index: number;
   readonly segmentSequence: number;
 }

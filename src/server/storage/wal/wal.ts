@@ -11,16 +11,19 @@ import { entriesRecordBytes } from "./format/record.ts";
 import type { LiveSegment } from "./recovery.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
-import type { PlacedIndex, WalBatch, WalOptions, WalState, WalStats } from "./types.ts";
+import type { SnapshotLocation, WalBatch, WalOptions, WalState, WalStats } from "./types.ts";
 
 const DEFAULT_IDLE_MARKER_MS = 50;
-/** Batches that wait for the disk are merged into one frame up to this size. */
+/** Batches that are waiting for the disk are merged into one frame of up to this many bytes. */
 const MERGED_BODY_BYTES_MAX = 4 * 1024 * 1024;
 const SPARE_BUFFERS_MAX = 2;
 
 /**
- * The write-ahead log (DESIGN.md): opened by openWal. One write is in flight at a time; what is appended meanwhile
- * goes out together as the next one.
+ * The write-ahead log, which makes Raft's entries and hard state durable (see ../DESIGN.md). Use openWal() to
+ * get an instance.
+ *
+ * It uses group commit: one write is in flight at a time, and everything appended meanwhile goes into the
+ * next write.
  */
 export class Wal {
   readonly #options: WalOptions;
@@ -28,27 +31,31 @@ export class Wal {
   readonly #preparer: SegmentPreparer;
   readonly #idleMarkerMs: number;
   readonly #segments: LiveSegment[];
-  readonly #marks: PlacedIndex[];
-  /** As last appended, as last put into a frame, and as in durable frames. */
+  readonly #snapshots: SnapshotLocation[];
+  /**
+   * The hard state as last appended. The next two fields track what has been put into a frame and what is
+   * durable.
+   */
   #hardState: HardState;
   #framedHardState: HardState;
   #durableHardState: HardState;
   #lastIndex: number;
   #durableLastIndex: number;
-  /** Frames that wait; only the last one still grows. */
+  /** Frames waiting to be written. Only the last one accepts more records. */
   readonly #queue: FrameBuilder[] = [];
   #inFlight: FrameBuilder | undefined;
   readonly #spareBuffers: Buffer[] = [];
-  /** A write or a change of segment is under way. */
+  /** True while a write or a segment switch is in flight. */
   #isBusy = false;
+  /** Callbacks of batches that needed no write of their own and had no earlier write to wait for. */
   #unwritten: (() => void)[] = [];
-  readonly #markWaiters = new Set<Deferred<void>>();
-  #quietWaiters: (() => void)[] = [];
+  readonly #snapshotWaiters = new Set<Deferred<void>>();
+  #drainWaiters: (() => void)[] = [];
   #idleTimer: Timer | undefined;
   #lastWriteMs = 0;
   #releasing: Promise<void> = Promise.resolve();
   #isClosed = false;
-  /** Another process has taken the directory: the log is that one's. */
+  /** True once another process has taken the directory, and with it the log's files. */
   #isTaken = false;
   #failure: StorageFailure | undefined;
   #syncs = 0;
@@ -63,7 +70,7 @@ export class Wal {
     this.#preparer = preparer;
     this.#idleMarkerMs = options.idleMarkerMs ?? DEFAULT_IDLE_MARKER_MS;
     this.#segments = state.segments;
-    this.#marks = [...state.marks];
+    this.#snapshots = [...state.snapshots];
     this.#hardState = state.hardState;
     this.#framedHardState = state.hardState;
     this.#durableHardState = state.hardState;
@@ -83,13 +90,16 @@ export class Wal {
   }
 
   /**
-   * Takes the batch and returns at once; `done` is called once it and all before it are durable, in the order of
-   * the calls, and never after a failure. A batch that changes nothing but the commit index does not wait for the
-   * disk, unless the index is awaited: it goes out with the next write, or when the log falls quiet (storage-and-wal 1.3).
-   * Throws StorageFailure when the log has failed.
+   * Queues a batch for writing. `done` is called once this batch and all earlier ones are durable. Callbacks
+   * run in call order, and never after a failure.
+   *
+   * A batch that changes only the commit index does not wait for the disk unless `isCommitAwaited` is set.
+   * Its commit index is written with the next frame, or when the log becomes idle.
+   *
+   * @throws StorageFailure if the log has failed.
    */
   append(batch: WalBatch, done: () => void): void {
-    this.#admit();
+    this.#assertUsable();
     this.#checkOrder(batch);
     if (batch.hardState !== undefined) this.#hardState = batch.hardState;
     if (batch.entries.length === 0 && batch.isCommitAwaited !== true && this.#isOnlyCommitNew()) {
@@ -103,42 +113,45 @@ export class Wal {
     this.#frameHardState(frame);
     frame.callbacks.push(done);
     this.#lastIndex = batch.entries.at(-1)?.index ?? this.#lastIndex;
-    this.#pump();
+    this.#writeNext();
   }
 
   /**
-   * Records that a durable snapshot stands for the log up to its index; resolves once that is durable. For a
-   * snapshot from another member, before the hard state whose commit index relies on it. Rejects with
-   * StorageFailure.
+   * Records that a durable snapshot replaces the log up to its index, and resolves once the record is
+   * durable. For a snapshot from another member, call this before appending a hard state whose commit index
+   * depends on it. Rejects with StorageFailure.
    */
   async appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void> {
-    this.#admit();
-    const newest = this.#marks.at(-1);
-    assert(newest === undefined || metadata.index >= newest.index, "snapshot marks must not go back");
+    this.#assertUsable();
+    const newest = this.#snapshots.at(-1);
+    assert(
+      newest === undefined || metadata.index >= newest.index,
+      "a snapshot record must not have a lower index than the previous one",
+    );
     const frame = this.#frameFor(0);
     frame.snapshotRecord(metadata);
     this.#lastIndex = Math.max(this.#lastIndex, metadata.index);
     frame.lastIndex = this.#lastIndex;
     const written = createDeferred<void>();
-    this.#markWaiters.add(written);
+    this.#snapshotWaiters.add(written);
     frame.callbacks.push(() => {
-      this.#markWaiters.delete(written);
+      this.#snapshotWaiters.delete(written);
       written.resolve();
     });
-    this.#pump();
+    this.#writeNext();
     await written.promise;
   }
 
   /**
-   * Removes, in the background, the segments that only hold what the newest snapshot mark at or below `index`
-   * stands for. A failure to do so fails the log.
+   * Removes, in the background, the segments made obsolete by the newest snapshot record at or below `index`.
+   * An error during the removal fails the log.
    */
   release(index: number): void {
-    this.#admit();
+    this.#assertUsable();
     this.#releasing = this.#releasing.then(() => this.#releaseNow(index));
   }
 
-  /** To be called from time to time: ends the log when another process has taken its directory. */
+  /** Fails the log if another process has taken its directory. Call this periodically. */
   async checkHeld(): Promise<void> {
     try {
       await this.#assertHeld();
@@ -148,19 +161,19 @@ export class Wal {
   }
 
   /**
-   * Writes what waits and closes the files; nothing may be appended from the call on. After a failure it only
-   * closes. Rejects with StorageFailure.
+   * Writes everything that is queued and closes the files. Nothing may be appended after this call. If the
+   * log has failed, it only closes the files. Rejects with StorageFailure.
    */
   async close(): Promise<void> {
-    assert(!this.#isClosed, "the log is closed already");
+    assert(!this.#isClosed, "the log is already closed");
     this.#isClosed = true;
     this.#idleTimer?.cancel();
-    await this.#quiet();
+    await this.#drained();
     await this.#releasing;
     if (this.#failure === undefined && this.#hasUnframedHardState()) {
       this.#frameHardState(this.#frameFor(0));
-      this.#pump();
-      await this.#quiet();
+      this.#writeNext();
+      await this.#drained();
     }
     try {
       if (this.#failure === undefined) await this.#writer.writeMarker();
@@ -181,7 +194,7 @@ export class Wal {
     }
   }
 
-  #admit(): void {
+  #assertUsable(): void {
     if (this.#failure !== undefined) throw this.#failure;
     assert(!this.#isClosed, "the log is closed");
   }
@@ -190,17 +203,20 @@ export class Wal {
     let next = entries[0]?.index ?? 0;
     assert(next <= this.#lastIndex + 1, () => `log gap: entry ${next} after ${this.#lastIndex}`);
     assert(
-      next === 0 || next > (this.#marks.at(-1)?.index ?? 0),
-      () => `entry ${next} is behind a snapshot mark`,
+      next === 0 || next > (this.#snapshots.at(-1)?.index ?? 0),
+      () => `entry ${next} is already covered by a snapshot`,
     );
     for (const { index } of entries) {
       if (index !== next++) throw new AssertionError(`entries out of order at ${index}`);
     }
     const last = entries.at(-1)?.index ?? this.#lastIndex;
-    assert((hardState?.commit ?? 0) <= last, () => `commit index ${hardState?.commit} above entry ${last}`);
+    assert(
+      (hardState?.commit ?? 0) <= last,
+      () => `commit index ${hardState?.commit} is above the last entry ${last}`,
+    );
   }
 
-  /** Nothing new for the disk, or a commit index alone. */
+  /** Returns whether the term and vote are already in a frame, so that at most the commit index is new. */
   #isOnlyCommitNew(): boolean {
     const { term, vote } = this.#framedHardState;
     return this.#hardState.term === term && this.#hardState.vote === vote;
@@ -233,7 +249,7 @@ export class Wal {
     for (const callback of callbacks) callback();
   }
 
-  /** The frame that takes `bytes` more bytes of records. */
+  /** Returns a queued frame that can take `bytes` more bytes of records, adding a frame if necessary. */
   #frameFor(bytes: number): FrameBuilder {
     const last = this.#queue.at(-1);
     if (last !== undefined && last.bodyBytes + bytes <= MERGED_BODY_BYTES_MAX) return last;
@@ -242,12 +258,12 @@ export class Wal {
     return frame;
   }
 
-  #pump(): void {
+  #writeNext(): void {
     if (this.#isBusy) return;
     const frame = this.#queue[0];
     if (frame === undefined || this.#failure !== undefined) {
-      const waiters = this.#quietWaiters;
-      this.#quietWaiters = [];
+      const waiters = this.#drainWaiters;
+      this.#drainWaiters = [];
       for (const waiter of waiters) waiter();
       return;
     }
@@ -262,12 +278,12 @@ export class Wal {
     this.#segments.push(this.#writer.active);
   }
 
-  /** Goes on after `work`, which had the writer for itself. */
+  /** Resumes writing once `work`, which has exclusive use of the writer, has finished. */
   #perform(work: Promise<void>): void {
     work.then(
       () => {
         this.#isBusy = false;
-        this.#pump();
+        this.#writeNext();
       },
       (error: unknown) => {
         this.#isBusy = false;
@@ -284,12 +300,12 @@ export class Wal {
       this.#isBusy = false;
       this.#inFlight = undefined;
       if (error !== undefined) this.#fail(error);
-      else if (this.#failure !== undefined) this.#pump();
-      else this.#written(frame, bytes, startedMs);
+      else if (this.#failure !== undefined) this.#writeNext();
+      else this.#onFrameWritten(frame, bytes, startedMs);
     });
   }
 
-  #written(frame: FrameBuilder, bytes: number, startedMs: number): void {
+  #onFrameWritten(frame: FrameBuilder, bytes: number, startedMs: number): void {
     const nowMs = this.#options.clock.nowMs();
     const durationMs = nowMs - startedMs;
     this.#lastWriteMs = nowMs;
@@ -301,17 +317,18 @@ export class Wal {
     this.#durableHardState = frame.lastHardState ?? this.#durableHardState;
     this.#durableLastIndex = frame.lastIndex ?? this.#durableLastIndex;
     const segmentSequence = this.#writer.active.sequence;
-    for (const { index } of frame.snapshots) this.#marks.push({ index, segmentSequence });
+    for (const { index } of frame.snapshots) this.#snapshots.push({ index, segmentSequence });
     const buffer = frame.reusable();
     if (buffer !== undefined && this.#spareBuffers.length < SPARE_BUFFERS_MAX)
       this.#spareBuffers.push(buffer);
-    // The disk goes on with the next frame while the callbacks of this one run.
-    this.#pump();
+    // Start the next write first, so that the disk works while this frame's callbacks run.
+    this.#writeNext();
     this.#armIdle();
     this.#options.onSync?.({ entries: frame.entryCount, bytes, durationMs });
     this.#flushUnwritten();
     for (const callback of frame.callbacks) callback();
-    // V8 has been seen to keep old frames until its next collection of the whole heap, with all that they lead to.
+    // V8 has been seen to retain old frames, and everything their callbacks reference, until the next full
+    // garbage collection.
     frame.callbacks.length = 0;
   }
 
@@ -319,36 +336,36 @@ export class Wal {
     if (this.#isClosed || this.#idleTimer !== undefined) return;
     this.#idleTimer = this.#options.clock.after(this.#idleMarkerMs, () => {
       this.#idleTimer = undefined;
-      this.#idle();
+      this.#onIdle();
     });
   }
 
-  #idle(): void {
+  #onIdle(): void {
     if (this.#isClosed || this.#failure !== undefined) return;
-    const quietMs = this.#options.clock.nowMs() - this.#lastWriteMs;
+    const idleMs = this.#options.clock.nowMs() - this.#lastWriteMs;
     // Timers fire up to a millisecond early.
-    if (this.#isBusy || quietMs < this.#idleMarkerMs - 1) {
+    if (this.#isBusy || idleMs < this.#idleMarkerMs - 1) {
       this.#armIdle();
     } else if (this.#hasUnframedHardState()) {
       this.#frameHardState(this.#frameFor(0));
-      this.#pump();
-    } else if (!this.#writer.isVouched) {
+      this.#writeNext();
+    } else if (!this.#writer.endsWithMarker) {
       this.#isBusy = true;
       this.#perform(this.#writer.writeMarker());
     }
   }
 
-  /** Resolves when nothing is being written and nothing waits, or after a failure when nothing is being written. */
-  #quiet(): Promise<void> {
+  /** Resolves when no write is in flight and the queue is empty or the log has failed. */
+  #drained(): Promise<void> {
     if (!this.#isBusy && (this.#queue.length === 0 || this.#failure !== undefined)) return Promise.resolve();
-    return new Promise((resolve) => this.#quietWaiters.push(resolve));
+    return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
   async #releaseNow(index: number): Promise<void> {
-    const mark = this.#marks.findLast((placed) => placed.index <= index);
-    if (mark === undefined) return;
+    const snapshot = this.#snapshots.findLast((location) => location.index <= index);
+    if (snapshot === undefined) return;
     const needed = this.#segments.findLast(
-      (segment) => segment.firstIndex <= mark.index + 1 && segment.sequence <= mark.segmentSequence,
+      (segment) => segment.firstIndex <= snapshot.index + 1 && segment.sequence <= snapshot.segmentSequence,
     );
     const { fs, clock } = this.#options;
     const retired: string[] = [];
@@ -356,30 +373,33 @@ export class Wal {
       await this.#assertHeld();
       while (needed !== undefined && this.#segments[0]!.sequence < needed.sequence) {
         if (this.#failure !== undefined) return;
-        // One by one, so that a crash cannot leave a hole between segments.
+        // Remove segments one at a time, oldest first, so that a crash cannot leave a gap.
         retired.push(await retire(fs, this.#segments[0]!.path));
         const { sequence } = this.#segments.shift()!;
-        while (this.#marks[0] !== undefined && this.#marks[0].segmentSequence <= sequence)
-          this.#marks.shift();
+        while (this.#snapshots[0] !== undefined && this.#snapshots[0].segmentSequence <= sequence)
+          this.#snapshots.shift();
       }
-      const pace: Throttle = { clock, isUrgent: () => this.#isClosed };
-      for (const path of retired) await freeInSteps(fs, path, pace);
+      const throttle: Throttle = { clock, isUrgent: () => this.#isClosed };
+      for (const path of retired) await freeInSteps(fs, path, throttle);
     } catch (error) {
       this.#fail(error);
     }
   }
 
-  /** After a failed write or sync the disk's state is unknown: nothing is tried again, nothing acknowledged. */
+  /**
+   * Fails the log permanently. The disk's state is unknown after a failed write or sync, so nothing is
+   * retried or acknowledged.
+   */
   #fail(error: unknown): StorageFailure {
     if (this.#failure === undefined) {
       this.#failure = walFailure(error, this.#options.directory);
       this.#queue.length = 0;
       this.#idleTimer?.cancel();
-      for (const waiter of this.#markWaiters) waiter.reject(this.#failure);
-      this.#markWaiters.clear();
+      for (const waiter of this.#snapshotWaiters) waiter.reject(this.#failure);
+      this.#snapshotWaiters.clear();
       this.#options.onFailure(this.#failure);
     }
-    this.#pump();
+    this.#writeNext();
     return this.#failure;
   }
 }

@@ -1,10 +1,18 @@
+/**
+ * The header and the file name of a segment, which is one file of the write-ahead log (see "Segment format"
+ * in ../../DESIGN.md).
+ */
+
 import { StorageFailure } from "../../../../lib/errors.ts";
 import { crc32 } from "../../../../lib/hash/crc32.ts";
 import type { HardState } from "../../../raft/index.ts";
 import { recoveryHint } from "../../recovery-hint.ts";
 import { readUint64, sectorBytes, writeUint64 } from "./layout.ts";
 
-/** Version of the segment layout. A newer one is refused; magic, version and checksum keep their places for ever. */
+/**
+ * Version of the segment format. Newer versions are rejected. The magic number, version and checksum have the
+ * same offsets in all versions.
+ */
 export const segmentFormatVersion = 1;
 /** The header fills one disk sector; frames follow it. */
 export const segmentHeaderBytes = sectorBytes;
@@ -16,39 +24,50 @@ const CHECKSUM_AT = segmentHeaderBytes - 4;
 export interface SegmentHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Position of the segment in the log: 0, 1, 2, ... */
+  /** Sequence number of the segment in the log, starting at 0. */
   readonly sequence: number;
-  /** Index of the entry that would come next when the segment was started. */
+  /** Index of the next log entry at the time the segment was created. */
   readonly firstIndex: number;
-  /** Size of the whole file. It is created with this size and never has another. */
+  /** Size of the file, which never changes after its creation. */
   readonly sizeBytes: number;
-  /** Drawn once for a log, so that nobody can place bytes in a value that pass for a frame. */
+  /**
+   * A random value chosen once per log, so that a client cannot craft a value that looks like a valid frame.
+   */
   readonly salt: number;
-  /** Sequence of the next data frame, and the chain value it goes on from. */
+  /** Sequence number of the segment's first data frame. */
   readonly frameSequence: number;
+  /** The chained checksum at the end of the previous segment. */
   readonly chain: number;
-  /** As of the start of the segment, so that older segments can go. */
+  /**
+   * The Raft hard state at the start of the segment. Repeating it here allows older segments to be deleted.
+   */
   readonly hardState: HardState;
 }
 
-/** A segment file as its name tells it. */
+/** The parsed name of a segment file. */
 export interface SegmentName {
   readonly name: string;
   readonly sequence: number;
   readonly firstIndex: number;
 }
 
-/** Where checksums of frame headers in this segment begin: frames of other segments and logs do not pass. */
+/**
+ * Returns the seed for the checksums of the segment's frame headers. It makes frames of other segments and
+ * logs invalid here.
+ */
 export function segmentSeed(header: Buffer): number {
   return header.readUInt32LE(CHECKSUM_AT);
 }
 
-/** `<sequence>-<first index>.wal`, 16 hexadecimal digits each, so that names sort as the log runs. */
+/**
+ * Returns the file name `<sequence>-<first index>.wal`, with 16 hexadecimal digits each so that names sort in
+ * log order.
+ */
 export function segmentName(sequence: number, firstIndex: number): string {
   return `${hex(sequence)}-${hex(firstIndex)}.wal`;
 }
 
-/** Undefined when it is not the name of a segment. */
+/** Parses a segment's file name. Returns undefined for any other name. */
 export function parseSegmentName(name: string): SegmentName | undefined {
   const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/.exec(name);
   if (match === null) return undefined;
@@ -74,26 +93,26 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** Throws StorageFailure when the bytes are no whole header of this version. `path` is for its message. */
+/** Decodes a segment header. Throws StorageFailure, naming `path`, if it is corrupt or has a newer format. */
 export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader {
   if (bytes.length < segmentHeaderBytes) {
     throw corruptSegment(
       path,
-      `it has ${bytes.length} bytes, a segment header alone has ${segmentHeaderBytes}`,
+      `the file has ${bytes.length} bytes, less than the ${segmentHeaderBytes} bytes of a segment header`,
     );
   }
   if (bytes.compare(MAGIC, 0, MAGIC.length, 0, MAGIC.length) !== 0) {
-    throw corruptSegment(path, "at byte 0: it does not begin with the mark of a log segment");
+    throw corruptSegment(path, "at byte 0: the file does not start with the magic number of a log segment");
   }
   const version = bytes.readUInt32LE(8);
-  const isWhole = crc32(bytes, 0, 0, CHECKSUM_AT) === bytes.readUInt32LE(CHECKSUM_AT);
-  if (isWhole && version > segmentFormatVersion) {
+  const isIntact = crc32(bytes, 0, 0, CHECKSUM_AT) === bytes.readUInt32LE(CHECKSUM_AT);
+  if (isIntact && version > segmentFormatVersion) {
     throw new StorageFailure(
-      `${path} has log format ${version}, this MetaStore reads up to ${segmentFormatVersion}`,
-      "The data was written by a newer MetaStore: start that version or a later one.",
+      `${path} has log format ${version}, but this version of MetaStore reads only formats up to ${segmentFormatVersion}`,
+      "The data was written by a newer MetaStore. Start that version or a later one.",
     );
   }
-  if (!isWhole) throw corruptSegment(path, "at byte 0: the checksum of the segment header does not match");
+  if (!isIntact) throw corruptSegment(path, "at byte 0: segment header checksum mismatch");
   return {
     salt: bytes.readUInt32LE(12),
     clusterId: bytes.readBigUInt64LE(16),
@@ -111,12 +130,11 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
   };
 }
 
-/** The refusal to read a damaged log. */
+/** Returns the error for a corrupt segment. `what` describes the corruption. */
 export function corruptSegment(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
-    `the log is damaged: ${path}: ${what}`,
-    "Acknowledged writes may be in the damaged part, so it is not repaired. Check the disk, restore the data " +
-      "directory from a backup, or remove the member and add it again with an empty directory.",
+    `the write-ahead log is corrupt: ${path}: ${what}`,
+    `The corrupt part may contain acknowledged writes, so it is not repaired automatically. Do not delete or truncate the file. Check the disk for errors. ${recoveryHint}`,
     options,
   );
 }

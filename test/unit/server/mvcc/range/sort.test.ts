@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { sortOrder, sortTarget } from "../../../../../src/codec/index.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
-import { inOrder } from "../../../../../src/server/mvcc/range/sort.ts";
+import { sortRecords } from "../../../../../src/server/mvcc/range/sort.ts";
 import { putRecord } from "../../../../../src/server/mvcc/record.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/index.ts";
 import { bytes, rangeOf } from "../store-fixture.ts";
@@ -41,7 +41,7 @@ describe("inOrder", () => {
             const expected = records.toSorted((left, right) => {
               return left[field] < right[field] ? -sign : left[field] > right[field] ? sign : 0;
             });
-            const steps = inOrder(
+            const steps = sortRecords(
               records,
               rangeOf("a", { sortTarget: Number(target), sortOrder: order, limit }),
               8_192,
@@ -61,7 +61,7 @@ describe("inOrder", () => {
   });
 
   it("lets others have a turn every few thousand records", () => {
-    const steps = inOrder(recordsOf(40_000), rangeOf("a", { sortTarget: sortTarget.value }), 8_192);
+    const steps = sortRecords(recordsOf(40_000), rangeOf("a", { sortTarget: sortTarget.value }), 8_192);
     let turns = 0;
     while (!steps.next().done) turns++;
     assert.ok(turns >= 9, `${turns}`);

@@ -36,7 +36,7 @@ describe("Replaying a log", () => {
     log.snapshotRecord(metadata(7));
     log.snapshotRecord(metadata(7));
     assert.throws(() => log.snapshotRecord(metadata(6)), /snapshot mark 6 follows mark 7/);
-    assert.equal(log.marks.length, 2);
+    assert.equal(log.snapshots.length, 2);
   });
 
   it("goes on where older segments were released, even when the tail was replaced across the cut", () => {
