@@ -12,14 +12,14 @@ import {
   wantsColor,
 } from "../cli/index.ts";
 import { UsageError } from "../lib/errors.ts";
-import { LocalCluster, type MemberProcess, type ProcessEnd } from "../playground/index.ts";
+import { type ExitStatus, LocalCluster, type MemberProcess } from "../playground/index.ts";
 import {
-  advance,
   type ClusterModel,
   ClusterObserver,
-  type Disturbance,
   eventText,
-  openLiveScreen,
+  type FaultAction,
+  openDashboard,
+  updateModel,
 } from "../tui/index.ts";
 
 const membersMax = 9;
@@ -30,11 +30,11 @@ const graceMs = 10_000;
 
 export default class Playground extends BaseCommand {
   static override readonly isService = true;
-  static override summary = "Start a cluster on this computer, to try things out.";
+  static override summary = "Start a temporary local cluster for experiments.";
   static override description =
-    `Each member is a process of its own on 127.0.0.1, with its data in a temporary folder. Ctrl-C, q, SIGTERM or the death of this process end all members and remove the data.
+    `Each member runs as a separate process on 127.0.0.1, with its data in a temporary directory. When this command exits or is killed, all members stop and the data is removed.
 
-On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit. With --tui it shows the live screen, where the keys x and p do the same to the selected member.`;
+On a terminal, you can type these commands: kill n1, start n1, pause n1, continue n1, quit. With --tui, the dashboard opens instead; press x to kill or start the selected member, and p to pause or continue it.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --members 3 --tui",
@@ -43,7 +43,7 @@ On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit.
   ];
   static override flags = {
     members: Flags.integer({
-      description: "How many members",
+      description: "Number of members.",
       helpValue: "<count>",
       default: 3,
       min: 1,
@@ -51,20 +51,20 @@ On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit.
     }),
     port: Flags.integer({
       description:
-        "Client port of the first member; the others follow in steps of 100, what is taken is left out",
+        "Client port of the first member. The others follow in steps of 100, skipping ports that are in use.",
       helpValue: "<port>",
       default: 2_379,
       min: 1,
       max: 65_534,
     }),
-    tui: Flags.boolean({ description: "Show the live screen" }),
+    tui: Flags.boolean({ description: "Open the dashboard." }),
   };
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Playground);
     const out = this.outputFor(flags);
     if (flags.tui && !(process.stdin.isTTY && process.stdout.isTTY && process.env["TERM"] !== "dumb")) {
-      throw new UsageError("the live screen needs a terminal for input and output", "leave --tui out");
+      throw new UsageError("the dashboard requires a terminal for input and output", "omit --tui");
     }
     const stopped = stopRequested();
     const startedMs = performance.now();
@@ -74,7 +74,7 @@ On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit.
       members: flags.members,
       firstPort: flags.port,
       program: { execPath: process.execPath, args: [...process.execArgv, process.argv[1]!] },
-      onEnd: (name, end, isExpected) => printer.ended(name, end, isExpected),
+      onExit: (name, end, isExpected) => printer.ended(name, end, isExpected),
     });
     let observer: ClusterObserver | undefined;
     try {
@@ -82,7 +82,7 @@ On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit.
       observer = await observe(cluster);
       const model = await observeLeader(observer, stopped);
       await printIntroduction(cluster, model, out, { startedMs, isShort: flags.tui });
-      if (flags.tui) await showScreen(cluster, observer, !flags["no-color"]);
+      if (flags.tui) await showDashboard(cluster, observer, !flags["no-color"]);
       else await Promise.race([stopped, printer.follow(observer, model), readCommands(cluster, out)]);
     } finally {
       observer?.close();
@@ -93,7 +93,7 @@ On a terminal it takes commands: kill n1, start n1, pause n1, continue n1, quit.
   }
 }
 
-/** Resolves at the first signal to stop, or when nobody reads what is printed any more. */
+/** Resolves on SIGINT, SIGTERM or SIGHUP, or when a write to stdout fails. */
 function stopRequested(): Promise<undefined> {
   return new Promise((resolve) => {
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
@@ -118,16 +118,16 @@ async function observe({ endpoints }: LocalCluster): Promise<ClusterObserver> {
   return new ClusterObserver({
     library,
     connect: { endpoints },
-    patienceMs: sampleWaitMs,
+    sampleWaitMs: sampleWaitMs,
     timeoutMs: requestTimeoutMs,
     graceMs,
   });
 }
 
-/** Samples until there is a leader; the model with it, or without one when told to stop. */
+/** Polls until the cluster has a leader or `stopped` resolves, and returns the last model. */
 async function observeLeader(observer: ClusterObserver, stopped: Promise<undefined>): Promise<ClusterModel> {
   for (let isStopped = false; ; ) {
-    const model = advance(undefined, await observer.sample());
+    const model = updateModel(undefined, await observer.sample());
     if (isStopped || model.leaderId !== undefined) return model;
     const pause = new Promise<false>((resolve) => {
       setTimeout(resolve, 100, false);
@@ -136,7 +136,7 @@ async function observeLeader(observer: ClusterObserver, stopped: Promise<undefin
   }
 }
 
-/** How to reach the cluster, and what to try. */
+/** Prints how to connect to the cluster and a few commands to try. */
 async function printIntroduction(
   cluster: LocalCluster,
   model: ClusterModel,
@@ -162,12 +162,12 @@ async function printIntroduction(
     );
     return;
   }
-  // The screen says the rest.
+  // The dashboard shows this information.
   if (isShort) return;
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   await out.line(
     [
-      `${countText(cluster.members.length, "member")} ready in ${seconds} s; data in ${cluster.folder}, removed at the end`,
+      `${countText(cluster.members.length, "member")} ready in ${seconds} s; data in ${cluster.folder}, removed on exit`,
       "",
       ...cluster.members.map(
         ({ name, clientUrl, pid }) =>
@@ -181,14 +181,14 @@ async function printIntroduction(
       `  ${programName()} cluster status`,
       "",
       process.stdin.isTTY
-        ? `Here: kill ${leader ?? "n1"}, start ${leader ?? "n1"}, pause, continue; Ctrl-C ends it all.`
-        : "Ctrl-C or SIGTERM ends it all.",
+        ? `Type here: kill ${leader ?? "n1"}, start ${leader ?? "n1"}, pause ${leader ?? "n1"} or continue ${leader ?? "n1"}. Ctrl-C stops the cluster.`
+        : "Ctrl-C or SIGTERM stops the cluster.",
       "",
     ].join("\n"),
   );
 }
 
-/** What happens, a line each. */
+/** Prints cluster events and unexpected process exits, one per line. */
 class EventPrinter {
   readonly #out: Output;
   readonly #isSilent: boolean;
@@ -199,20 +199,18 @@ class EventPrinter {
     this.#isSilent = isSilent;
   }
 
-  ended(name: string, end: ProcessEnd, isExpected: boolean): void {
+  ended(name: string, end: ExitStatus, isExpected: boolean): void {
     if (isExpected || this.#isSilent || this.#isOver) return;
-    this.#out.notice(
-      `the process of ${name} has ended: ${typeof end === "number" ? `exit code ${end}` : end}`,
-    );
+    this.#out.notice(`${name} exited unexpectedly: ${typeof end === "number" ? `exit code ${end}` : end}`);
   }
 
-  /** Prints the events of the cluster from `model` on, for good. */
+  /** Polls the cluster and prints the events that occur after `first`, until `close()` is called. */
   async follow(observer: ClusterObserver, first: ClusterModel): Promise<void> {
     for (let model = first; !this.#isOver; ) {
       await new Promise((resolve) => {
         setTimeout(resolve, intervalMs);
       });
-      const next = advance(model, await observer.sample());
+      const next = updateModel(model, await observer.sample());
       const known = model.events[0];
       const newEvents = next.events
         .slice(0, known === undefined ? undefined : next.events.indexOf(known))
@@ -234,7 +232,7 @@ class EventPrinter {
   }
 }
 
-/** Obeys the lines typed at a terminal; resolves at "quit". */
+/** Runs the commands typed at a terminal. Resolves on "quit". */
 async function readCommands(cluster: LocalCluster, out: Output): Promise<void> {
   if (!process.stdin.isTTY) return new Promise(() => {});
   const lines = createInterface({ input: process.stdin });
@@ -257,7 +255,7 @@ async function runCommand(cluster: LocalCluster, verb: string, name: string): Pr
   const member = cluster.member(name);
   if (member === undefined) {
     const names = cluster.members.map((known) => known.name).join(", ");
-    return `name one of ${names}: kill, start, pause or continue it; quit ends it all`;
+    return `type kill, start, pause or continue followed by one of ${names}, or quit`;
   }
   switch (verb) {
     case "kill":
@@ -271,7 +269,7 @@ async function runCommand(cluster: LocalCluster, verb: string, name: string): Pr
       member.resume();
       return `${name} is ${member.state}`;
     default:
-      return `${verb} is not known: kill, start, pause, continue, quit`;
+      return `unknown command ${verb}; use kill, start, pause, continue or quit`;
   }
 }
 
@@ -282,14 +280,14 @@ async function killMember(cluster: LocalCluster, member: MemberProcess): Promise
 }
 
 async function restartMember(member: MemberProcess): Promise<string> {
-  if (member.state !== "ended") return `${member.name} is ${member.state} already`;
+  if (member.state !== "ended") return `${member.name} is already ${member.state}`;
   await member.start();
   return `${member.name} has started, pid ${member.pid}`;
 }
 
-async function injectFault(cluster: LocalCluster, action: Disturbance, name: string): Promise<string> {
+async function injectFault(cluster: LocalCluster, action: FaultAction, name: string): Promise<string> {
   const member = cluster.member(name);
-  if (member === undefined) return `${name} is not of this playground`;
+  if (member === undefined) return `${name} is not a member of this playground`;
   if (action === "killOrStart")
     return member.state === "ended" ? restartMember(member) : killMember(cluster, member);
   if (member.state === "paused") member.resume();
@@ -297,12 +295,12 @@ async function injectFault(cluster: LocalCluster, action: Disturbance, name: str
   return `${name} is ${member.state}`;
 }
 
-async function showScreen(
+async function showDashboard(
   cluster: LocalCluster,
   observer: ClusterObserver,
   isColored: boolean,
 ): Promise<void> {
-  await openLiveScreen({
+  await openDashboard({
     stdin: process.stdin as ReadStream,
     stdout: process.stdout as WriteStream,
     stderr: process.stderr,
@@ -310,6 +308,6 @@ async function showScreen(
     intervalMs,
     sample: () => observer.sample(),
     moveLeader: (memberId) => observer.moveLeader(memberId),
-    disturb: (action, name) => injectFault(cluster, action, name),
+    injectFault: (action, name) => injectFault(cluster, action, name),
   });
 }

@@ -1,50 +1,52 @@
+/** Polls all members of a cluster and combines their responses into a `ClusterSample`. */
+
 import { toHexId } from "../cli/index.ts";
 import type { ConnectOptions, Member } from "../client/index.ts";
 import type { ClusterSample, MemberSample } from "./cluster-sample.ts";
 import { failureText, lateText } from "./failure-text.ts";
-import { MemberTarget, type Patience, type TargetAnswer } from "./member-poller.ts";
+import { MemberPoller, type PollResult, type PollTimeouts } from "./member-poller.ts";
 import { MetricsRequester } from "./metrics-request.ts";
 import { plainText } from "./model/format.ts";
-import { within } from "./timeout.ts";
+import { withTimeout } from "./timeout.ts";
 
-export interface ObserverOptions extends Patience {
-  /** Loaded by the caller: importing the client costs a start. */
+export interface ObserverOptions extends PollTimeouts {
+  /** The client library. The caller imports it, because loading it slows down start-up. */
   readonly library: typeof import("../client/index.ts");
-  /** With the endpoints that the user named, TLS and user. */
+  /** Client options, with the endpoints, TLS settings and credentials that the user specified. */
   readonly connect: ConnectOptions;
 }
 
-type Answers = ReadonlyMap<MemberTarget, TargetAnswer>;
+type PollResults = ReadonlyMap<MemberPoller, PollResult>;
 
 /**
- * Takes samples of a cluster. The endpoints the user named come first, since addresses that members advertise may
- * not be reachable from here; members behind none of them are asked where they say they are. Every member is asked
- * on a connection of its own, with a time limit of its own.
+ * Takes samples of a cluster's state. It prefers the endpoints that the user specified, because advertised
+ * addresses may be unreachable from this host, and uses the advertised client URLs for the remaining members.
+ * Each member has its own connection and timeout.
  */
 export class ClusterObserver {
   readonly #options: ObserverOptions;
   readonly #requester: MetricsRequester;
-  readonly #named: readonly MemberTarget[];
-  /** By member id: members that are behind no named endpoint. */
-  readonly #discovered = new Map<string, MemberTarget>();
+  readonly #configured: readonly MemberPoller[];
+  /** Pollers for the members that are not among the user's endpoints, by member id. */
+  readonly #discovered = new Map<string, MemberPoller>();
   #members: readonly Member[] = [];
   #listing: Promise<{ readonly failure: string | undefined }> | undefined;
   #clusterId: string | undefined;
   #leaderId: string | undefined;
 
-  /** @throws UsageError when an endpoint is not an address */
+  /** @throws UsageError if an endpoint is not a valid address. */
   constructor(options: ObserverOptions) {
     this.#options = options;
     this.#requester = new MetricsRequester(options.connect.tls);
-    this.#named = addressesOf(options.connect).map((address) => this.#target([address]));
+    this.#configured = addressesOf(options.connect).map((address) => this.#createPoller([address]));
   }
 
-  /** Asks every member once. Never throws for what a server does: it is in the sample. */
+  /** Polls every member once. Server failures are recorded in the sample, not thrown. */
   async sample(): Promise<ClusterSample> {
-    const known = [...this.#named, ...this.#discovered.values()];
-    const [answers, listFailure] = await Promise.all([this.#askAll(known), this.#list(known)]);
-    const fresh = await this.#askAll(this.#discover(answers));
-    const all: Answers = new Map([...answers, ...fresh]);
+    const known = [...this.#configured, ...this.#discovered.values()];
+    const [results, listFailure] = await Promise.all([this.#pollAll(known), this.#list(known)]);
+    const fresh = await this.#pollAll(this.#discover(results));
+    const all: PollResults = new Map([...results, ...fresh]);
     for (const { status, clusterId } of all.values()) {
       this.#clusterId = clusterId ?? this.#clusterId;
       this.#leaderId = status?.leaderId ?? this.#leaderId;
@@ -54,60 +56,64 @@ export class ClusterObserver {
       wallMs: Date.now(),
       clusterId: this.#clusterId,
       members: this.#members.map((member) => this.#memberSample(member, all)),
-      failure: this.#members.length === 0 ? (listFailure ?? "the list of members is empty") : undefined,
+      failure: this.#members.length === 0 ? (listFailure ?? "the member list is empty") : undefined,
       isLate: [...all.values()].some(({ isLate }) => isLate),
     };
   }
 
   /**
-   * Hands leadership to a voter, by its id in hexadecimal, as only the leader can.
-   *
-   * @throws MetaStoreError, or an Error when no leader answers
+   * Asks the leader to transfer leadership to the voter with the given hexadecimal id.
+   * @throws MetaStoreError if the transfer fails, or Error if no leader is reachable.
    */
   async moveLeader(memberId: string): Promise<void> {
     const leader = this.#leader();
-    if (leader === undefined) throw new Error("no leader answers");
+    if (leader === undefined) throw new Error("no leader is reachable");
     await leader.client.maintenance.moveLeader(BigInt(`0x${memberId}`));
   }
 
-  /** The target that leads as far as is known. */
-  #leader(): MemberTarget | undefined {
-    return this.#targets().find((target) => target.memberId === this.#leaderId && target.isAnswering);
+  /** Returns the poller of the last known leader, if it is responding. */
+  #leader(): MemberPoller | undefined {
+    return this.#pollers().find((poller) => poller.memberId === this.#leaderId && poller.isResponding);
   }
 
   close(): void {
-    for (const target of this.#targets()) target.close();
+    for (const poller of this.#pollers()) poller.close();
     this.#requester.close();
   }
 
-  #target(addresses: readonly string[]): MemberTarget {
-    return new MemberTarget(this.#options.library, this.#options.connect, addresses, this.#requester);
+  #createPoller(addresses: readonly string[]): MemberPoller {
+    return new MemberPoller(this.#options.library, this.#options.connect, addresses, this.#requester);
   }
 
-  #targets(): MemberTarget[] {
-    return [...this.#named, ...this.#discovered.values()];
+  #pollers(): MemberPoller[] {
+    return [...this.#configured, ...this.#discovered.values()];
   }
 
-  async #askAll(targets: readonly MemberTarget[]): Promise<Answers> {
+  async #pollAll(pollers: readonly MemberPoller[]): Promise<PollResults> {
     return new Map(
-      await Promise.all(targets.map(async (target) => [target, await target.look(this.#options)] as const)),
+      await Promise.all(pollers.map(async (poller) => [poller, await poller.poll(this.#options)] as const)),
     );
   }
 
-  /** Renews the list of members; answers why there is no new one. A question that takes longer goes on. */
-  async #list(targets: readonly MemberTarget[]): Promise<string | undefined> {
-    this.#listing ??= this.#renewMembers(targets).finally(() => {
+  /**
+   * Refreshes the member list and returns the reason if that fails. A slow request stays in flight for the
+   * next sample.
+   */
+  async #list(pollers: readonly MemberPoller[]): Promise<string | undefined> {
+    this.#listing ??= this.#refreshMembers(pollers).finally(() => {
       this.#listing = undefined;
     });
-    const outcome = await within(this.#listing, this.#options.patienceMs);
+    const outcome = await withTimeout(this.#listing, this.#options.sampleWaitMs);
     return outcome === undefined ? lateText : outcome.failure;
   }
 
-  /** From the leader if one is known. */
-  async #renewMembers(targets: readonly MemberTarget[]): Promise<{ readonly failure: string | undefined }> {
+  /**
+   * Fetches the member list from the leader if one is known, otherwise from the first member that responds.
+   */
+  async #refreshMembers(pollers: readonly MemberPoller[]): Promise<{ readonly failure: string | undefined }> {
     const leader = this.#leader();
     try {
-      this.#members = await (leader === undefined ? this.#listFromAny(targets) : this.#listFrom(leader));
+      this.#members = await (leader === undefined ? this.#listFromAny(pollers) : this.#listFrom(leader));
       return { failure: undefined };
     } catch (error) {
       const first = error instanceof AggregateError ? error.errors[0] : error;
@@ -116,47 +122,53 @@ export class ClusterObserver {
     }
   }
 
-  #listFromAny(targets: readonly MemberTarget[]): Promise<readonly Member[]> {
-    return Promise.any(targets.map((target) => this.#listFrom(target)));
+  #listFromAny(pollers: readonly MemberPoller[]): Promise<readonly Member[]> {
+    return Promise.any(pollers.map((poller) => this.#listFrom(poller)));
   }
 
-  async #listFrom({ client }: MemberTarget): Promise<readonly Member[]> {
+  async #listFrom({ client }: MemberPoller): Promise<readonly Member[]> {
     const { timeoutMs } = this.#options;
     return (await client.cluster.memberList({ serializable: true, timeoutMs })).members;
   }
 
-  /** Makes targets for members that no target stands for, and drops those of members that are gone. */
-  #discover(answers: Answers): MemberTarget[] {
-    const fresh: MemberTarget[] = [];
+  /**
+   * Creates and returns pollers for the members that have none, and closes the pollers of removed members.
+   */
+  #discover(results: PollResults): MemberPoller[] {
+    const fresh: MemberPoller[] = [];
     const ids = new Set(this.#members.map(({ id }) => toHexId(id)));
-    for (const [id, target] of this.#discovered) {
+    for (const [id, poller] of this.#discovered) {
       if (ids.has(id)) continue;
-      target.close();
+      poller.close();
       this.#discovered.delete(id);
     }
     for (const member of this.#members) {
       const id = toHexId(member.id);
       const isKnown =
-        this.#discovered.has(id) || this.#named.some((target) => this.#isOf(target, member, answers));
+        this.#discovered.has(id) ||
+        this.#configured.some((poller) => this.#belongsTo(poller, member, results));
       if (isKnown || member.clientUrls.length === 0) continue;
       const addresses = member.clientUrls.filter((url) => this.#namesOf(url).length > 0);
       if (addresses.length === 0) continue;
-      const target = this.#target(addresses);
-      this.#discovered.set(id, target);
-      fresh.push(target);
+      const poller = this.#createPoller(addresses);
+      this.#discovered.set(id, poller);
+      fresh.push(poller);
     }
     return fresh;
   }
 
-  /** Whether the member answers behind a named endpoint, or did last, or says that it is there. */
-  #isOf(target: MemberTarget, member: Member, answers: Answers): boolean {
-    const answeringId = answers.get(target)?.memberId ?? target.memberId;
-    if (answeringId !== undefined) return answeringId === toHexId(member.id);
+  /**
+   * Returns whether a poller belongs to the member: by the id in its latest response, or else by the member's
+   * advertised URLs.
+   */
+  #belongsTo(poller: MemberPoller, member: Member, results: PollResults): boolean {
+    const respondingId = results.get(poller)?.memberId ?? poller.memberId;
+    if (respondingId !== undefined) return respondingId === toHexId(member.id);
     const advertised = new Set(member.clientUrls.flatMap((url) => this.#namesOf(url)));
-    return target.endpoints.some(({ name }) => advertised.has(name));
+    return poller.endpoints.some(({ name }) => advertised.has(name));
   }
 
-  /** host:port of an advertised address; none for what is no address, which is the member's fault and not ours. */
+  /** Returns the host:port of an advertised URL, or nothing if the member advertises an invalid URL. */
   #namesOf(url: string): string[] {
     try {
       return this.#options.library.parseEndpoints(url).map(({ name }) => name);
@@ -165,34 +177,34 @@ export class ClusterObserver {
     }
   }
 
-  #memberSample(member: Member, answers: Answers): MemberSample {
+  #memberSample(member: Member, results: PollResults): MemberSample {
     const id = toHexId(member.id);
-    const own = this.#targets().filter(
-      (target) => target === this.#discovered.get(id) || this.#isOf(target, member, answers),
+    const own = this.#pollers().filter(
+      (poller) => poller === this.#discovered.get(id) || this.#belongsTo(poller, member, results),
     );
-    const target = own.find(({ memberId, isAnswering }) => isAnswering && memberId === id) ?? own[0];
-    const answer = target === undefined ? undefined : answers.get(target);
-    const isOwn = answer?.memberId === undefined || answer.memberId === id;
+    const poller = own.find(({ memberId, isResponding }) => isResponding && memberId === id) ?? own[0];
+    const result = poller === undefined ? undefined : results.get(poller);
+    const isOwn = result?.memberId === undefined || result.memberId === id;
     const failure =
-      answer === undefined
+      result === undefined
         ? member.clientUrls.length === 0
           ? "not started"
           : "no usable address"
         : isOwn
-          ? answer.failure
-          : "another member answers there";
+          ? result.failure
+          : "another member is at this address";
     return {
       id,
       name: plainText(member.name),
       isLearner: member.isLearner,
       peerUrls: member.peerUrls.map(plainText),
       clientUrls: member.clientUrls.map(plainText),
-      endpoint: plainText(target?.endpoints[0]?.name ?? "-"),
-      status: isOwn ? answer?.status : undefined,
+      endpoint: plainText(poller?.endpoints[0]?.name ?? "-"),
+      status: isOwn ? result?.status : undefined,
       failure: failure,
-      isLate: isOwn && answer?.isLate === true,
-      answerMs: isOwn ? answer?.answerMs : undefined,
-      metrics: isOwn ? answer?.metrics : undefined,
+      isLate: isOwn && result?.isLate === true,
+      responseMs: isOwn ? result?.responseMs : undefined,
+      metrics: isOwn ? result?.metrics : undefined,
     };
   }
 }

@@ -1,31 +1,36 @@
-/** What one member said of itself (Maintenance.Status), with ids as the CLI prints them. */
+/** The raw data of one poll of the cluster, from which the model is computed. */
+
+/** A member's response to Maintenance.Status, with ids in hexadecimal. */
 export interface MemberStatus {
   readonly version: string;
-  /** What all members know, as this one has heard; "" from an etcd before 3.6, which does not say. */
+  /** The cluster version as this member knows it, or "" for etcd before 3.6, which does not report it. */
   readonly clusterVersion: string;
-  /** Hexadecimal; undefined when the member knows no leader. */
+  /** The leader's id in hexadecimal, or undefined if the member knows no leader. */
   readonly leaderId: string | undefined;
   readonly term: number;
   readonly revision: number;
-  /** The last log entry that the member knows of. */
+  /** The Raft index that the member reports. */
   readonly index: number;
   readonly applied: number;
   readonly isLearner: boolean;
   readonly dbSizeBytes: number;
   readonly inUseBytes: number;
-  /** 0 when the server does not say. */
+  /** The storage quota, or 0 if the server does not report it. */
   readonly quotaBytes: number;
-  /** In the server's own words: no leader, alarms. */
+  /** Errors that the server reports, such as "no leader" and alarms. */
   readonly errors: readonly string[];
 }
 
-/** Observations per upper bound, cumulative, as in the Prometheus exposition; seconds. */
+/** A Prometheus histogram: upper bounds in seconds, and the cumulative count for each bound. */
 export interface Histogram {
   readonly bounds: readonly number[];
   readonly counts: readonly number[];
 }
 
-/** What /metrics says; every value may be absent. Counters count from the start of the member's process. */
+/**
+ * Values from a member's /metrics, each undefined if it is missing. Counters start at zero when the member's
+ * process starts.
+ */
 export interface MemberMetrics {
   readonly puts: number | undefined;
   readonly ranges: number | undefined;
@@ -40,38 +45,38 @@ export interface MemberMetrics {
   readonly peerRoundTrip: Histogram | undefined;
 }
 
-/** One member in one sample. */
+/** The result of polling one member. */
 export interface MemberSample {
-  /** Hexadecimal. */
+  /** The member id in hexadecimal. */
   readonly id: string;
   /** Empty until the member has started for the first time. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
-  /** host:port where it was asked; "-" when it has told no address. */
+  /** The host:port that was polled, or "-" if the member has no usable client URL. */
   readonly endpoint: string;
   readonly status: MemberStatus | undefined;
-  /** Why there is no status; undefined when there is one. */
+  /** Why the status is missing, or undefined if there is a status. */
   readonly failure: string | undefined;
-  /** Whether it may only be slow: it has been silent for some seconds at most. */
+  /** True if the member has not responded but is still within the grace period, so it may only be slow. */
   readonly isLate: boolean;
-  /** How long the status took, in milliseconds. */
-  readonly answerMs: number | undefined;
+  /** Response time of the status request, in milliseconds. */
+  readonly responseMs: number | undefined;
   readonly metrics: MemberMetrics | undefined;
 }
 
-/** The cluster at one moment, as far as it could be asked. */
+/** The result of polling all members once. */
 export interface ClusterSample {
-  /** Monotonic milliseconds. */
+  /** Time of the sample on the monotonic clock, in milliseconds. */
   readonly atMs: number;
-  /** Milliseconds since the Unix epoch, for people. */
+  /** Time of the sample in milliseconds since the Unix epoch, for display. */
   readonly wallMs: number;
-  /** Hexadecimal; undefined while no member has answered. */
+  /** The cluster id in hexadecimal, or undefined until a member has responded. */
   readonly clusterId: string | undefined;
   readonly members: readonly MemberSample[];
-  /** Why no member list could be had, now or ever before; undefined when there is one. */
+  /** Why no member list has been obtained yet, or undefined if there is one. */
   readonly failure: string | undefined;
-  /** Whether some member may only be slow. */
+  /** True if any member is late (see `MemberSample.isLate`). */
   readonly isLate: boolean;
 }

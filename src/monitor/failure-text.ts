@@ -1,8 +1,10 @@
+/** Short descriptions of failed requests, for the dashboard and `cluster status`. */
+
 import { plainText } from "./model/format.ts";
 
-/** Of a member that may only be slow, or of a computer that is. */
-export const lateText = "no answer in time";
-const unconnectedText = "no connection in time";
+/** The failure text for a timeout, which may only mean that the member or this host is slow. */
+export const lateText = "request timed out";
+const unconnectedText = "connection timed out";
 
 export function isLateText(text: string | undefined): boolean {
   return text === lateText || text === unconnectedText;
@@ -18,7 +20,7 @@ const causes: readonly (readonly [RegExp, string])[] = [
 ];
 const textLengthMax = 120;
 
-/** Why a call failed, in the few words that a line has room for. */
+/** Returns a description of a failed call that is short enough for one line. */
 export function failureText(error: Error): string {
   if ("code" in error && error.code === "DEADLINE_EXCEEDED") return lateText;
   for (const [pattern, text] of causes) if (pattern.test(error.message)) return text;

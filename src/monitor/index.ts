@@ -18,4 +18,4 @@ export {
 } from "./model/format.ts";
 export { quantileOf } from "./model/histogram.ts";
 export { highFsyncMs, type MemberModel, type MemberRole } from "./model/member-model.ts";
-export { advance } from "./model/update-model.ts";
+export { updateModel } from "./model/update-model.ts";

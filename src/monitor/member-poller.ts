@@ -1,3 +1,5 @@
+/** Polls the status and metrics of one member. */
+
 import { toHexId } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, MetaStoreClient, StatusResponse } from "../client/index.ts";
 import type { MemberMetrics, MemberStatus } from "./cluster-sample.ts";
@@ -5,54 +7,54 @@ import { failureText, isLateText, lateText } from "./failure-text.ts";
 import { parseMetrics } from "./metrics-parser.ts";
 import type { MetricsRequester } from "./metrics-request.ts";
 import { plainText } from "./model/format.ts";
-import { within } from "./timeout.ts";
+import { withTimeout } from "./timeout.ts";
 
 type Library = Pick<typeof import("../client/index.ts"), "connect" | "parseEndpoints">;
 
-/** What one target answered last. */
-export interface TargetAnswer {
+/** The result of polling one member. */
+export interface PollResult {
   readonly memberId: string | undefined;
   readonly clusterId: string | undefined;
   readonly status: MemberStatus | undefined;
   readonly failure: string | undefined;
-  /** Without an answer, but not for so long that it would be lost. */
+  /** True if the request timed out but the member is still within the grace period. */
   readonly isLate: boolean;
-  readonly answerMs: number | undefined;
+  readonly responseMs: number | undefined;
   readonly metrics: MemberMetrics | undefined;
 }
 
-/** Rendering them costs the member a few milliseconds: no more often than this. */
+/** Minimum interval between requests for /metrics, because each costs the member a few milliseconds. */
 const metricsIntervalMsMin = 900;
-/** How long a member without metrics is left in peace. */
+/** Delay before /metrics is requested again after a failure. */
 const metricsRetryMs = 10_000;
 
-/** How long a member is waited for, in milliseconds. */
-export interface Patience {
-  /** By one sample. */
-  readonly patienceMs: number;
-  /** How long an earlier answer stands; at least patienceMs. */
+/** Timeouts for polling a member, in milliseconds. */
+export interface PollTimeouts {
+  /** How long one sample waits for a response. */
+  readonly sampleWaitMs: number;
+  /** Timeout of a request, and how long an earlier response remains valid. At least `sampleWaitMs`. */
   readonly timeoutMs: number;
-  /** How long a silent member counts as late, and not as lost; 0 when absent. */
+  /** How long a silent member counts as late before it counts as unreachable. Default: 0. */
   readonly graceMs?: number;
 }
 
-/** The address, or addresses, of one member, with a client of its own: no other member's silence delays it. */
-export class MemberTarget {
+/** Polls one member through its own client, so that other members cannot delay it. */
+export class MemberPoller {
   readonly client: MetaStoreClient;
   readonly endpoints: readonly Endpoint[];
-  /** The member that answered here last. */
+  /** Id of the member that last responded at this address. */
   memberId: string | undefined;
-  isAnswering = false;
+  isResponding = false;
   readonly #requester: MetricsRequester;
   readonly #isTls: boolean;
-  #asking: Promise<TargetAnswer> | undefined;
-  #answer: TargetAnswer | undefined;
-  #answeredAtMs = Number.NEGATIVE_INFINITY;
-  #firstAskedAtMs: number | undefined;
+  #pending: Promise<PollResult> | undefined;
+  #lastResult: PollResult | undefined;
+  #respondedAtMs = Number.NEGATIVE_INFINITY;
+  #firstPolledAtMs: number | undefined;
   #metrics: MemberMetrics | undefined;
   #metricsDueMs = Number.NEGATIVE_INFINITY;
 
-  /** @throws UsageError when an address is none */
+  /** @throws UsageError if an address is invalid. */
   constructor(
     library: Library,
     options: ConnectOptions,
@@ -66,80 +68,82 @@ export class MemberTarget {
   }
 
   /**
-   * The latest answer, after waiting up to `patienceMs` for a new one. A call that takes longer goes on, up to
-   * `timeoutMs`, and the next look picks its answer up; an earlier answer stands for as long. So neither a slow
-   * member nor a moment in which this very process is held up makes a member look lost.
+   * Waits up to `sampleWaitMs` for a new response and returns the latest result.
+   *
+   * A slower request stays in flight for up to `timeoutMs`, and the next poll picks up its response. The
+   * previous response remains valid for the same time. As a result, neither a slow member nor a short stall
+   * of this process makes a member appear unreachable.
    */
-  async look({ patienceMs, timeoutMs, graceMs = 0 }: Patience): Promise<TargetAnswer> {
-    this.#firstAskedAtMs ??= performance.now();
-    const firstAskedAtMs = this.#firstAskedAtMs;
-    this.#asking ??= this.#ask(timeoutMs).finally(() => {
-      this.#asking = undefined;
+  async poll({ sampleWaitMs, timeoutMs, graceMs = 0 }: PollTimeouts): Promise<PollResult> {
+    this.#firstPolledAtMs ??= performance.now();
+    const firstPolledAtMs = this.#firstPolledAtMs;
+    this.#pending ??= this.#requestStatus(timeoutMs).finally(() => {
+      this.#pending = undefined;
     });
-    const answer = (await within(this.#asking, patienceMs)) ?? this.#earlierAnswer(timeoutMs);
-    if (!isLateText(answer.failure)) return answer;
-    const silentMs = performance.now() - Math.max(this.#answeredAtMs, firstAskedAtMs);
-    return { ...answer, isLate: silentMs < graceMs };
+    const result = (await withTimeout(this.#pending, sampleWaitMs)) ?? this.#previousResult(timeoutMs);
+    if (!isLateText(result.failure)) return result;
+    const silentMs = performance.now() - Math.max(this.#respondedAtMs, firstPolledAtMs);
+    return { ...result, isLate: silentMs < graceMs };
   }
 
-  /** While a new one is waited for. */
-  #earlierAnswer(timeoutMs: number): TargetAnswer {
-    const silentMs = performance.now() - this.#answeredAtMs;
-    if (this.#answer?.status !== undefined && silentMs <= timeoutMs) return this.#answer;
-    this.isAnswering = false;
-    return this.#failed(this.#answer?.failure ?? lateText);
+  /** Returns the previous result while a request is in flight, or a failure if that result is too old. */
+  #previousResult(timeoutMs: number): PollResult {
+    const silentMs = performance.now() - this.#respondedAtMs;
+    if (this.#lastResult?.status !== undefined && silentMs <= timeoutMs) return this.#lastResult;
+    this.isResponding = false;
+    return this.#failed(this.#lastResult?.failure ?? lateText);
   }
 
   close(): void {
     this.client.close();
   }
 
-  async #ask(timeoutMs: number): Promise<TargetAnswer> {
+  async #requestStatus(timeoutMs: number): Promise<PollResult> {
     const startedMs = performance.now();
     const outcome = await this.client.maintenance.status({ timeoutMs }).then(
       (response) => ({ response, answerMs: performance.now() - startedMs }),
       (error: Error) => error,
     );
-    const isFirst = !this.isAnswering;
-    this.isAnswering = !(outcome instanceof Error);
+    const isFirst = !this.isResponding;
+    this.isResponding = !(outcome instanceof Error);
     if (outcome instanceof Error) {
-      // It may come back as a new process: no reason to wait with its metrics then.
+      // The member may restart as a new process, so fetch its metrics as soon as it responds again.
       this.#metrics = undefined;
       this.#metricsDueMs = Number.NEGATIVE_INFINITY;
-      this.#answer = this.#failed(failureText(outcome));
-      return this.#answer;
+      this.#lastResult = this.#failed(failureText(outcome));
+      return this.#lastResult;
     }
-    const { response, answerMs } = outcome;
+    const { response, answerMs: responseMs } = outcome;
     const { header } = response;
     this.memberId = header === undefined ? undefined : toHexId(header.memberId);
-    const metrics = await this.#askMetrics(timeoutMs);
-    this.#answeredAtMs = performance.now();
-    this.#answer = {
+    const metrics = await this.#requestMetrics(timeoutMs);
+    this.#respondedAtMs = performance.now();
+    this.#lastResult = {
       memberId: this.memberId,
       clusterId: header === undefined ? undefined : toHexId(header.clusterId),
       status: toStatus(response),
       failure: undefined,
       isLate: false,
-      // The first answer waited for the connection as well.
-      answerMs: isFirst ? undefined : answerMs,
+      // The first response time includes connecting, so it is not reported.
+      responseMs: isFirst ? undefined : responseMs,
       metrics,
     };
-    return this.#answer;
+    return this.#lastResult;
   }
 
-  #failed(failure: string): TargetAnswer {
+  #failed(failure: string): PollResult {
     return {
       memberId: this.memberId,
       clusterId: undefined,
       status: undefined,
       failure,
       isLate: false,
-      answerMs: undefined,
+      responseMs: undefined,
       metrics: undefined,
     };
   }
 
-  async #askMetrics(timeoutMs: number): Promise<MemberMetrics | undefined> {
+  async #requestMetrics(timeoutMs: number): Promise<MemberMetrics | undefined> {
     const url = metricsUrl(this.endpoints[0]!, this.#isTls);
     const nowMs = performance.now();
     if (url === undefined || nowMs < this.#metricsDueMs) return this.#metrics;
@@ -158,7 +162,8 @@ function metricsUrl({ name, target, secure }: Endpoint, isTls: boolean): string 
 function toStatus(response: StatusResponse): MemberStatus {
   return {
     version: plainText(response.version),
-    // What is stored goes by what all members can read.
+    // The storage version follows the cluster version, because every member must be able to read the stored
+    // data.
     clusterVersion: plainText(response.storageVersion),
     leaderId: response.leader === 0n ? undefined : toHexId(response.leader),
     term: response.raftTerm,

@@ -1,6 +1,8 @@
+/** Extracts the metrics that the dashboard shows from a member's /metrics response. */
+
 import type { Histogram, MemberMetrics } from "./cluster-sample.ts";
 
-/** Families under the names of etcd 3.4 and later; older spellings after the newer ones. */
+/** Metric names for each value: the name in etcd 3.4 and later first, then older names. */
 const families = {
   puts: ["etcd_mvcc_put_total", "etcd_debugging_mvcc_put_total"],
   ranges: ["etcd_mvcc_range_total", "etcd_debugging_mvcc_range_total"],
@@ -24,12 +26,12 @@ const bucketNames = new Set<string>(Object.values(histograms).map((name) => `${n
 const linePattern = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? +(\S+)/;
 const boundPattern = /(?:^|,) *le="([^"]*)"/;
 
-/** Reads the text exposition format (Prometheus 0.0.4), as much of it as the screen shows; series are summed up. */
+/** Parses the Prometheus text format (version 0.0.4). Series that differ only in their labels are summed. */
 export function parseMetrics(text: string): MemberMetrics {
   const scalars = new Map<string, number>();
   const buckets = new Map<string, Map<number, number>>();
   for (const line of text.split("\n")) {
-    // Nearly all lines are of other families: tell them by their start before taking them apart.
+    // Skip unrelated lines by their prefix before running the regular expression.
     if (!line.startsWith("etcd_")) continue;
     const [, name, labels, number] = linePattern.exec(line) ?? [];
     const value = Number(number);

@@ -3,10 +3,10 @@ import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { TlsOptions } from "../client/index.ts";
 import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 
-/** More than any member's exposition; what goes beyond is something else. */
-const answerSizeBytesMax = 16 * 1024 * 1024;
+/** Maximum size of a /metrics response. It is far more than any member sends. */
+const responseSizeBytesMax = 16 * 1024 * 1024;
 
-/** Asks members for their metrics over HTTP/1.1, on connections that stay open between two samples. */
+/** Fetches /metrics from members over HTTP/1.1, keeping connections open between samples. */
 export class MetricsRequester {
   readonly #http = new HttpAgent({ keepAlive: true, maxSockets: 1 });
   readonly #https: HttpsAgent;
@@ -22,24 +22,24 @@ export class MetricsRequester {
     });
   }
 
-  /** The body of `url`, or undefined when it cannot be had within `timeoutMs`: metrics are an extra. */
+  /** Returns the response body, or undefined on any failure or timeout, because metrics are optional. */
   request(url: string, timeoutMs: number): Promise<string | undefined> {
     return new Promise((resolve) => {
       const signal = AbortSignal.timeout(timeoutMs);
-      const onAnswer = (answer: IncomingMessage): void => {
-        answer.setEncoding("utf8");
+      const onResponse = (response: IncomingMessage): void => {
+        response.setEncoding("utf8");
         let body = "";
-        answer.on("data", (chunk: string) => {
+        response.on("data", (chunk: string) => {
           body += chunk;
-          if (body.length > answerSizeBytesMax) answer.destroy();
+          if (body.length > responseSizeBytesMax) response.destroy();
         });
-        answer.on("end", () => resolve(answer.statusCode === 200 ? body : undefined));
-        answer.on("close", () => resolve(undefined));
-        answer.on("error", () => resolve(undefined));
+        response.on("end", () => resolve(response.statusCode === 200 ? body : undefined));
+        response.on("close", () => resolve(undefined));
+        response.on("error", () => resolve(undefined));
       };
       const request = url.startsWith("https:")
-        ? httpsGet(url, { agent: this.#https, signal }, onAnswer)
-        : httpGet(url, { agent: this.#http, signal }, onAnswer);
+        ? httpsGet(url, { agent: this.#https, signal }, onResponse)
+        : httpGet(url, { agent: this.#http, signal }, onResponse);
       request.on("error", () => resolve(undefined));
     });
   }

@@ -1,13 +1,14 @@
 const steps = 4;
 
 /**
- * What `promise` resolves with, or undefined when that takes longer than `durationMs`. Only time counts in which this
- * process could have heard the answer: one that is held up itself, by its own start or a busy computer, waits on.
+ * Resolves with the promise's value, or with undefined after `durationMs`. Time during which this process is
+ * stalled, for example while it starts or on a busy host, mostly does not count, because it could not have
+ * processed a response then.
  */
-export async function within<T>(promise: Promise<T>, durationMs: number): Promise<T | undefined> {
+export async function withTimeout<T>(promise: Promise<T>, durationMs: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   try {
-    // A timer that fires late, however late, is one step.
+    // Wait in several steps. However late a timer fires, it uses up only one step.
     for (let step = 0; step < steps; step++) {
       const pause = new Promise<typeof paused>((resolve) => {
         timer = setTimeout(resolve, durationMs / steps, paused);

@@ -1,3 +1,3 @@
-/** Clusters on this computer, for trying things out: members as child processes that leave nothing behind. */
+/** Runs a temporary cluster of child processes on this host, for `metastore playground`. See DESIGN.md. */
 export { LocalCluster, type LocalClusterOptions } from "./local-cluster.ts";
-export type { MemberProcess, ProcessEnd, Program } from "./member-process.ts";
+export type { ExitStatus, MemberProcess, Program } from "./member-process.ts";

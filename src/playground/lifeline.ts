@@ -3,8 +3,9 @@ import { Socket } from "node:net";
 import { dirname } from "node:path";
 
 /**
- * Loaded into each member of a playground before the program itself. The playground holds the other end of a pipe;
- * when it is gone, however it ended, the member stops too and takes its data with it.
+ * Stops a playground member when its parent dies. This module is preloaded into each member, and the
+ * playground holds the other end of a pipe. When the pipe closes for any reason, the member shuts down and
+ * removes its data.
  */
 const lifelineDescriptor = 3;
 const stopMs = 5_000;
@@ -14,7 +15,7 @@ const dataDir = process.argv.find((word) => word.startsWith(dataDirFlag))?.slice
 let isOrphan = false;
 
 const lifeline = new Socket({ fd: lifelineDescriptor, readable: true, writable: false });
-// Reading is what notices the end; nothing is ever sent.
+// Nothing is ever sent, but the socket must be read to detect that it has closed.
 lifeline.resume();
 lifeline.unref();
 lifeline.on("error", onGone);
@@ -35,7 +36,7 @@ function removeData(): void {
   if (dataDir === undefined) return;
   rmSync(dataDir, { recursive: true, force: true });
   try {
-    // Succeeds for the last member; for the others the folder is not empty yet.
+    // This succeeds only for the last member; until then the directory is not empty.
     rmdirSync(dirname(dataDir));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;

@@ -2,27 +2,29 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { choosePorts, type MemberPorts } from "./member-ports.ts";
-import { MemberProcess, type ProcessEnd, type Program } from "./member-process.ts";
+import { type ExitStatus, MemberProcess, type Program } from "./member-process.ts";
 
 export interface LocalClusterOptions {
   readonly members: number;
-  /** Client port of the first member, unless it is taken. */
+  /** Client port of the first member, if that port is free. */
   readonly firstPort: number;
   readonly program: Program;
-  /** A member's process has ended: its name, how, and whether it was asked to. */
-  readonly onEnd: (name: string, end: ProcessEnd, isAsked: boolean) => void;
+  /** Called when a member's process exits. `isExpected` is true if the playground stopped or killed it. */
+  readonly onExit: (name: string, end: ExitStatus, isExpected: boolean) => void;
 }
 
 /**
- * A cluster of child processes on this computer, with its data in a temporary folder. Nothing of it outlives this
- * process: stop() ends and removes everything in order, an exit without it does the same at once, and after a
- * kill -9 of this process the members notice by themselves (lifeline.ts).
+ * A cluster of child processes on this host, with its data in a temporary directory.
+ *
+ * Nothing outlives this process. `stop()` shuts the members down gracefully and removes the data. An exit
+ * without `stop()` kills them and removes the data immediately. If this process is killed with SIGKILL, the
+ * members clean up themselves (see lifeline.ts).
  */
 export class LocalCluster {
   readonly folder: string;
   readonly members: readonly MemberProcess[];
-  readonly #asked = new Set<string>();
-  readonly #onExit = (): void => this.#removeNow();
+  readonly #expectedExits = new Set<string>();
+  readonly #onProcessExit = (): void => this.#removeNow();
 
   private constructor(options: LocalClusterOptions, ports: readonly MemberPorts[]) {
     this.folder = mkdtempSync(join(tmpdir(), "metastore-playground-"));
@@ -36,51 +38,50 @@ export class LocalCluster {
             ports: pair,
             dataDir: join(this.folder, names[i]!),
             initialCluster,
-            // Of its own, so that members of another playground at the same ports are strangers.
+            // A unique token makes members reject those of another playground that uses the same ports.
             token: basename(this.folder),
           },
           options.program,
-          (end) => options.onEnd(names[i]!, end, this.#asked.delete(names[i]!)),
+          (end) => options.onExit(names[i]!, end, this.#expectedExits.delete(names[i]!)),
         ),
     );
-    process.on("exit", this.#onExit);
+    process.on("exit", this.#onProcessExit);
   }
 
-  /** Chooses ports and makes the folder; no process runs yet. */
+  /** Chooses the ports and creates the directory, without starting any process. */
   static async create(options: LocalClusterOptions): Promise<LocalCluster> {
     return new LocalCluster(options, await choosePorts(options.members, options.firstPort));
   }
 
   /**
-   * Starts all members and waits until they serve.
-   *
-   * @throws Error when a member ends while starting
+   * Starts all members and waits until they are serving.
+   * @throws Error if a member exits during start-up.
    */
   async start(): Promise<void> {
     await Promise.all(this.members.map((member) => member.start()));
   }
 
-  /** host:port of all members. */
+  /** The client address (host:port) of every member. */
   get endpoints(): string[] {
     return this.members.map(({ spec }) => `127.0.0.1:${spec.ports.client}`);
   }
 
-  /** The member of that name; undefined when there is none. */
+  /** Returns the member with the given name, if there is one. */
   member(name: string): MemberProcess | undefined {
     return this.members.find((member) => member.name === name);
   }
 
-  /** Ends a running or paused member as kill -9 does. */
+  /** Kills a running or paused member with SIGKILL. */
   async kill(member: MemberProcess): Promise<void> {
-    this.#asked.add(member.name);
+    this.#expectedExits.add(member.name);
     await member.kill();
   }
 
-  /** Ends all members in order and removes their data. */
+  /** Stops all members gracefully and removes their data. */
   async stop(): Promise<void> {
-    for (const { name } of this.members) this.#asked.add(name);
+    for (const { name } of this.members) this.#expectedExits.add(name);
     await Promise.all(this.members.map((member) => member.stop()));
-    process.off("exit", this.#onExit);
+    process.off("exit", this.#onProcessExit);
     this.#removeFolder();
   }
 
@@ -90,7 +91,7 @@ export class LocalCluster {
   }
 
   #removeFolder(): void {
-    // A process that is being killed may still make a file meanwhile.
+    // Retry, because a process that is being killed may still create a file.
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 20 });
   }
 }

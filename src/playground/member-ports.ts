@@ -1,3 +1,5 @@
+/** Chooses free loopback ports for the members of a playground. */
+
 import { createServer } from "node:net";
 
 /** Ports of one member on the loopback interface. */
@@ -6,26 +8,25 @@ export interface MemberPorts {
   readonly peer: number;
 }
 
-/** Members are this far apart, as 2379, 2479, 2579: easy to tell and to remember. */
+/** Distance between the members' ports, which gives the memorable sequence 2379, 2479, 2579. */
 const stepPorts = 100;
 const portMax = 65_535;
 
 /**
- * A pair of free ports for each of `count` members: the client port from `first` on in steps of 100, the peer port
- * beside it. Where one of a pair is taken, the pair is left out.
- *
- * @throws Error when there are not enough
+ * Returns a free pair of ports for each of `count` members. Client ports start at `first` and increase in
+ * steps of 100; the peer port is the client port plus one. A pair is skipped if either port is in use.
+ * @throws Error if there are not enough free ports.
  */
 export async function choosePorts(count: number, first: number): Promise<MemberPorts[]> {
   const chosen: MemberPorts[] = [];
-  // When the round numbers are used up, the numbers beside them.
+  // If the sequence runs out, shift it by two and try again.
   for (let shift = 0; shift < stepPorts; shift += 2) {
     for (let client = first + shift; client < portMax; client += stepPorts) {
       if (chosen.length === count) return chosen;
       if ((await isFree(client)) && (await isFree(client + 1))) chosen.push({ client, peer: client + 1 });
     }
   }
-  throw new Error(`there are no ${count} pairs of free ports from ${first} on`);
+  throw new Error(`cannot find ${count} pairs of free ports starting at ${first}`);
 }
 
 function isFree(port: number): Promise<boolean> {

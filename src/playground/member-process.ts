@@ -1,13 +1,15 @@
+/** Runs one playground member as a child process. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { MemberPorts } from "./member-ports.ts";
 
-/** How to run the CLI itself: what Node was started with, up to the script. */
+/** The command that runs this CLI again. */
 export interface Program {
   readonly execPath: string;
-  /** Options of Node and the script. */
+  /** Node's options, followed by the path of the script. */
   readonly args: readonly string[];
 }
 
@@ -15,41 +17,42 @@ export interface MemberSpec {
   readonly name: string;
   readonly ports: MemberPorts;
   readonly dataDir: string;
-  /** NAME=URL,... of all members. */
+  /** The value of --initial-cluster: NAME=URL,... for all members. */
   readonly initialCluster: string;
   readonly token: string;
 }
 
 export type MemberProcessState = "running" | "paused" | "ended";
 
-/** How a process ended: its exit code, or the signal. */
-export type ProcessEnd = number | NodeJS.Signals;
+/** The exit code of a process, or the signal that killed it. */
+export type ExitStatus = number | NodeJS.Signals;
 
-/** What the server prints when it serves (commands/serve.ts). */
+/** The text that the server prints once it is serving (see commands/serve.ts). */
 const readyText = "serving the etcd API on";
 const stopMs = 5_000;
 const logTailCharacters = 4_096;
 
-// Beside this file in src/, and in dist/ where this file is part of another.
+// The lifeline is in the playground directory of src/ or dist/. In dist/, this file is bundled into another
+// one.
 const lifelinePath = fileURLToPath(import.meta.url).replace(
   /^(.*[\\/](?:src|dist)[\\/]).*\.c?([jt]s)$/,
   (_path, root: string, ending: string) => join(root, "playground", `lifeline.${ending}`),
 );
 
-/** One member of a playground: `metastore serve` as a child process, which can be killed, paused and started again. */
+/** A playground member: a `metastore serve` child process that can be killed, paused and restarted. */
 export class MemberProcess {
   readonly spec: MemberSpec;
   readonly #program: Program;
-  readonly #onEnd: (end: ProcessEnd) => void;
+  readonly #onExit: (end: ExitStatus) => void;
   #child: ChildProcess | undefined;
   #isPaused = false;
   #logTail = "";
 
-  /** @param onEnd called each time the process ends, asked to or not */
-  constructor(spec: MemberSpec, program: Program, onEnd: (end: ProcessEnd) => void) {
+  /** @param onExit - Called whenever the process exits, expectedly or not. */
+  constructor(spec: MemberSpec, program: Program, onExit: (end: ExitStatus) => void) {
     this.spec = spec;
     this.#program = program;
-    this.#onEnd = onEnd;
+    this.#onExit = onExit;
   }
 
   get name(): string {
@@ -73,21 +76,21 @@ export class MemberProcess {
     return this.#isPaused ? "paused" : "running";
   }
 
-  /** The end of what it has written to its log. */
+  /** The last part of the member's log output. */
   get logTail(): string {
     return this.#logTail.trim();
   }
 
   /**
-   * Starts the process and waits until it serves.
-   *
-   * @throws Error with the end of its log when it ends before that
+   * Starts the process and waits until it is serving.
+   * @throws Error with the end of the member's log if it exits first.
    */
   async start(): Promise<void> {
     if (this.#child !== undefined) return;
     const { execPath, args } = this.#program;
     const child = spawn(execPath, ["--import", lifelinePath, ...args, "serve", ...this.#flags()], {
-      // A session of its own: Ctrl-C at the terminal is for the playground, which stops its members in order.
+      // Use a separate session, so that Ctrl-C reaches only the playground, which then stops its members
+      // gracefully.
       detached: true,
       env: environmentOf(process.env),
       stdio: ["ignore", "ignore", "pipe", "pipe"],
@@ -95,35 +98,38 @@ export class MemberProcess {
     this.#child = child;
     this.#isPaused = false;
     this.#logTail = "";
-    const ended = this.#followEnd(child);
+    const ended = this.#waitForExit(child);
     const ready = this.#followLog(child);
     const end = await Promise.race([ready, ended]);
-    if (end !== undefined) throw new Error(`${this.name} ended with ${end} while starting:\n${this.logTail}`);
+    if (end !== undefined)
+      throw new Error(`${this.name} exited with ${end} during start-up:\n${this.logTail}`);
   }
 
-  /** kill -9 */
+  /** Kills the process with SIGKILL and waits for it to exit. */
   async kill(): Promise<void> {
     await this.#end("SIGKILL");
   }
 
-  /** SIGSTOP: it holds its connections and answers nothing, as a machine that hangs. */
+  /**
+   * Pauses the process with SIGSTOP. It keeps its connections open but does not respond, like a hung host.
+   */
   pause(): void {
     if (this.state === "running" && this.#child?.kill("SIGSTOP")) this.#isPaused = true;
   }
 
-  /** SIGCONT */
+  /** Resumes a paused process with SIGCONT. */
   resume(): void {
     if (this.#isPaused && this.#child?.kill("SIGCONT")) this.#isPaused = false;
   }
 
-  /** Asks it to end in order, and makes it end after five seconds. */
+  /** Stops the process with SIGTERM, and with SIGKILL if it is still running after five seconds. */
   async stop(): Promise<void> {
     this.resume();
     const timer = setTimeout(() => this.#child?.kill("SIGKILL"), stopMs);
     await this.#end("SIGTERM").finally(() => clearTimeout(timer));
   }
 
-  /** The last resort of an exit handler, where nothing can be waited for. */
+  /** Kills the process without waiting, for use in an exit handler. */
   killNow(): void {
     this.#child?.kill("SIGKILL");
   }
@@ -152,7 +158,7 @@ export class MemberProcess {
     ];
   }
 
-  #followEnd(child: ChildProcess): Promise<ProcessEnd> {
+  #waitForExit(child: ChildProcess): Promise<ExitStatus> {
     return new Promise((resolve, reject) => {
       child.once("error", (error) => {
         this.#child = undefined;
@@ -162,7 +168,7 @@ export class MemberProcess {
         this.#child = undefined;
         this.#isPaused = false;
         const end = signal ?? code ?? 0;
-        this.#onEnd(end);
+        this.#onExit(end);
         resolve(end);
       });
     });
@@ -175,13 +181,16 @@ export class MemberProcess {
         this.#logTail = (this.#logTail + text).slice(-logTailCharacters);
         if (this.#logTail.includes(readyText)) resolve(undefined);
       });
-      // The lifeline: nothing comes from it, and its end is noticed by the process's own.
+      // Ignore errors on the lifeline pipe. The process's exit event already reports that it is gone.
       (child.stdio[3] as NodeJS.ReadableStream).on("error", () => {});
     });
   }
 }
 
-/** Settings for a server of the user's own, which a playground's members must not take for theirs. */
+/**
+ * Removes the METASTORE_ and ETCD_ variables, so that the user's own server settings do not affect playground
+ * members.
+ */
 function environmentOf(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !/^(METASTORE|ETCD)_/.test(name)));
 }

@@ -1,4 +1,6 @@
-/** Rows of each part of the screen; a part with no rows is not there. */
+/** Divides the terminal's rows among the dashboard's panels. */
+
+/** The number of rows for each panel. A panel with no rows is hidden. */
 export interface Layout {
   readonly kind: "full" | "compact";
   readonly columns: number;
@@ -6,7 +8,7 @@ export interface Layout {
   readonly memberRows: number;
   readonly chartRows: number;
   readonly spaceRows: number;
-  /** Rows of the charts per member, on tall screens. */
+  /** Rows for the per-member charts, which are shown only on tall terminals. */
   readonly memberChartRows: number;
   readonly eventRows: number;
 }
@@ -14,10 +16,13 @@ export interface Layout {
 const fullColumnsMin = 80;
 const fullRowsMin = 20;
 const eventRowsMin = 2;
-/** Header, rule and head of the table, the rules above charts, space and events and below them, the last line. */
+/**
+ * Rows that are always used: the header, the member table's top border and heading, the borders above the
+ * charts, storage and events, the bottom border, and the footer.
+ */
 const fixedRows = 8;
 
-/** How a terminal of this size is divided; any size is good, 0 by 0 included. */
+/** Returns the layout for a terminal of any size, including 0 by 0. */
 export function layoutOf(columns: number, rows: number, members: number): Layout {
   const size = { columns: Math.max(1, columns), rows: Math.max(1, rows) };
   if (columns < fullColumnsMin || rows < fullRowsMin) {
@@ -35,14 +40,14 @@ export function layoutOf(columns: number, rows: number, members: number): Layout
   const spaceRows = 3;
   const left = rows - fixedRows - chartRows - spaceRows;
   const memberRows = Math.max(1, Math.min(members, left - eventRowsMin));
-  // Only where the events keep a good part of the screen.
+  // Show the per-member charts only if enough rows remain for the events.
   const spare = left - memberRows - 8;
   const memberChartRows = rows >= 34 && spare > members && members > 0 ? members : 0;
   const eventRows = left - memberRows - (memberChartRows === 0 ? 0 : memberChartRows + 1);
   return { kind: "full", ...size, memberRows, chartRows, spaceRows, memberChartRows, eventRows };
 }
 
-/** The part of a list that is shown so that `selected` is in it. */
+/** Returns the visible range of a scrolling list, chosen so that it contains `selected`. */
 export function windowOf(
   count: number,
   rows: number,

@@ -1,3 +1,5 @@
+/** The dashboard's interaction state, and the pure function that updates it for a key press. */
+
 import type { ClusterModel, MemberModel } from "../monitor/index.ts";
 
 /** A key press, named as Ink names it. */
@@ -11,97 +13,99 @@ export interface KeyPress {
   readonly ctrl: boolean;
 }
 
-/** Moving leadership is confirmed by typing the name of the member that is to lead. */
+/**
+ * The confirmation dialog for a leadership transfer. The user confirms by typing the target member's name.
+ */
 export interface MoveDialog {
   readonly targetId: string;
   readonly targetName: string;
   readonly typed: string;
   readonly phase: "typing" | "running";
-  readonly complaint: string | undefined;
+  readonly error: string | undefined;
 }
 
 export interface ScreenState {
   readonly view: "main" | "help" | "details";
   readonly selectedId: string | undefined;
   readonly dialog: MoveDialog | undefined;
-  /** One line for the last thing asked for; undefined when there is none. */
+  /** The outcome of the last action, shown in the footer. */
   readonly notice: string | undefined;
 }
 
-export const firstScreenState: ScreenState = {
+export const initialScreenState: ScreenState = {
   view: "main",
   selectedId: undefined,
   dialog: undefined,
   notice: undefined,
 };
 
-/** What a key asks of the world outside the screen. */
+/** A side effect that a key press requests. */
 export type ScreenEffect =
   | { readonly kind: "quit"; readonly isInterrupt: boolean }
   | { readonly kind: "suspend" }
   | { readonly kind: "repaint" }
   | { readonly kind: "moveLeader"; readonly targetId: string }
-  | { readonly kind: "disturb"; readonly action: Disturbance; readonly member: string };
+  | { readonly kind: "injectFault"; readonly action: FaultAction; readonly member: string };
 
-/** What a playground lets one do to its members. */
-export type Disturbance = "killOrStart" | "pauseOrContinue";
+/** A fault that the user can inject into a playground member, or undo. */
+export type FaultAction = "killOrStart" | "pauseOrContinue";
 
 export interface KeyOutcome {
   readonly state: ScreenState;
   readonly effect: ScreenEffect | undefined;
 }
 
-/** What may be asked for here. */
+/** The optional actions that this dashboard offers. */
 export interface ScreenAbilities {
   readonly canMoveLeader: boolean;
-  readonly canDisturb: boolean;
+  readonly canInjectFaults: boolean;
 }
 
-/** The selected member: the one chosen, or the first while none is or the chosen one is gone. */
+/** Returns the selected member, or the first member if none is selected or the selected one was removed. */
 export function selectedMember(state: ScreenState, model: ClusterModel | undefined): MemberModel | undefined {
   const members = model?.members ?? [];
   return members.find(({ id }) => id === state.selectedId) ?? members[0];
 }
 
-/** The screen after a key. Pure. */
+/** Returns the state after a key press, and any side effect to perform. The function is pure. */
 export function press(
   state: ScreenState,
   key: KeyPress,
   model: ClusterModel | undefined,
   abilities: ScreenAbilities,
 ): KeyOutcome {
-  if (key.ctrl && key.input === "c") return asks(state, { kind: "quit", isInterrupt: true });
-  if (key.ctrl && key.input === "z") return asks(state, { kind: "suspend" });
-  if (key.ctrl && key.input === "l") return asks(state, { kind: "repaint" });
-  if (key.ctrl) return becomes(state);
+  if (key.ctrl && key.input === "c") return withEffect(state, { kind: "quit", isInterrupt: true });
+  if (key.ctrl && key.input === "z") return withEffect(state, { kind: "suspend" });
+  if (key.ctrl && key.input === "l") return withEffect(state, { kind: "repaint" });
+  if (key.ctrl) return withoutEffect(state);
   if (state.dialog !== undefined) return pressInDialog(state, state.dialog, key);
-  if (key.input === "q") return asks(state, { kind: "quit", isInterrupt: false });
-  const calm = { ...state, notice: undefined };
-  if (key.up || key.input === "k") return becomes(select(calm, model, -1));
-  if (key.down || key.input === "j") return becomes(select(calm, model, 1));
-  if (key.input === "?") return becomes({ ...calm, view: state.view === "help" ? "main" : "help" });
-  if (key.enter) return becomes({ ...calm, view: state.view === "details" ? "main" : "details" });
-  if (key.escape) return becomes({ ...calm, view: "main" });
+  if (key.input === "q") return withEffect(state, { kind: "quit", isInterrupt: false });
+  const cleared = { ...state, notice: undefined };
+  if (key.up || key.input === "k") return withoutEffect(select(cleared, model, -1));
+  if (key.down || key.input === "j") return withoutEffect(select(cleared, model, 1));
+  if (key.input === "?") return withoutEffect({ ...cleared, view: state.view === "help" ? "main" : "help" });
+  if (key.enter) return withoutEffect({ ...cleared, view: state.view === "details" ? "main" : "details" });
+  if (key.escape) return withoutEffect({ ...cleared, view: "main" });
   const member = selectedMember(state, model);
-  if (member === undefined) return becomes(calm);
-  if (key.input === "m" && abilities.canMoveLeader) return becomes(openMoveDialog(calm, member));
-  if (abilities.canDisturb && (key.input === "x" || key.input === "p")) {
+  if (member === undefined) return withoutEffect(cleared);
+  if (key.input === "m" && abilities.canMoveLeader) return withoutEffect(openMoveDialog(cleared, member));
+  if (abilities.canInjectFaults && (key.input === "x" || key.input === "p")) {
     const action = key.input === "x" ? "killOrStart" : "pauseOrContinue";
-    return asks(calm, { kind: "disturb", action, member: member.name });
+    return withEffect(cleared, { kind: "injectFault", action, member: member.name });
   }
-  return becomes(calm);
+  return withoutEffect(cleared);
 }
 
-/** The screen after what it asked for has ended: done, or failed with a reason. */
+/** Returns the state after an action has finished, with `notice` describing its outcome. */
 export function settle(state: ScreenState, notice: string): ScreenState {
   return { ...state, dialog: undefined, notice };
 }
 
-function becomes(state: ScreenState): KeyOutcome {
+function withoutEffect(state: ScreenState): KeyOutcome {
   return { state, effect: undefined };
 }
 
-function asks(state: ScreenState, effect: ScreenEffect): KeyOutcome {
+function withEffect(state: ScreenState, effect: ScreenEffect): KeyOutcome {
   return { state, effect };
 }
 
@@ -114,37 +118,36 @@ function select(state: ScreenState, model: ClusterModel | undefined, step: numbe
 }
 
 function openMoveDialog(state: ScreenState, member: MemberModel): ScreenState {
-  const refusal = moveRefusal(member);
-  if (refusal !== undefined) return { ...state, notice: refusal };
+  const reason = validateMoveTarget(member);
+  if (reason !== undefined) return { ...state, notice: reason };
   const dialog: MoveDialog = {
     targetId: member.id,
     targetName: member.name,
     typed: "",
     phase: "typing",
-    complaint: undefined,
+    error: undefined,
   };
   return { ...state, view: "main", dialog };
 }
 
-function moveRefusal(member: MemberModel): string | undefined {
-  if (member.role === "leader") return `${member.name} leads already: select the member that is to lead`;
-  if (member.isLearner) return `${member.name} is a learner: it cannot lead`;
-  if (!member.isCurrent) return `${member.name} does not answer: it cannot lead now`;
+function validateMoveTarget(member: MemberModel): string | undefined {
+  if (member.role === "leader") return `${member.name} is already the leader; select another member`;
+  if (member.isLearner) return `${member.name} is a learner and cannot become the leader`;
+  if (!member.isCurrent) return `${member.name} is not responding and cannot become the leader`;
   return undefined;
 }
 
 function pressInDialog(state: ScreenState, dialog: MoveDialog, key: KeyPress): KeyOutcome {
-  if (key.escape) return becomes({ ...state, dialog: undefined });
-  if (dialog.phase === "running") return becomes(state);
+  if (key.escape) return withoutEffect({ ...state, dialog: undefined });
+  if (dialog.phase === "running") return withoutEffect(state);
   const edit = (change: Partial<MoveDialog>): KeyOutcome =>
-    becomes({ ...state, dialog: { ...dialog, complaint: undefined, ...change } });
+    withoutEffect({ ...state, dialog: { ...dialog, error: undefined, ...change } });
   if (key.enter) {
-    if (dialog.typed !== dialog.targetName)
-      return edit({ complaint: `type ${dialog.targetName} to confirm` });
-    const running: MoveDialog = { ...dialog, phase: "running", complaint: undefined };
-    return asks({ ...state, dialog: running }, { kind: "moveLeader", targetId: dialog.targetId });
+    if (dialog.typed !== dialog.targetName) return edit({ error: `type ${dialog.targetName} to confirm` });
+    const running: MoveDialog = { ...dialog, phase: "running", error: undefined };
+    return withEffect({ ...state, dialog: running }, { kind: "moveLeader", targetId: dialog.targetId });
   }
   if (key.backspace) return edit({ typed: [...dialog.typed].slice(0, -1).join("") });
-  if (key.input === "" || key.up || key.down) return becomes(state);
+  if (key.input === "" || key.up || key.down) return withoutEffect(state);
   return edit({ typed: (dialog.typed + key.input).slice(0, 200) });
 }

@@ -1,24 +1,26 @@
-import type { ClusterModel } from "../monitor/index.ts";
-import { firstScreenState, type ScreenAbilities, type ScreenState } from "./screen-state.ts";
+/** The store that connects the dashboard's polling and input to React. */
 
-/** All that one frame is drawn from. */
+import type { ClusterModel } from "../monitor/index.ts";
+import { initialScreenState, type ScreenAbilities, type ScreenState } from "./screen-state.ts";
+
+/** Everything needed to draw one frame. */
 export interface ScreenView {
   readonly model: ClusterModel | undefined;
   readonly state: ScreenState;
   readonly size: { readonly columns: number; readonly rows: number };
   readonly now: { readonly atMs: number; readonly wallMs: number };
-  /** Monotonic milliseconds of the next sample; undefined before the first. */
+  /** Monotonic time of the next sample, or undefined before the first sample. */
   readonly nextSampleAtMs: number | undefined;
   readonly abilities: ScreenAbilities;
 }
 
-/** The one place where the view lives; React subscribes to it. */
+/** Holds the current view. React subscribes to it with `useSyncExternalStore`. */
 export class ScreenStore {
   #view: ScreenView;
   readonly #listeners = new Set<() => void>();
 
   constructor(start: Pick<ScreenView, "size" | "now" | "abilities">) {
-    this.#view = { ...start, model: undefined, state: firstScreenState, nextSampleAtMs: undefined };
+    this.#view = { ...start, model: undefined, state: initialScreenState, nextSampleAtMs: undefined };
   }
 
   readonly get = (): ScreenView => this.#view;

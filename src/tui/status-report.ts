@@ -1,3 +1,5 @@
+/** Formats the cluster model as the table and JSON output of `cluster status --once` and `--watch`. */
+
 import type { ClusterModel, MemberModel } from "../monitor/index.ts";
 import { formatMs, formatSize, quantileOf } from "../monitor/index.ts";
 
@@ -18,12 +20,15 @@ export const statusColumns = [
   "CLUSTER",
 ] as const;
 
-/** Whether it answers, knows a leader and complains of nothing. A member that is slow or behind still serves. */
+/**
+ * Returns whether the member responds, knows a leader and reports no errors. A slow or lagging member still
+ * counts as healthy.
+ */
 export function isHealthy(member: MemberModel): boolean {
   return healthOf(member) === "ok";
 }
 
-/** "ok", or what is wrong in a word. */
+/** Returns "ok" or a short description of the problem. */
 function healthOf({ status, isCurrent, state, alarms }: MemberModel): string {
   if (state === "notStarted") return "not started";
   if (status === undefined || !isCurrent) return "unreachable";
@@ -32,14 +37,14 @@ function healthOf({ status, isCurrent, state, alarms }: MemberModel): string {
   return status.errors.length > 0 ? status.errors.join(",") : "ok";
 }
 
-/** Over all that its process has written: one sample has no window. */
+/** Returns the fsync p99 since the member's process started, because a single sample has no window. */
 function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefined {
-  const histogram = model.memory.get(id)?.metrics?.fsync;
+  const histogram = model.histories.get(id)?.metrics?.fsync;
   const seconds = histogram === undefined ? undefined : quantileOf(histogram, 0.99);
   return seconds === undefined ? undefined : seconds * 1_000;
 }
 
-/** The cluster as one JSON document. */
+/** Converts the model to a JSON document. */
 export function statusRecord(model: ClusterModel): Record<string, unknown> {
   return {
     ...(model.clusterId === undefined ? {} : { clusterId: model.clusterId }),
@@ -85,10 +90,10 @@ function memberRecord(member: MemberModel, model: ClusterModel): Record<string, 
   };
 }
 
-/** One row of the table; its cells are those of statusColumns. */
+/** Returns a member's table row, with one cell for each of `statusColumns`. */
 export function statusRow(member: MemberModel, model: ClusterModel): string[] {
   const { status, isCurrent } = member;
-  const who = [
+  const identity = [
     member.name === member.id ? "-" : member.name,
     member.id,
     member.endpoint,
@@ -96,11 +101,11 @@ export function statusRow(member: MemberModel, model: ClusterModel): string[] {
     healthOf(member),
   ];
   if (status === undefined || !isCurrent) {
-    return [...who, ...Array.from({ length: statusColumns.length - who.length }, () => "-")];
+    return [...identity, ...Array.from({ length: statusColumns.length - identity.length }, () => "-")];
   }
   const fsyncMs = fsyncP99Ms(member, model);
   return [
-    ...who,
+    ...identity,
     String(status.term),
     String(status.index),
     String(status.applied),

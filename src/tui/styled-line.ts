@@ -1,3 +1,5 @@
+/** Lines of coloured text, and functions that measure and fit them in terminal columns. */
+
 import type { Tone } from "../monitor/index.ts";
 
 export type { Tone };
@@ -7,7 +9,7 @@ export interface Segment {
   readonly tone?: Tone;
 }
 
-/** One line of the screen. */
+/** One line of the dashboard, as a sequence of coloured segments. */
 export type StyledLine = readonly Segment[];
 
 export function plain(text: string): StyledLine {
@@ -20,25 +22,25 @@ export function toned(text: string, tone: Tone | undefined): Segment {
 
 const wide =
   /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Extended_Pictographic}/u;
-/** Drawn one column wide by terminals, whatever their other properties. */
+/** Symbols that terminals draw one column wide, even if they are also pictographs. */
 const narrow = /[\u2190-\u27bf]/u;
 const noWidth = /[\p{Mn}\p{Me}\u200b-\u200d]/u;
 
-/** Columns that one character takes on a terminal. */
+/** Returns the width of a character in terminal columns. */
 function characterWidth(character: string): number {
   if (character <= "\u00ff") return 1;
   if (noWidth.test(character)) return 0;
   return wide.test(character) && !narrow.test(character) ? 2 : 1;
 }
 
-/** Columns that a text takes on a terminal. */
+/** Returns the width of a text in terminal columns. */
 export function textWidth(text: string): number {
   let width = 0;
   for (const character of text) width += characterWidth(character);
   return width;
 }
 
-/** The text in exactly `width` columns: padded with blanks, or cut with an ellipsis. */
+/** Pads the text with spaces, or truncates it with an ellipsis, to exactly `width` columns. */
 export function toWidth(text: string, width: number, align: "left" | "right" = "left"): string {
   const own = textWidth(text);
   if (own <= width) {
@@ -61,7 +63,7 @@ export function lineWidth(line: StyledLine): number {
   return line.reduce((sum, { text }) => sum + textWidth(text), 0);
 }
 
-/** The line in exactly `width` columns. */
+/** Pads or truncates a line to exactly `width` columns. */
 export function fitLine(line: StyledLine, width: number): StyledLine {
   const fitted: Segment[] = [];
   let left = width;
@@ -77,7 +79,7 @@ export function fitLine(line: StyledLine, width: number): StyledLine {
   return left > 0 ? [...fitted, { text: " ".repeat(left) }] : fitted;
 }
 
-/** `left` and `right` at the two ends of a line of `width` columns; the left gives way. */
+/** Places `left` and `right` at the two ends of a line of `width` columns, truncating `left` if necessary. */
 export function spread(left: StyledLine, right: StyledLine, width: number): StyledLine {
   const rightWidth = lineWidth(right);
   if (rightWidth >= width) return fitLine(right, width);

@@ -1,13 +1,15 @@
+/** Low-level terminal control for the dashboard. */
+
 import type { ReadStream, WriteStream } from "node:tty";
 import { textWidth } from "./styled-line.ts";
 
 const esc = "\u001b";
-/** Alternate screen, cursor hidden, lines cut at the edge and not wrapped. */
+/** Switches to the alternate screen, hides the cursor and disables line wrapping. */
 const enterModes = `${esc}[?1049h${esc}[?25l${esc}[?7l`;
 const leaveModes = `${esc}[0m${esc}[?7h${esc}[?25h${esc}[?1049l`;
 const clearScreen = `${esc}[2J`;
 const clearToEnd = `${esc}[K`;
-/** Terminals that know this draw a frame at once; the others ignore it. */
+/** Synchronized output: terminals that support it draw the frame atomically, and others ignore it. */
 const frameStart = `${esc}[?2026h`;
 const frameEnd = `${esc}[?2026l`;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are control sequences
@@ -22,9 +24,9 @@ export interface TerminalOptions {
 }
 
 /**
- * The terminal while the live screen has it: enters the alternate screen, draws frames line by line where they have
- * changed, and puts everything back however the process ends, short of kill -9. What is written to stderr meanwhile
- * is held back and printed after it, so that it neither spoils the screen nor is lost.
+ * Controls the terminal while the dashboard runs. It enters the alternate screen, redraws only the lines that
+ * changed, and restores the terminal on any exit except SIGKILL. Output to stderr is buffered and printed
+ * afterwards, so that it neither corrupts the display nor gets lost.
  */
 export class Terminal {
   readonly #options: TerminalOptions;
@@ -54,7 +56,7 @@ export class Terminal {
     this.repaint();
   }
 
-  /** Idempotent and synchronous: it is called from exit handlers too. */
+  /** Restores the terminal. It is idempotent and synchronous, because exit handlers call it too. */
   leave(): void {
     if (!this.#isEntered) return;
     this.#isEntered = false;
@@ -67,29 +69,29 @@ export class Terminal {
     this.#held = "";
   }
 
-  /** Shows a frame: lines with colours, separated by newlines. */
+  /** Draws a frame, given as newline-separated lines with ANSI colours. */
   draw(frame: string): void {
     const text = this.#options.isColored ? frame : frame.replaceAll(styleCodes, "");
     this.#frame = text.split("\n");
     this.#paint();
   }
 
-  /** Empties the screen: after a change of its size the next frame is drawn whole. */
+  /** Clears the screen, so that the next frame is drawn in full. Needed after a resize. */
   clear(): void {
     this.#drawn = [];
     if (this.#isEntered) this.#options.stdout.write(clearScreen);
   }
 
-  /** Draws the last frame on an empty screen. */
+  /** Clears the screen and draws the last frame again. */
   repaint(): void {
     this.clear();
     this.#paint();
   }
 
   #paint(): void {
-    // A terminal that is slower than the frames gets the last of them, not all.
+    // While the terminal applies backpressure, skip frames. The latest frame is drawn on 'drain'.
     if (!this.#isEntered || this.#isWaiting) return;
-    // A row below the last one would be taken for the last one.
+    // The terminal would draw any row beyond the last on top of the last row.
     const rows = Math.min(this.size.rows, Math.max(this.#frame.length, this.#drawn.length));
     const lines = Array.from({ length: rows }, (_, row) => this.#frame[row] ?? "");
     const changed = lines
@@ -106,7 +108,8 @@ export class Terminal {
   }
 
   #placed(line: string, row: number): string {
-    // Behind a line that fills its row the cursor stands on the last character: clearing would take it away.
+    // After a line that fills the row, the cursor is on the last character, and clearing to the end would
+    // erase it.
     const isShort = textWidth(line.replaceAll(styleCodes, "")) < this.size.columns;
     return `${esc}[${row + 1};1H${line}${esc}[0m${isShort ? clearToEnd : ""}`;
   }

@@ -6,15 +6,15 @@ import type { MetaStoreError } from "../../client/index.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
-  advance,
   type ClusterModel,
   ClusterObserver,
   isHealthy,
   type ObserverOptions,
-  openLiveScreen,
+  openDashboard,
   statusColumns,
   statusRecord,
   statusRow,
+  updateModel,
 } from "../../tui/index.ts";
 
 const intervalMsMin = 200;
@@ -70,7 +70,7 @@ Exits with code 9 if some members are unhealthy, and with code 4 if none respond
     if (intervalMs < intervalMsMin)
       throw new UsageError("--interval must be at least 200ms", "use an interval such as 200ms or 1s");
     const out = this.outputFor(flags);
-    const isPossible = canShowScreen();
+    const isPossible = canShowDashboard();
     if (flags.tui && !isPossible) {
       throw new UsageError("the dashboard requires a terminal for input and output", "use --once or --watch");
     }
@@ -79,7 +79,7 @@ Exits with code 9 if some members are unhealthy, and with code 4 if none respond
     const connected = await this.connect(flags);
     if (isLive) {
       const isColored = !flags["no-color"] && wantsColor(true, process.env);
-      await showScreen(connected, intervalMs, isColored);
+      await showDashboard(connected, intervalMs, isColored);
     } else {
       if (flags.watch) await this.exitWhenPipeCloses();
       await print(connected, out, flags.watch ? intervalMs : undefined);
@@ -87,7 +87,7 @@ Exits with code 9 if some members are unhealthy, and with code 4 if none respond
   }
 }
 
-function canShowScreen(): boolean {
+function canShowDashboard(): boolean {
   const isDumb = process.env["TERM"] === "dumb";
   // Accessing `process.stdin` would open it and make it non-blocking, which breaks other processes that read
   // it if a signal kills this one.
@@ -101,16 +101,16 @@ function observe(
   return new ClusterObserver({ library, connect: options, ...limits });
 }
 
-async function showScreen(connected: Connected, intervalMs: number, isColored: boolean): Promise<void> {
+async function showDashboard(connected: Connected, intervalMs: number, isColored: boolean): Promise<void> {
   const timeoutMs = Math.min(connected.timeoutMs, liveTimeoutMsMax);
   const patienceMs = Math.min(timeoutMs, liveSampleWaitMsMax);
-  const observer = observe(connected, { patienceMs, timeoutMs, graceMs: liveGraceMs });
+  const observer = observe(connected, { sampleWaitMs: patienceMs, timeoutMs, graceMs: liveGraceMs });
   let fatalError: Error | undefined;
   void findFatalError(connected).then((error) => {
     fatalError = error;
   });
   try {
-    const end = await openLiveScreen({
+    const end = await openDashboard({
       stdin: process.stdin as ReadStream,
       stdout: process.stdout as WriteStream,
       stderr: process.stderr,
@@ -140,8 +140,8 @@ async function findFatalError(connected: Connected): Promise<Error | undefined> 
     await connected.client.cluster.memberList({ serializable: true });
     return undefined;
   } catch (error) {
-    const { explain } = await import("../../cli/errors/connection-diagnosis.ts");
-    const explained = await explain(error as Error, connected);
+    const { withDiagnosis } = await import("../../cli/errors/connection-diagnosis.ts");
+    const explained = await withDiagnosis(error as Error, connected);
     const { code } = explained as MetaStoreError;
     return code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED" ? undefined : explained;
   }
@@ -152,11 +152,11 @@ async function print(connected: Connected, out: Output, intervalMs: number | und
   // If no endpoint responds, report a single error instead of a table of failures.
   if (intervalMs === undefined) await connected.client.cluster.memberList({ serializable: true });
   const { timeoutMs } = connected;
-  const observer = observe(connected, { patienceMs: timeoutMs, timeoutMs });
+  const observer = observe(connected, { sampleWaitMs: timeoutMs, timeoutMs });
   try {
     for (let previous: ClusterModel | undefined; ; ) {
       const startedMs = performance.now();
-      const model = advance(previous, await observer.sample());
+      const model = updateModel(previous, await observer.sample());
       await printModel(model, out);
       if (intervalMs === undefined) return exitIfUnhealthy(model);
       previous = model;

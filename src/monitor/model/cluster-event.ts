@@ -1,8 +1,8 @@
-/** Something worth telling. */
+/** An entry in the dashboard's event list, such as a leader change or a lost member. */
 export interface ClusterEvent {
   /** Milliseconds since the Unix epoch. */
   readonly wallMs: number;
-  /** The member's name; undefined when it is about the cluster. */
+  /** The member's name, or undefined if the event concerns the whole cluster. */
   readonly member: string | undefined;
   readonly text: string;
   readonly tone: Tone;

@@ -1,3 +1,5 @@
+/** Derives events by comparing two consecutive cluster models. */
+
 import { countText } from "../../cli/index.ts";
 import type { ClusterEvent } from "./cluster-event.ts";
 import type { ClusterModel } from "./cluster-model.ts";
@@ -5,23 +7,29 @@ import { formatAge } from "./format.ts";
 import type { MemberModel } from "./member-model.ts";
 
 type EventText = Omit<ClusterEvent, "wallMs">;
-/** What events are made from: a model without its own events. */
-export type Comparable = Omit<ClusterModel, "events">;
+/** A cluster model without its events, from which the events are derived. */
+export type ModelWithoutEvents = Omit<ClusterModel, "events">;
 
-/** What happened between two models; with the first one, what there is. */
-export function eventsBetween(previous: Comparable | undefined, next: Comparable): ClusterEvent[] {
-  const found = previous?.answeredAtMs === undefined ? firstSight(next) : changes(previous, next);
+/**
+ * Returns the events between two models. For the first model with a response, describes the initial state.
+ */
+export function eventsBetween(
+  previous: ModelWithoutEvents | undefined,
+  next: ModelWithoutEvents,
+): ClusterEvent[] {
+  const found = previous?.respondedAtMs === undefined ? initialEvents(next) : changes(previous, next);
   return found.map((event) => ({ ...event, wallMs: next.wallMs }));
 }
 
-function firstSight(model: Comparable): EventText[] {
-  if (model.answeredAtMs === undefined) return [];
+function initialEvents(model: ModelWithoutEvents): EventText[] {
+  if (model.respondedAtMs === undefined) return [];
   const leader = model.members.find((member) => member.id === model.leaderId);
   const { length } = model.members;
-  const leads = leader === undefined ? "no leader" : `${leader.name} leads in term ${model.term}`;
+  const leaderText =
+    leader === undefined ? "no leader" : `${leader.name} is the leader in term ${model.term}`;
   const seen: EventText = {
     member: undefined,
-    text: `watching ${countText(length, "member")}; ${leads}`,
+    text: `watching ${countText(length, "member")}; ${leaderText}`,
     tone: "dim",
   };
   return [seen, ...model.members.flatMap((member) => (isFine(member) ? [] : stateEvents(member)))];
@@ -31,7 +39,7 @@ function isFine({ state }: MemberModel): boolean {
   return state === "healthy" || state === "notStarted";
 }
 
-function changes(previous: Comparable, next: Comparable): EventText[] {
+function changes(previous: ModelWithoutEvents, next: ModelWithoutEvents): EventText[] {
   const before = new Map(previous.members.map((member) => [member.id, member]));
   const after = new Set(next.members.map(({ id }) => id));
   const events: EventText[] = [];
@@ -52,7 +60,7 @@ function changes(previous: Comparable, next: Comparable): EventText[] {
   return [...events, ...leaderChanges(previous, next), ...alarmChanges(previous, next)];
 }
 
-function memberChanges(known: MemberModel, member: MemberModel, next: Comparable): EventText[] {
+function memberChanges(known: MemberModel, member: MemberModel, next: ModelWithoutEvents): EventText[] {
   const events: EventText[] = [];
   if (known.isLearner && !member.isLearner) {
     events.push({ member: member.name, text: "was promoted to voter", tone: "good" });
@@ -77,10 +85,10 @@ function memberChanges(known: MemberModel, member: MemberModel, next: Comparable
 }
 
 function recoveryEvents({ state }: MemberModel, { name }: MemberModel, lasted: string): EventText[] {
-  if (state === "slow") return [{ member: name, text: `is no longer slow, after ${lasted}`, tone: "good" }];
-  if (state === "late") return [{ member: name, text: `answers again, after ${lasted}`, tone: "good" }];
-  if (state === "catchingUp") return [{ member: name, text: `has caught up, in ${lasted}`, tone: "good" }];
-  // That there is a leader again, and that an alarm is over, is told once for the cluster.
+  if (state === "slow") return [{ member: name, text: `is no longer slow after ${lasted}`, tone: "good" }];
+  if (state === "late") return [{ member: name, text: `is responding again after ${lasted}`, tone: "good" }];
+  if (state === "catchingUp") return [{ member: name, text: `caught up in ${lasted}`, tone: "good" }];
+  // A new leader or a cleared alarm is reported once for the cluster, not for each member.
   return [];
 }
 
@@ -88,13 +96,13 @@ function stateEvents(member: MemberModel): EventText[] {
   const { name, state } = member;
   switch (state) {
     case "late":
-      return [{ member: name, text: "is slow to answer", tone: "warning" }];
+      return [{ member: name, text: "is slow to respond", tone: "warning" }];
     case "unreachable":
-      return [{ member: name, text: `lost: ${member.failure ?? "no answer"}`, tone: "bad" }];
+      return [{ member: name, text: `is unreachable: ${member.failure ?? "no response"}`, tone: "bad" }];
     case "slow":
       return [{ member: name, text: `is slow: ${slowReason(member)}`, tone: "warning" }];
     case "catchingUp":
-      return [{ member: name, text: "catches up", tone: "accent" }];
+      return [{ member: name, text: "is catching up", tone: "accent" }];
     case "notStarted":
       return [{ member: name, text: "has not started yet", tone: "dim" }];
     default:
@@ -102,39 +110,39 @@ function stateEvents(member: MemberModel): EventText[] {
   }
 }
 
-function slowReason({ fsyncP99Ms, answerMs, lag }: MemberModel): string {
+function slowReason({ fsyncP99Ms, responseMs, lag }: MemberModel): string {
   const parts: string[] = [];
   if (fsyncP99Ms !== undefined) parts.push(`fsync p99 ${Math.round(fsyncP99Ms)} ms`);
-  if (answerMs !== undefined) parts.push(`answers in ${Math.round(answerMs)} ms`);
+  if (responseMs !== undefined) parts.push(`response ${Math.round(responseMs)} ms`);
   if (lag !== undefined) parts.push(`${lag} ${lag === 1 ? "entry" : "entries"} behind`);
   return parts.join(", ");
 }
 
-function leaderChanges(previous: Comparable, next: Comparable): EventText[] {
+function leaderChanges(previous: ModelWithoutEvents, next: ModelWithoutEvents): EventText[] {
   if (next.leaderId === previous.leaderId && next.term === previous.term) return [];
   const name = (id: string): string => {
     const member = [...next.members, ...previous.members].find((candidate) => candidate.id === id);
     return member?.name ?? id;
   };
   if (next.leaderId === undefined) {
-    // An unreachable cluster may well have a leader: it is only not seen.
+    // An unreachable cluster may still have a leader that this host cannot see.
     if (previous.leaderId === undefined || next.failure !== undefined) return [];
-    return [{ member: undefined, text: `no leader (it was ${name(previous.leaderId)})`, tone: "bad" }];
+    return [{ member: undefined, text: `no leader (was ${name(previous.leaderId)})`, tone: "bad" }];
   }
   if (next.leaderId !== previous.leaderId) {
     const was =
       previous.lastLeaderId === undefined || previous.lastLeaderId === next.leaderId
         ? ""
-        : ` (it was ${name(previous.lastLeaderId)})`;
-    const text = `${previous.leaderId === undefined && was === "" ? "leads" : "became leader"}, term ${next.term}${was}`;
+        : ` (was ${name(previous.lastLeaderId)})`;
+    const text = `${previous.leaderId === undefined && was === "" ? "is the leader" : "became leader"}, term ${next.term}${was}`;
     return [{ member: name(next.leaderId), text, tone: "accent" }];
   }
-  return [{ member: name(next.leaderId), text: `leads again, term ${next.term}`, tone: "accent" }];
+  return [{ member: name(next.leaderId), text: `was re-elected, term ${next.term}`, tone: "accent" }];
 }
 
-function alarmChanges(previous: Comparable, next: Comparable): EventText[] {
+function alarmChanges(previous: ModelWithoutEvents, next: ModelWithoutEvents): EventText[] {
   const raised = next.alarms.filter((alarm) => !previous.alarms.includes(alarm));
-  // While nobody answers, nobody can say that an alarm is over.
+  // If no member responds, there is no evidence that an alarm has been cleared.
   const cleared =
     next.failure !== undefined ? [] : previous.alarms.filter((alarm) => !next.alarms.includes(alarm));
   return [

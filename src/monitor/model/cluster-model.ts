@@ -1,22 +1,24 @@
+/** The types of the cluster model, which update-model.ts computes from samples. */
+
 import type { ClusterEvent } from "./cluster-event.ts";
-import type { MemberMemory } from "./member-history.ts";
+import type { MemberHistory } from "./member-history.ts";
 import type { MemberModel } from "./member-model.ts";
 
 export type ClusterHealth = "healthy" | "degraded" | "noLeader" | "noQuorum" | "late" | "unreachable";
 
-/** One row of numbers over time. */
+/** A named time series. */
 export interface Series {
   readonly name: string;
-  /** Undefined while it is not known. */
+  /** The latest value, or undefined if it is unknown. */
   readonly current: number | undefined;
-  /** The oldest first, one per sample. */
+  /** One value per sample, oldest first. */
   readonly history: readonly (number | undefined)[];
 }
 
 export interface SpaceModel {
   readonly dbSizeBytes: number;
   readonly inUseBytes: number;
-  /** 0 when nobody says. */
+  /** The storage quota, or 0 if no member reports one. */
   readonly quotaBytes: number;
   readonly keys: number | undefined;
   readonly compactRevision: number | undefined;
@@ -24,7 +26,7 @@ export interface SpaceModel {
   readonly slowWatchers: number | undefined;
 }
 
-/** All that the screen shows, computed from samples alone. */
+/** Everything that the dashboard shows about the cluster, computed only from samples. */
 export interface ClusterModel {
   readonly atMs: number;
   readonly wallMs: number;
@@ -32,28 +34,31 @@ export interface ClusterModel {
   readonly revision: number;
   readonly term: number;
   readonly health: ClusterHealth;
-  /** The leader that the member with the highest term names. */
+  /** The leader reported by the member with the highest term. */
   readonly leaderId: string | undefined;
-  /** The last leader there was. */
+  /** The most recent known leader, kept while there is none. */
   readonly lastLeaderId: string | undefined;
   readonly voters: number;
-  /** Voters that answered and know a leader. */
+  /** Number of voters that responded and know a leader. */
   readonly votersReady: number;
   readonly learners: number;
-  /** Ordered by name. */
+  /** The members, sorted by name. */
   readonly members: readonly MemberModel[];
-  /** Counts per second. */
+  /** Operations per second. */
   readonly throughput: readonly Series[];
-  /** Milliseconds, 99th percentile, of the worst member. */
+  /**
+   * Latencies of the slowest member, in milliseconds: the p99 of fsync and of peer round trips, and the
+   * latest status response time.
+   */
   readonly latency: readonly Series[];
   readonly space: SpaceModel;
-  /** "NOSPACE n2" */
+  /** Active alarms with the member's name, such as "NOSPACE n2". */
   readonly alarms: readonly string[];
-  /** The latest first. */
+  /** Recent events, newest first. */
   readonly events: readonly ClusterEvent[];
-  /** Monotonic milliseconds of the last sample in which a member answered; undefined when none ever has. */
-  readonly answeredAtMs: number | undefined;
-  /** Why no member could be asked; undefined when some answered. */
+  /** Monotonic time of the last sample in which any member responded, or undefined if none has. */
+  readonly respondedAtMs: number | undefined;
+  /** Why no member could be reached, or undefined if any responded. */
   readonly failure: string | undefined;
-  readonly memory: ReadonlyMap<string, MemberMemory>;
+  readonly histories: ReadonlyMap<string, MemberHistory>;
 }

@@ -1,5 +1,7 @@
+/** Aggregates per-member data into cluster-wide health, alarms, throughput, latency and storage use. */
+
 import type { ClusterHealth, ClusterModel, Series, SpaceModel } from "./cluster-model.ts";
-import { type MemberMemory, type MemberRates, windowQuantileMs } from "./member-history.ts";
+import { type MemberHistory, type MemberRates, windowQuantileMs } from "./member-history.ts";
 import { alarmsIn, historySamples, type MemberModel } from "./member-model.ts";
 
 export function votersOf(
@@ -36,13 +38,16 @@ export function alarmsOf(members: readonly MemberModel[]): string[] {
   return [...new Set(alarms)].sort();
 }
 
-/** Every member applies every write, so the most that one of them saw counts; a read is served by one of them. */
+/**
+ * Returns the throughput series. Write rates are the maximum over the members, because every member applies
+ * every write. Read rates are summed, because one member serves each read.
+ */
 export function throughputOf(
   previous: ClusterModel | undefined,
-  memories: readonly MemberMemory[],
+  histories: readonly MemberHistory[],
   entriesPerSecond: number | undefined,
 ): Series[] {
-  const rates = (kind: keyof MemberRates) => memories.map((memory) => memory.rates[kind]);
+  const rates = (kind: keyof MemberRates) => histories.map((history) => history.rates[kind]);
   const currents: [string, number | undefined][] = [
     ["put", greatest(rates("puts"))],
     ["range", total(rates("ranges"))],
@@ -56,12 +61,12 @@ export function throughputOf(
 export function latencyOf(
   previous: ClusterModel | undefined,
   members: readonly MemberModel[],
-  memories: readonly MemberMemory[],
+  histories: readonly MemberHistory[],
 ): Series[] {
   return continueSeries(previous?.latency, [
     ["fsync", greatest(members.map(({ fsyncP99Ms }) => fsyncP99Ms))],
-    ["peers", greatest(memories.map(({ peerRoundTrips }) => windowQuantileMs(peerRoundTrips, 0.99)))],
-    ["answer", greatest(members.map(({ answerMs }) => answerMs))],
+    ["peers", greatest(histories.map(({ peerRoundTrips }) => windowQuantileMs(peerRoundTrips, 0.99)))],
+    ["status", greatest(members.map(({ responseMs }) => responseMs))],
   ]);
 }
 
@@ -75,22 +80,24 @@ function continueSeries(
   });
 }
 
-/** The fullest member counts: its quota is reached first. */
+/** Returns the storage use of the member with the largest database, which reaches the quota first. */
 export function spaceOf(
   members: readonly MemberModel[],
-  memory: ReadonlyMap<string, MemberMemory>,
+  history: ReadonlyMap<string, MemberHistory>,
 ): SpaceModel {
   const statuses = members.flatMap(({ status }) => (status === undefined ? [] : [status]));
   const fullest = statuses.sort((left, right) => right.dbSizeBytes - left.dbSizeBytes)[0];
-  const metrics = [...memory.values()].flatMap((member) =>
+  const metrics = [...history.values()].flatMap((member) =>
     member.metrics === undefined ? [] : [member.metrics],
   );
-  const told = statuses.map(({ quotaBytes }) => quotaBytes).filter((quotaBytes) => quotaBytes > 0);
+  const reportedQuotas = statuses.map(({ quotaBytes }) => quotaBytes).filter((quotaBytes) => quotaBytes > 0);
   return {
     dbSizeBytes: fullest?.dbSizeBytes ?? 0,
     inUseBytes: fullest?.inUseBytes ?? 0,
     quotaBytes:
-      told.length > 0 ? Math.min(...told) : (greatest(metrics.map(({ quotaBytes }) => quotaBytes)) ?? 0),
+      reportedQuotas.length > 0
+        ? Math.min(...reportedQuotas)
+        : (greatest(metrics.map(({ quotaBytes }) => quotaBytes)) ?? 0),
     keys: greatest(metrics.map(({ keys }) => keys)),
     compactRevision: greatest(metrics.map(({ compactRevision }) => compactRevision)),
     watchers: total(metrics.map(({ watchers }) => watchers)),

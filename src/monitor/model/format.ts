@@ -1,13 +1,15 @@
+/** Formats numbers, times and small charts for the dashboard. */
+
 import { formatSize } from "../../cli/index.ts";
 
 export { formatSize };
 
-/** 2,901,337 */
+/** Formats a count with thousands separators: 2,901,337. */
 export function formatCount(count: number): string {
   return Math.round(count).toLocaleString("en-US");
 }
 
-/** 950, 12,400, 291k, 1.3M: at most six characters up to a billion. */
+/** Formats a count in at most six characters, up to a billion: 950, 12,400, 291k, 1.3M. */
 export function formatShortCount(count: number): string {
   const rounded = Math.round(count);
   if (rounded < 100_000) return formatCount(rounded);
@@ -15,19 +17,19 @@ export function formatShortCount(count: number): string {
   return `${(rounded / 1_000_000).toFixed(rounded < 99_950_000 ? 1 : 0)}M`;
 }
 
-/** 0.4, 9.6, 1,204: a rate per second. */
+/** Formats a rate, with one decimal place below 10: 0.4, 9.6, 1,204. */
 export function formatRate(perSecond: number): string {
   return perSecond < 9.95 && perSecond > 0 ? perSecond.toFixed(1) : formatCount(perSecond);
 }
 
-/** "0.4 ms", "48 ms", "1.2 s" */
+/** Formats a latency: "0.4 ms", "48 ms", "1.2 s". */
 export function formatMs(durationMs: number): string {
   if (durationMs < 9.95) return `${durationMs.toFixed(1)} ms`;
   if (durationMs < 999.5) return `${Math.round(durationMs)} ms`;
   return `${(durationMs / 1_000).toFixed(1)} s`;
 }
 
-/** "8 s", "3 min", "2 h": for how long something has been so. */
+/** Formats an elapsed time: "8 s", "3 min", "2 h". */
 export function formatAge(durationMs: number): string {
   const seconds = Math.max(0, Math.round(durationMs / 1_000));
   if (seconds < 100) return `${seconds} s`;
@@ -35,7 +37,7 @@ export function formatAge(durationMs: number): string {
   return `${Math.round(seconds / 3_600)} h`;
 }
 
-/** "16:24:07" in the time zone of this computer. */
+/** Formats a time of day in the local time zone: "16:24:07". */
 export function formatClock(wallMs: number): string {
   const time = new Date(wallMs);
   return [time.getHours(), time.getMinutes(), time.getSeconds()]
@@ -45,7 +47,7 @@ export function formatClock(wallMs: number): string {
 
 const levels = "▁▂▃▄▅▆▇█";
 
-/** The last `width` values as bars between zero and the greatest of them; blanks where there is no value. */
+/** Draws the last `width` values as bars scaled from zero to their maximum. Missing values are blank. */
 export function sparkline(values: readonly (number | undefined)[], width: number): string {
   const shown = values.slice(-width);
   const greatest = Math.max(0, ...shown.map((value) => value ?? 0));
@@ -57,13 +59,16 @@ export function sparkline(values: readonly (number | undefined)[], width: number
   return bars.join("").padStart(Math.max(0, width));
 }
 
-/** "███████░░░" for a share from 0 to 1. */
+/** Draws a progress bar such as "███████░░░" for a fraction from 0 to 1. */
 export function bar(share: number, width: number): string {
   const filled = Math.round(Math.min(1, Math.max(0, share)) * width);
   return "█".repeat(filled) + "░".repeat(Math.max(0, width - filled));
 }
 
-/** Text that others chose, without what a terminal would obey. */
+/**
+ * Replaces control and formatting characters in untrusted text with "?", so that the text is safe for a
+ * terminal.
+ */
 export function plainText(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, "?");
 }

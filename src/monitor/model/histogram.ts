@@ -1,20 +1,25 @@
+/** Arithmetic on cumulative Prometheus histograms. */
+
 import type { Histogram } from "../cluster-sample.ts";
 
-/** The observations of `later` that `earlier` has not; all of them when the member has started anew in between. */
+/**
+ * Returns the observations added between `earlier` and `later`. Returns `later` unchanged if the member
+ * restarted in between.
+ */
 export function observedSince(later: Histogram, earlier: Histogram | undefined): Histogram {
   if (earlier === undefined || earlier.counts.length !== later.counts.length) return later;
   const counts = later.counts.map((count, i) => count - earlier.counts[i]!);
   return counts.some((count) => count < 0) ? later : { bounds: later.bounds, counts };
 }
 
-/** How many observations there are. */
+/** Returns the total number of observations. */
 export function observations(histogram: Histogram): number {
   return histogram.counts.at(-1) ?? 0;
 }
 
 /**
- * The value below which the share `quantile` (0 to 1) lies, by linear interpolation inside a bucket as Prometheus
- * does it; the last finite bound for what lies beyond it. Undefined without observations.
+ * Estimates a quantile (0 to 1) by linear interpolation within a bucket, as Prometheus does. Returns the last
+ * finite bound if the quantile lies beyond it, and undefined if there are no observations.
  */
 export function quantileOf({ bounds, counts }: Histogram, quantile: number): number | undefined {
   const total = counts.at(-1) ?? 0;

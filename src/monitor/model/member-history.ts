@@ -1,8 +1,10 @@
+/** Per-member state that is carried from one sample to the next, to compute rates and quantiles. */
+
 import type { Histogram, MemberMetrics, MemberSample, MemberStatus } from "../cluster-sample.ts";
 import { observations, observedSince, quantileOf } from "./histogram.ts";
 import type { MemberState } from "./member-model.ts";
 
-/** Counts per second of one member; undefined where it does not say. */
+/** One member's operations per second, each undefined if the metric is unavailable. */
 export interface MemberRates {
   readonly puts: number | undefined;
   readonly ranges: number | undefined;
@@ -17,60 +19,60 @@ export const noRates: MemberRates = {
   deletes: undefined,
 };
 
-/** What the next model needs to know of a member's past. */
-export interface MemberMemory {
+/** What the next model needs to know about a member's earlier samples. */
+export interface MemberHistory {
   readonly status: MemberStatus | undefined;
   readonly metrics: MemberMetrics | undefined;
-  /** Monotonic milliseconds when `metrics` came. */
+  /** Monotonic time at which `metrics` was sampled. */
   readonly metricsAtMs: number;
   readonly rates: MemberRates;
-  /** The oldest first, of as many samples as quantiles are taken over. */
+  /** The fsync histograms of the samples in the quantile window, oldest first. */
   readonly fsyncs: readonly Histogram[];
   readonly peerRoundTrips: readonly Histogram[];
-  /** Samples in a row that called it slow (positive) or did not (negative). */
-  readonly slowRun: number;
+  /** Number of consecutive samples in which the member was slow (positive) or not slow (negative). */
+  readonly slowStreak: number;
   readonly isSlow: boolean;
-  /** Whether it came back, or is new, and has not caught up since. */
+  /** True if the member is new or has come back, and has not caught up since. */
   readonly isReturning: boolean;
   readonly lag: number | undefined;
   readonly state: MemberState;
   readonly stateSinceMs: number;
-  /** The lag when the state began. */
+  /** The lag when the current state began. */
   readonly stateStartLag: number;
   readonly lagHistory: readonly (number | undefined)[];
-  readonly answerHistory: readonly (number | undefined)[];
+  readonly responseHistory: readonly (number | undefined)[];
 }
 
-/** Quantiles are over the last ten samples: ten seconds at the usual interval. */
+/** Number of samples that quantiles are computed over: ten seconds at the default interval. */
 const windowSamples = 10;
 
-export type Observed = Pick<MemberMemory, "metrics" | "metricsAtMs" | "rates" | "fsyncs" | "peerRoundTrips">;
+export type Observed = Pick<MemberHistory, "metrics" | "metricsAtMs" | "rates" | "fsyncs" | "peerRoundTrips">;
 
-/** Takes the metrics of a sample in. */
-export function observe(memory: MemberMemory | undefined, sample: MemberSample, atMs: number): Observed {
+/** Updates the rates and histogram windows with a sample's metrics. */
+export function observe(history: MemberHistory | undefined, sample: MemberSample, atMs: number): Observed {
   const { metrics } = sample;
   if (metrics === undefined) {
-    // What it did before it fell silent says nothing about what it does now.
+    // Discard the old metrics, because they say nothing about the member's current state.
     return { metrics: undefined, metricsAtMs: atMs, rates: noRates, fsyncs: [], peerRoundTrips: [] };
   }
-  // The same object again: it was not asked this time.
-  if (memory !== undefined && memory.metrics === metrics) return memory;
+  // The same object means that metrics were not fetched for this sample.
+  if (history !== undefined && history.metrics === metrics) return history;
   return {
     metrics,
     metricsAtMs: atMs,
-    rates: ratesBetween(memory, metrics, atMs),
-    fsyncs: append(memory?.fsyncs ?? [], metrics.fsync),
-    peerRoundTrips: append(memory?.peerRoundTrips ?? [], metrics.peerRoundTrip),
+    rates: ratesBetween(history, metrics, atMs),
+    fsyncs: append(history?.fsyncs ?? [], metrics.fsync),
+    peerRoundTrips: append(history?.peerRoundTrips ?? [], metrics.peerRoundTrip),
   };
 }
 
-function ratesBetween(memory: MemberMemory | undefined, metrics: MemberMetrics, atMs: number): MemberRates {
-  const earlier = memory?.metrics;
-  if (memory === undefined || earlier === undefined) return noRates;
-  const seconds = (atMs - memory.metricsAtMs) / 1_000;
+function ratesBetween(history: MemberHistory | undefined, metrics: MemberMetrics, atMs: number): MemberRates {
+  const earlier = history?.metrics;
+  if (history === undefined || earlier === undefined) return noRates;
+  const seconds = (atMs - history.metricsAtMs) / 1_000;
   const rate = (later: number | undefined, before: number | undefined): number | undefined => {
     if (later === undefined || before === undefined || seconds <= 0) return undefined;
-    // Fewer than before: the process is a new one and began at zero.
+    // A counter that decreased means that the member restarted and counted from zero.
     return (later >= before ? later - before : later) / seconds;
   };
   return {
@@ -85,7 +87,7 @@ function append(window: readonly Histogram[], histogram: Histogram | undefined):
   return histogram === undefined ? [] : [...window, histogram].slice(-windowSamples - 1);
 }
 
-/** A quantile of the window, in milliseconds; undefined when nothing was observed in it. */
+/** Returns a quantile of the observations in the window, in milliseconds, or undefined if there are none. */
 export function windowQuantileMs(window: readonly Histogram[], quantile: number): number | undefined {
   const last = window.at(-1);
   if (last === undefined || window.length < 2) return undefined;

@@ -1,3 +1,5 @@
+/** The model of one member, and the thresholds that classify it as slow or lagging. */
+
 import type { MemberSample, MemberStatus } from "../cluster-sample.ts";
 
 export type MemberRole = "leader" | "follower" | "learner" | "candidate" | "unknown";
@@ -12,11 +14,11 @@ export type MemberState =
   | "unreachable"
   | "notStarted";
 
-/** A member as the screen shows it: what it said last, and what that means. */
+/** A member as the dashboard shows it: its last status and the state derived from it. */
 export interface MemberModel {
-  /** Hexadecimal. */
+  /** The member id in hexadecimal. */
   readonly id: string;
-  /** Its name, or its id while it has none. */
+  /** The member's name, or its id if it has no name yet. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly endpoint: string;
@@ -24,52 +26,61 @@ export interface MemberModel {
   readonly clientUrls: readonly string[];
   readonly role: MemberRole;
   readonly state: MemberState;
-  /** Monotonic milliseconds when the state began. */
+  /** Monotonic time at which the current state began. */
   readonly stateSinceMs: number;
-  /** What it said last; undefined when it has never answered. */
+  /** The last status received, or undefined if the member has never responded. */
   readonly status: MemberStatus | undefined;
   /** Whether `status` is from the last sample. */
   readonly isCurrent: boolean;
   readonly failure: string | undefined;
-  /** Names of the alarms it raised, such as NOSPACE. */
+  /** Names of the alarms in the member's status, such as NOSPACE. */
   readonly alarms: readonly string[];
-  /** Log entries it has yet to apply, behind the furthest member of all; undefined unless it answered. */
+  /**
+   * Number of log entries that the member has yet to apply, compared with the most advanced member. Undefined
+   * if it did not respond.
+   */
   readonly lag: number | undefined;
-  readonly answerMs: number | undefined;
+  readonly responseMs: number | undefined;
   readonly fsyncP99Ms: number | undefined;
-  /** Set while it catches up: the share of the log it has applied, and how long the rest will take if known. */
+  /**
+   * While the member is catching up: the fraction of the log that it has applied, and the estimated time
+   * remaining.
+   */
   readonly progress: { readonly share: number; readonly leftMs: number | undefined } | undefined;
   readonly lagHistory: readonly (number | undefined)[];
-  readonly answerHistory: readonly (number | undefined)[];
+  readonly responseHistory: readonly (number | undefined)[];
 }
 
-/** How far back the small charts can go. */
+/** Number of samples kept for the charts. */
 export const historySamples = 180;
 
-/** A disk this slow holds the cluster up; etcd's advice is a p99 below 10 ms. */
+/** The fsync p99 at which a member counts as slow. etcd recommends a p99 below 10 ms. */
 export const slowFsyncMs = 100;
-/** Worth a mark beside the number. */
+/** The fsync p99 at which the dashboard flags the value. */
 export const highFsyncMs = 25;
-/** A member that takes this long for its status is busy with something. */
-export const slowAnswerMs = 500;
+/** The status response time at which a member counts as slow. */
+export const slowResponseMs = 500;
 const lagEntriesMin = 1_000;
-/** How many samples in a row must say so before a member is called slow, and before it no longer is. */
+/** Number of consecutive samples needed for a member to enter or leave the slow state. */
 export const slowSamplesMin = 3;
 
 /**
- * Whether a member is behind by more than the moments between the answers of the members explain: while much is
- * written, whoever answers last has seen more.
+ * Returns whether a lag is significant. Members are not polled at exactly the same moment, so under heavy
+ * writes some apparent lag is normal.
  */
 export function isLagging(lag: number, entriesPerSecond: number): boolean {
   return lag > Math.max(lagEntriesMin, 2 * entriesPerSecond);
 }
 
 export interface RoleContext {
-  /** The highest term in which a member says that it leads. */
+  /** The highest term in which any member reports itself as the leader. */
   readonly leaderTerm: number;
 }
 
-/** A leader of an older term has not heard of the newer one yet: it leads nobody. */
+/**
+ * Returns a member's role. A member that reports itself as the leader of an older term has been deposed and
+ * is shown as a follower.
+ */
 export function roleOf(sample: MemberSample, { leaderTerm }: RoleContext): MemberRole {
   const { status } = sample;
   if (status === undefined) return sample.isLearner ? "learner" : "unknown";
@@ -82,7 +93,10 @@ export function roleOf(sample: MemberSample, { leaderTerm }: RoleContext): Membe
 const alarmPattern = /\balarm:\s*([A-Z]+)/;
 const alarmMemberPattern = /\bmemberID:\s*(\d+)/;
 
-/** The alarms in the words of a status: pairs of the member's id in hexadecimal and the alarm's name. */
+/**
+ * Parses the alarms from a status's error strings. Returns each alarm's name and the hexadecimal id of the
+ * member that raised it.
+ */
 export function alarmsIn(status: MemberStatus): { readonly memberId: string | undefined; name: string }[] {
   return status.errors.flatMap((error) => {
     const name = alarmPattern.exec(error)?.[1];

@@ -1,8 +1,10 @@
+/** Computes the next cluster model from the previous model and a new sample. */
+
 import type { ClusterSample, MemberSample } from "../cluster-sample.ts";
 import { eventsBetween } from "./cluster-events.ts";
 import type { ClusterModel } from "./cluster-model.ts";
 import { alarmsOf, healthOf, latencyOf, spaceOf, throughputOf, votersOf } from "./cluster-stats.ts";
-import { type MemberMemory, type Observed, observe, windowQuantileMs } from "./member-history.ts";
+import { type MemberHistory, type Observed, observe, windowQuantileMs } from "./member-history.ts";
 import {
   alarmsIn,
   historySamples,
@@ -10,68 +12,71 @@ import {
   type MemberModel,
   type MemberState,
   roleOf,
-  slowAnswerMs,
   slowFsyncMs,
+  slowResponseMs,
   slowSamplesMin,
 } from "./member-model.ts";
 
 const eventsMax = 200;
 
 /**
- * The model after one more sample. Pure: the same samples make the same model, and all time comes with them. What
- * nobody answered stays as it was, marked as old.
+ * Returns the model after one more sample. The function is pure and takes all times from the sample. Members
+ * that did not respond keep their last values, marked as stale.
  */
-export function advance(past: ClusterModel | undefined, sample: ClusterSample): ClusterModel {
-  // Another cluster at the same addresses has nothing to do with the one before.
+export function updateModel(last: ClusterModel | undefined, sample: ClusterSample): ClusterModel {
+  // Discard the previous model if a different cluster now runs at the same addresses.
   const isOther =
-    sample.clusterId !== undefined && past?.clusterId !== undefined && sample.clusterId !== past.clusterId;
-  const previous = isOther ? undefined : past;
-  const samples = sample.members.length > 0 ? sample.members : silenced(previous, sample);
+    sample.clusterId !== undefined && last?.clusterId !== undefined && sample.clusterId !== last.clusterId;
+  const previous = isOther ? undefined : last;
+  const samples = sample.members.length > 0 ? sample.members : unresponsiveMembers(previous, sample);
   const view = survey(samples, previous);
-  const entriesPerSecond = entryRate(previous, sample.atMs, view.furthest);
-  const memory = new Map<string, MemberMemory>();
+  const entriesPerSecond = entryRate(previous, sample.atMs, view.highestIndex);
+  const histories = new Map<string, MemberHistory>();
   const members = samples.map((member) => {
-    const known = previous?.memory.get(member.id);
+    const known = previous?.histories.get(member.id);
     const observed = observe(known, member, sample.atMs);
     const context = { ...view, atMs: sample.atMs, entriesPerSecond: entriesPerSecond ?? 0 };
-    const next = remember(known, observed, member, context);
-    memory.set(member.id, next);
+    const next = updateHistory(known, observed, member, context);
+    histories.set(member.id, next);
     return toModel(member, next, context);
   });
   members.sort((left, right) => compareNames(left.name, right.name) || compareNames(left.id, right.id));
-  const answering = members.filter(({ isCurrent }) => isCurrent);
-  const isAnswered = answering.length > 0;
-  const alarms = isAnswered ? alarmsOf(members) : (previous?.alarms ?? []);
+  const responding = members.filter(({ isCurrent }) => isCurrent);
+  const hasResponse = responding.length > 0;
+  const alarms = hasResponse ? alarmsOf(members) : (previous?.alarms ?? []);
   const partial = {
     atMs: sample.atMs,
     wallMs: sample.wallMs,
     clusterId: sample.clusterId ?? previous?.clusterId,
-    revision: Math.max(0, ...answering.map(({ status }) => status!.revision)) || (previous?.revision ?? 0),
-    term: Math.max(0, ...answering.map(({ status }) => status!.term)) || (previous?.term ?? 0),
+    revision: Math.max(0, ...responding.map(({ status }) => status!.revision)) || (previous?.revision ?? 0),
+    term: Math.max(0, ...responding.map(({ status }) => status!.term)) || (previous?.term ?? 0),
     leaderId: view.leaderId,
     lastLeaderId: view.leaderId ?? previous?.lastLeaderId,
     ...votersOf(members),
     health: healthOf(members, view.leaderId, sample.isLate),
     members,
-    throughput: throughputOf(previous, [...memory.values()], entriesPerSecond),
-    latency: latencyOf(previous, members, [...memory.values()]),
-    space: isAnswered ? spaceOf(members, memory) : (previous?.space ?? spaceOf(members, memory)),
+    throughput: throughputOf(previous, [...histories.values()], entriesPerSecond),
+    latency: latencyOf(previous, members, [...histories.values()]),
+    space: hasResponse ? spaceOf(members, histories) : (previous?.space ?? spaceOf(members, histories)),
     alarms,
-    answeredAtMs: isAnswered ? sample.atMs : previous?.answeredAtMs,
-    failure: isAnswered ? undefined : (sample.failure ?? members[0]?.failure ?? "no member answers"),
-    memory,
+    answeredAtMs: hasResponse ? sample.atMs : previous?.respondedAtMs,
+    failure: hasResponse ? undefined : (sample.failure ?? members[0]?.failure ?? "no member is responding"),
+    memory: histories,
   };
   const happened = eventsBetween(previous, partial).reverse();
   return { ...partial, events: [...happened, ...(previous?.events ?? [])].slice(0, eventsMax) };
 }
 
-/** Not even the list of members could be had: those known, none of which answered. */
-function silenced(previous: ClusterModel | undefined, { failure, isLate }: ClusterSample): MemberSample[] {
+/** Returns the previously known members as unresponsive, for a sample that has no member list. */
+function unresponsiveMembers(
+  previous: ClusterModel | undefined,
+  { failure, isLate }: ClusterSample,
+): MemberSample[] {
   return (previous?.members ?? []).map((member) => ({
     ...member,
     name: member.name === member.id ? "" : member.name,
     status: undefined,
-    failure: failure ?? "no answer",
+    failure: failure ?? "no response",
     isLate,
     answerMs: undefined,
     metrics: undefined,
@@ -81,8 +86,8 @@ function silenced(previous: ClusterModel | undefined, { failure, isLate }: Clust
 interface Survey {
   readonly leaderTerm: number;
   readonly leaderId: string | undefined;
-  /** The last entry that any member knows of. */
-  readonly furthest: number;
+  /** The highest Raft index that any member has reported. */
+  readonly highestIndex: number;
 }
 
 interface Context extends Survey {
@@ -96,30 +101,34 @@ function survey(samples: readonly MemberSample[], previous: ClusterModel | undef
   const informed = statuses.filter(({ leaderId }) => leaderId !== undefined);
   const newest = informed.sort((left, right) => right.term - left.term)[0];
   const silent = samples.filter(({ status }) => status === undefined);
-  const known = silent.map(({ id }) => previous?.memory.get(id)?.status?.index ?? 0);
+  const known = silent.map(({ id }) => previous?.histories.get(id)?.status?.index ?? 0);
   return {
     leaderTerm: Math.max(0, ...leading),
     leaderId: newest?.leaderId,
-    // A member that is gone may have been the furthest: what it said still tells how far the log goes.
-    furthest: Math.max(0, ...statuses.map(({ index }) => index), ...(statuses.length > 0 ? known : [])),
+    // Include the last index of unresponsive members, because one of them may have been the most advanced.
+    highestIndex: Math.max(0, ...statuses.map(({ index }) => index), ...(statuses.length > 0 ? known : [])),
   };
 }
 
-function entryRate(previous: ClusterModel | undefined, atMs: number, furthest: number): number | undefined {
-  if (previous === undefined || furthest === 0) return undefined;
-  const before = Math.max(0, ...[...previous.memory.values()].map(({ status }) => status?.index ?? 0));
+function entryRate(
+  previous: ClusterModel | undefined,
+  atMs: number,
+  highestIndex: number,
+): number | undefined {
+  if (previous === undefined || highestIndex === 0) return undefined;
+  const before = Math.max(0, ...[...previous.histories.values()].map(({ status }) => status?.index ?? 0));
   const seconds = (atMs - previous.atMs) / 1_000;
-  return before === 0 || seconds <= 0 ? undefined : Math.max(0, furthest - before) / seconds;
+  return before === 0 || seconds <= 0 ? undefined : Math.max(0, highestIndex - before) / seconds;
 }
 
-function remember(
-  known: MemberMemory | undefined,
+function updateHistory(
+  known: MemberHistory | undefined,
   observed: Observed,
   sample: MemberSample,
   context: Context,
-): MemberMemory {
+): MemberHistory {
   const { status } = sample;
-  const lag = status === undefined ? undefined : Math.max(0, context.furthest - status.applied);
+  const lag = status === undefined ? undefined : Math.max(0, context.highestIndex - status.applied);
   const isBehind = lag !== undefined && isLagging(lag, context.entriesPerSecond);
   const wasAway = known === undefined || known.state === "unreachable" || known.state === "notStarted";
   const isReturning = isBehind && (wasAway || known.isReturning || sample.isLearner);
@@ -134,29 +143,29 @@ function remember(
       ? { stateSinceMs: known.stateSinceMs, stateStartLag: known.stateStartLag }
       : { stateSinceMs: context.atMs, stateStartLag: lag ?? 0 }),
     lagHistory: [...(known?.lagHistory ?? []), lag].slice(-historySamples),
-    answerHistory: [...(known?.answerHistory ?? []), sample.answerMs].slice(-historySamples),
+    responseHistory: [...(known?.responseHistory ?? []), sample.responseMs].slice(-historySamples),
   };
 }
 
-/** A member is called slow, and no longer called so, when several samples in a row agree. */
+/** Updates whether a member is slow. The state changes only after several consecutive samples agree. */
 function slowness(
-  known: MemberMemory | undefined,
+  known: MemberHistory | undefined,
   observed: Observed,
-  { answerMs, status }: MemberSample,
+  { responseMs, status }: MemberSample,
   isBehind: boolean,
-): Pick<MemberMemory, "slowRun" | "isSlow"> {
-  if (status === undefined) return { slowRun: 0, isSlow: false };
+): Pick<MemberHistory, "slowRun" | "isSlow"> {
+  if (status === undefined) return { slowStreak: 0, isSlow: false };
   const fsyncMs = windowQuantileMs(observed.fsyncs, 0.99) ?? 0;
-  const isSlowNow = isBehind || fsyncMs >= slowFsyncMs || (answerMs ?? 0) >= slowAnswerMs;
-  const run = known?.slowRun ?? 0;
+  const isSlowNow = isBehind || fsyncMs >= slowFsyncMs || (responseMs ?? 0) >= slowResponseMs;
+  const run = known?.slowStreak ?? 0;
   const slowRun = isSlowNow ? Math.max(1, run + 1) : Math.min(-1, run - 1);
   const wasSlow = known?.isSlow ?? false;
-  return { slowRun, isSlow: slowRun >= slowSamplesMin || (wasSlow && slowRun > -slowSamplesMin) };
+  return { slowStreak: slowRun, isSlow: slowRun >= slowSamplesMin || (wasSlow && slowRun > -slowSamplesMin) };
 }
 
 function stateOf(
   sample: MemberSample,
-  seen: Pick<MemberMemory, "isSlow" | "isReturning"> & { readonly isBehind: boolean },
+  seen: Pick<MemberHistory, "isSlow" | "isReturning"> & { readonly isBehind: boolean },
 ): MemberState {
   const { status } = sample;
   if (status === undefined)
@@ -172,8 +181,8 @@ function stateOf(
   return seen.isSlow ? "slow" : "healthy";
 }
 
-function toModel(sample: MemberSample, memory: MemberMemory, context: Context): MemberModel {
-  const { state } = memory;
+function toModel(sample: MemberSample, history: MemberHistory, context: Context): MemberModel {
+  const { state } = history;
   return {
     id: sample.id,
     name: sample.name || sample.id,
@@ -183,27 +192,27 @@ function toModel(sample: MemberSample, memory: MemberMemory, context: Context): 
     clientUrls: sample.clientUrls,
     role: roleOf(sample, context),
     state,
-    stateSinceMs: memory.stateSinceMs,
-    status: memory.status,
+    stateSinceMs: history.stateSinceMs,
+    status: history.status,
     isCurrent: sample.status !== undefined,
     failure: sample.failure,
     alarms: sample.status === undefined ? [] : alarmsIn(sample.status).map(({ name }) => name),
-    lag: memory.lag,
-    answerMs: sample.answerMs,
-    fsyncP99Ms: windowQuantileMs(memory.fsyncs, 0.99),
-    progress: state === "catchingUp" ? progressOf(memory, context) : undefined,
-    lagHistory: memory.lagHistory,
-    answerHistory: memory.answerHistory,
+    lag: history.lag,
+    responseMs: sample.responseMs,
+    fsyncP99Ms: windowQuantileMs(history.fsyncs, 0.99),
+    progress: state === "catchingUp" ? progressOf(history, context) : undefined,
+    lagHistory: history.lagHistory,
+    responseHistory: history.responseHistory,
   };
 }
 
-/** How long the rest takes at the speed of the whole catching up so far. */
-function progressOf(memory: MemberMemory, { furthest, atMs }: Context): MemberModel["progress"] {
-  const lag = memory.lag ?? 0;
-  const done = memory.stateStartLag - lag;
-  const elapsedMs = atMs - memory.stateSinceMs;
+/** Returns the catch-up progress, estimating the remaining time from the average speed so far. */
+function progressOf(history: MemberHistory, { highestIndex, atMs }: Context): MemberModel["progress"] {
+  const lag = history.lag ?? 0;
+  const done = history.stateStartLag - lag;
+  const elapsedMs = atMs - history.stateSinceMs;
   return {
-    share: furthest === 0 ? 0 : 1 - lag / furthest,
+    share: highestIndex === 0 ? 0 : 1 - lag / highestIndex,
     leftMs: done <= 0 || elapsedMs <= 0 ? undefined : (lag / done) * elapsedMs,
   };
 }

@@ -1,21 +1,26 @@
+/** Renders the throughput, latency and per-member charts. */
+
 import type { ClusterModel, MemberModel, Series } from "../../monitor/index.ts";
 import { formatMs, formatRate, formatShortCount, sparkline } from "../../monitor/index.ts";
 import { type StyledLine, textWidth, toWidth } from "../styled-line.ts";
 
 const valueWidth = 9;
 
-/** Rates, the most telling first; without metrics only what the log itself tells. */
+/**
+ * Renders the operation rates, most important first. Without metrics, only the growth rate of the Raft log is
+ * known.
+ */
 export function throughputLines(model: ClusterModel, width: number, rows: number): StyledLine[] {
-  const { throughput, memory } = model;
+  const { throughput, histories } = model;
   const order = ["put", "range", "txn", "log", "delete"];
   const hasMetrics =
-    [...memory.values()].some(({ metrics }) => metrics !== undefined) ||
+    [...histories.values()].some(({ metrics }) => metrics !== undefined) ||
     throughput.some(({ name, history }) => name !== "log" && history.some((value) => value !== undefined));
   if (!hasMetrics) {
     const log = throughput.filter(({ name }) => name === "log");
     return [
       ...log.map((series) => seriesLine({ ...series, name: "log" }, width, rate)),
-      [{ text: "no /metrics in reach: no more is known", tone: "dim" as const }],
+      [{ text: "other rates need /metrics access", tone: "dim" as const }],
     ].slice(0, rows);
   }
   return order
@@ -38,24 +43,24 @@ function seriesLine(
   format: (value: number) => string,
 ): StyledLine {
   const head = `${toWidth(name, 6)} ${toWidth(current === undefined ? "-" : format(current), valueWidth, "right")}  `;
-  const room = Math.max(0, width - textWidth(head));
-  return [{ text: head }, { text: sparkline(history, room), tone: "accent" }];
+  const chartWidth = Math.max(0, width - textWidth(head));
+  return [{ text: head }, { text: sparkline(history, chartWidth), tone: "accent" }];
 }
 
-/** Lag and answers of each member over time. */
+/** Renders each member's lag and status response time. */
 export function memberChartLines(members: readonly MemberModel[], width: number): StyledLine[] {
   const nameWidth = Math.min(16, Math.max(4, ...members.map(({ name }) => textWidth(name))));
   const half = Math.floor((width - nameWidth - 2) / 2);
   return members.map((member) => {
     const lag = `lag ${toWidth(member.lag === undefined ? "-" : formatShortCount(member.lag), 6, "right")}  `;
-    const answer = `answer ${toWidth(member.answerMs === undefined ? "-" : formatMs(member.answerMs), 7, "right")}  `;
+    const response = `response ${toWidth(member.responseMs === undefined ? "-" : formatMs(member.responseMs), 7, "right")}  `;
     return [
       { text: `${toWidth(member.name, nameWidth)}  ` },
       { text: lag },
       { text: sparkline(member.lagHistory, Math.max(0, half - textWidth(lag) - 2)), tone: "accent" },
       { text: "  " },
-      { text: answer },
-      { text: sparkline(member.answerHistory, Math.max(0, half - textWidth(answer))), tone: "accent" },
+      { text: response },
+      { text: sparkline(member.responseHistory, Math.max(0, half - textWidth(response))), tone: "accent" },
     ];
   });
 }

@@ -3,9 +3,9 @@ import { formatShortCount } from "../../monitor/index.ts";
 import { fitLine, type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 import { eventText } from "./events.ts";
 import { headerLine } from "./header.ts";
-import { roleWord, stateWord } from "./member-words.ts";
+import { roleLabel, stateLabel } from "./member-words.ts";
 
-/** For small terminals: one line about the cluster, one per member, the last event. */
+/** Renders the view for small terminals: the header, one line per member, and the latest event. */
 export function compactLines(
   model: ClusterModel | undefined,
   selectedId: string | undefined,
@@ -16,8 +16,8 @@ export function compactLines(
   const members = model?.members ?? [];
   const nameWidth = Math.min(12, Math.max(0, ...members.map(({ name }) => textWidth(name))));
   const rows = members.map((member): StyledLine => {
-    const role = roleWord(member);
-    const state = stateWord(member);
+    const role = roleLabel(member);
+    const state = stateLabel(member);
     const lag = member.lag === undefined ? "" : `  lag ${formatShortCount(member.lag)}`;
     return [
       { text: member.id === selectedId ? "▸" : " ", tone: "accent" },
@@ -29,8 +29,8 @@ export function compactLines(
   });
   const last = model?.events[0];
   const event: StyledLine[] = last === undefined ? [] : [[{ text: ` ${eventText(last)}`, tone: last.tone }]];
-  const room = Math.max(0, size.rows - 1 - event.length);
-  return [header, ...rows.slice(0, room), ...event]
+  const memberRows = Math.max(0, size.rows - 1 - event.length);
+  return [header, ...rows.slice(0, memberRows), ...event]
     .slice(0, size.rows)
     .map((line) => fitLine(line, size.columns));
 }

@@ -1,11 +1,11 @@
 import type { MemberModel, MemberStatus } from "../../monitor/index.ts";
 import { formatAge, formatCount, formatMs, formatSize, sparkline } from "../../monitor/index.ts";
 import { type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
-import { roleWord, stateWord } from "./member-words.ts";
+import { roleLabel, stateLabel } from "./member-words.ts";
 
 const labelWidth = 14;
 
-/** All that is known of one member. */
+/** Renders the details view of one member. */
 export function detailLines(member: MemberModel, nowMs: number, width: number): StyledLine[] {
   const { status } = member;
   const field = (label: string, ...value: Segment[]): StyledLine => [
@@ -16,14 +16,14 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
   const lines: StyledLine[] = [
     field("name", text(member.name)),
     field("id", text(member.id)),
-    field("role", roleWord(member)),
+    field("role", roleLabel(member)),
     field(
       "state",
-      stateWord(member),
+      stateLabel(member),
       text(` for ${formatAge(nowMs - member.stateSinceMs)}`),
       ...(member.failure === undefined ? [] : [text(`: ${member.failure}`)]),
     ),
-    field("asked at", text(member.endpoint)),
+    field("endpoint", text(member.endpoint)),
     field("client URLs", text(member.clientUrls.join(", ") || "-")),
     field("peer URLs", text(member.peerUrls.join(", ") || "-")),
   ];
@@ -47,16 +47,16 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
   lines.push(
     chart("lag", member.lag === undefined ? "-" : formatCount(member.lag), member.lagHistory),
     chart(
-      "answers in",
-      member.answerMs === undefined ? "-" : formatMs(member.answerMs),
-      member.answerHistory,
+      "response time",
+      member.responseMs === undefined ? "-" : formatMs(member.responseMs),
+      member.responseHistory,
     ),
   );
-  for (const error of status?.errors ?? []) lines.push(field("says", { text: error, tone: "bad" }));
+  for (const error of status?.errors ?? []) lines.push(field("error", { text: error, tone: "bad" }));
   return lines;
 }
 
-/** Apart only while members are upgraded. */
+/** Formats the member's version, adding the cluster version if it differs, as it does during an upgrade. */
 function versionsOf({ version, clusterVersion }: MemberStatus): string {
   const isSame = clusterVersion === "" || clusterVersion === version;
   return isSame ? version : `${version}, cluster ${clusterVersion}`;

@@ -1,11 +1,13 @@
+/** Renders cluster events. */
+
 import type { ClusterEvent } from "../../monitor/index.ts";
 import { formatClock } from "../../monitor/index.ts";
 import { type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 
-/** In place of a member's name, for what is not about one member. */
+/** Shown instead of a member name for events about the whole cluster. */
 const cluster = "cluster";
 
-/** The latest first, one line each. */
+/** Renders one line per event, newest first. */
 export function eventLines(events: readonly ClusterEvent[], rows: number): StyledLine[] {
   const shown = events.slice(0, rows);
   const nameWidth = Math.min(16, Math.max(0, ...shown.map(({ member }) => textWidth(member ?? cluster))));
@@ -16,7 +18,7 @@ export function eventLines(events: readonly ClusterEvent[], rows: number): Style
   ]);
 }
 
-/** One event as plain text, for streams. */
+/** Formats one event as plain text, for output outside the dashboard. */
 export function eventText({ wallMs, member, text }: ClusterEvent): string {
   return `${formatClock(wallMs)} ${member === undefined ? "" : `${member} `}${text}`;
 }

@@ -1,17 +1,17 @@
 import type { ScreenAbilities } from "../screen-state.ts";
 import { fitLine, type Segment, type StyledLine } from "../styled-line.ts";
 
-/** The last line: what keys there are, or what has to be said. */
+/** Renders the last line: a message if there is one, otherwise the available keys. */
 export function footerLine(
   message: Segment | undefined,
-  { canMoveLeader, canDisturb }: ScreenAbilities,
+  { canMoveLeader, canInjectFaults }: ScreenAbilities,
   width: number,
 ): StyledLine {
   const keys = [
     ["↑↓", "select"],
     ["⏎", "details"],
     ...(canMoveLeader ? [["m", "move leader"]] : []),
-    ...(canDisturb
+    ...(canInjectFaults
       ? [
           ["x", "kill/start"],
           ["p", "pause"],

@@ -1,3 +1,5 @@
+/** Renders the dashboard's first line. */
+
 import { countText } from "../../cli/index.ts";
 import type { ClusterHealth, ClusterModel } from "../../monitor/index.ts";
 import { formatAge, formatClock, formatCount } from "../../monitor/index.ts";
@@ -8,15 +10,15 @@ const healths: Record<ClusterHealth, Segment> = {
   degraded: { text: "◐ DEGRADED", tone: "warning" },
   noLeader: { text: "✖ NO LEADER", tone: "bad" },
   noQuorum: { text: "✖ NO QUORUM", tone: "bad" },
-  late: { text: "◌ SLOW TO ANSWER", tone: "warning" },
+  late: { text: "◌ SLOW TO RESPOND", tone: "warning" },
   unreachable: { text: "✖ UNREACHABLE", tone: "bad" },
 };
 
-export function healthWord(model: ClusterModel): Segment {
+export function healthLabel(model: ClusterModel): Segment {
   return healths[model.health];
 }
 
-/** "3/3 voters, 1 learner" */
+/** Formats the voter count, such as "3/3 voters, 1 learner". */
 export function votersText({ voters, votersReady, learners }: ClusterModel): string {
   const learning = learners === 0 ? "" : `, ${countText(learners, "learner")}`;
   return `${votersReady}/${voters} voters${learning}`;
@@ -24,11 +26,11 @@ export function votersText({ voters, votersReady, learners }: ClusterModel): str
 
 interface Part {
   readonly line: StyledLine;
-  /** The greater, the sooner it gets the room there is. */
+  /** Priority of the part. Parts with a higher weight are kept first if the line is too narrow. */
   readonly weight: number;
 }
 
-/** The first line: which cluster, how far it is, how it is, and what time it is. */
+/** Renders the cluster id, revision, term, health, voter count and time. */
 export function headerLine(
   model: ClusterModel | undefined,
   now: { readonly atMs: number; readonly wallMs: number },
@@ -43,13 +45,13 @@ export function headerLine(
     { line: [{ text: `cluster ${model.clusterId ?? "unknown"}` }], weight: 2 },
     { line: [{ text: `rev ${formatCount(model.revision)}` }], weight: 3 },
     { line: [{ text: `term ${model.term}` }], weight: 1 },
-    { line: [healthWord(model)], weight: 5 },
+    { line: [healthLabel(model)], weight: 5 },
     {
-      line: [{ text: model.failure !== undefined ? silence(model, now.atMs) : votersText(model) }],
+      line: [{ text: model.failure !== undefined ? lastResponseText(model, now.atMs) : votersText(model) }],
       weight: 4,
     },
   ];
-  // The weightiest first, as many as there is room for; shown in their own order.
+  // Choose the parts that fit in order of weight, then show them in their original order.
   const shown = new Set<Part>();
   for (const part of [...parts].sort((left, right) => right.weight - left.weight)) {
     const more = parts.filter((other) => other === part || shown.has(other));
@@ -58,8 +60,10 @@ export function headerLine(
   return spread(join(parts.filter((part) => shown.has(part))), clock, width);
 }
 
-function silence({ answeredAtMs }: ClusterModel, atMs: number): string {
-  return answeredAtMs === undefined ? "no answer yet" : `last answer ${formatAge(atMs - answeredAtMs)} ago`;
+function lastResponseText({ respondedAtMs }: ClusterModel, atMs: number): string {
+  return respondedAtMs === undefined
+    ? "no response yet"
+    : `last response ${formatAge(atMs - respondedAtMs)} ago`;
 }
 
 function join(parts: readonly Part[]): StyledLine {

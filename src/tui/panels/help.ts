@@ -1,35 +1,35 @@
 import type { ScreenAbilities } from "../screen-state.ts";
 import { plain, type StyledLine, toWidth } from "../styled-line.ts";
 
-/** What the keys do and what the words mean. */
-export function helpLines({ canMoveLeader, canDisturb }: ScreenAbilities): StyledLine[] {
+/** Renders the help view, which explains the keys and the terms on the dashboard. */
+export function helpLines({ canMoveLeader, canInjectFaults }: ScreenAbilities): StyledLine[] {
   const keys: [string, string][] = [
     ["↑ ↓, k j", "select a member"],
-    ["Enter", "details of the selected member, and back"],
+    ["Enter", "show or hide details of the selected member"],
     ...(canMoveLeader
-      ? [["m", "make the selected member the leader; asks for its name first"] as [string, string]]
+      ? [["m", "move leadership to the selected member (asks to confirm)"] as [string, string]]
       : []),
-    ...(canDisturb
+    ...(canInjectFaults
       ? ([
-          ["x", "kill the selected member as kill -9 does, or start it again"],
-          ["p", "pause the selected member (SIGSTOP), or let it go on"],
+          ["x", "kill the selected member (SIGKILL), or start it again"],
+          ["p", "pause the selected member (SIGSTOP), or resume it"],
         ] as [string, string][])
       : []),
-    ["?", "this help, and back"],
-    ["Ctrl-L", "draw the screen anew"],
+    ["?", "show or hide this help"],
+    ["Ctrl-L", "redraw the screen"],
     ["Ctrl-Z", "suspend"],
     ["q, Ctrl-C", "quit"],
   ];
-  const words: [string, string][] = [
-    ["LAG", "log entries a member has yet to apply, behind the furthest of all"],
-    ["ANSWER", "how long the member took to tell its status"],
-    ["FSYNC p99", "99 of 100 writes to its log took no longer, over the last ten samples; ! is high"],
-    ["SLOW", "fsync from 100 ms, answers from 500 ms or lag, three samples in a row"],
-    ["n/m voters", "voting members that answer and know a leader, of all"],
+  const terms: [string, string][] = [
+    ["LAG", "log entries left to apply to match the most advanced member"],
+    ["RESPONSE", "response time of the member's last status request"],
+    ["FSYNC p99", "p99 log sync time over 10 samples; ! means 25 ms or more"],
+    ["SLOW", "fsync ≥ 100 ms, response ≥ 500 ms or lag, for 3 samples in a row"],
+    ["n/m voters", "n of the m voting members respond and know a leader"],
   ];
   const line = ([left, right]: [string, string]): StyledLine => [
     { text: toWidth(left, 12), tone: "accent" },
     { text: right },
   ];
-  return [...keys.map(line), plain(""), ...words.map(line)];
+  return [...keys.map(line), plain(""), ...terms.map(line)];
 }

@@ -1,3 +1,5 @@
+/** Renders the member table, dropping columns that do not fit the terminal. */
+
 import {
   bar,
   formatAge,
@@ -9,7 +11,7 @@ import {
   type MemberModel,
 } from "../../monitor/index.ts";
 import { fitLine, lineWidth, type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
-import { roleWord, stateWord } from "./member-words.ts";
+import { roleLabel, stateLabel } from "./member-words.ts";
 
 type ColumnName =
   | "name"
@@ -19,7 +21,7 @@ type ColumnName =
   | "index"
   | "applied"
   | "lag"
-  | "answer"
+  | "response"
   | "size"
   | "sizes"
   | "fsync"
@@ -38,8 +40,8 @@ const number = (text: string | undefined): Segment => ({ text: text ?? "-" });
 
 const allColumns: readonly Column[] = [
   { name: "name", head: "NAME", align: "left", cell: ({ name }) => ({ text: toWidthMax(name) }) },
-  { name: "role", head: "ROLE", align: "left", cell: roleWord },
-  { name: "state", head: "STATE", align: "left", cell: stateWord },
+  { name: "role", head: "ROLE", align: "left", cell: roleLabel },
+  { name: "state", head: "STATE", align: "left", cell: stateLabel },
   { name: "term", head: "TERM", align: "right", cell: ({ status }) => number(status && String(status.term)) },
   {
     name: "index",
@@ -60,10 +62,10 @@ const allColumns: readonly Column[] = [
     cell: ({ lag }) => number(lag === undefined ? undefined : formatShortCount(lag)),
   },
   {
-    name: "answer",
-    head: "ANSWER",
+    name: "response",
+    head: "RESPONSE",
     align: "right",
-    cell: ({ answerMs }) => number(answerMs === undefined ? undefined : formatMs(answerMs)),
+    cell: ({ responseMs }) => number(responseMs === undefined ? undefined : formatMs(responseMs)),
   },
   {
     name: "sizes",
@@ -82,12 +84,12 @@ const allColumns: readonly Column[] = [
   { name: "version", head: "VERSION", align: "left", cell: ({ status }) => number(status?.version) },
 ];
 
-/** What goes first when the terminal is too narrow for all; "sizes" gives way to "size". */
+/** The order in which columns are dropped on a narrow terminal. "sizes" is replaced by the shorter "size". */
 const dropOrder: readonly ColumnName[] = [
   "version",
   "applied",
   "sizes",
-  "answer",
+  "response",
   "term",
   "index",
   "fsync",
@@ -100,14 +102,14 @@ function toWidthMax(name: string): string {
   return textWidth(name) <= nameWidthMax ? name : toWidth(name, nameWidthMax);
 }
 
-/** Marked when it is high enough to be felt. */
+/** Renders the fsync p99, marked with "!" if it is high. */
 function fsyncCell({ fsyncP99Ms }: MemberModel): Segment {
   if (fsyncP99Ms === undefined) return { text: "-" };
   if (fsyncP99Ms < highFsyncMs) return { text: formatMs(fsyncP99Ms) };
   return { text: `${formatMs(fsyncP99Ms)}!`, tone: "warning" };
 }
 
-/** The table's head and a row per member, as many columns as fit into `width`. */
+/** Renders the table heading and one row per member, with as many columns as fit in `width`. */
 export function memberTable(
   members: readonly MemberModel[],
   selectedId: string | undefined,
@@ -161,9 +163,9 @@ function memberRow(
   const line: Segment[] = [{ text: isSelected ? marker : " ".repeat(textWidth(marker)), tone: "accent" }];
   for (const { column, columnWidth } of columns) {
     const cell = column.cell(member);
-    // What a member said before it fell silent is there to be seen, but as what it is.
-    const isOld = !member.isCurrent && column.name !== "name" && column.name !== "state";
-    const tone = isOld ? "dim" : cell.tone;
+    // Keep showing the last values of an unresponsive member, but dim them to mark them as stale.
+    const isStale = !member.isCurrent && column.name !== "name" && column.name !== "state";
+    const tone = isStale ? "dim" : cell.tone;
     const text = (line.length === 1 ? "" : gap) + toWidth(cell.text, columnWidth, column.align);
     line.push(tone === undefined ? { text } : { text, tone });
     if (column.name === "lag" && member.progress !== undefined) {

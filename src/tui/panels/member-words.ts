@@ -1,7 +1,9 @@
+/** The labels for a member's role and state. */
+
 import type { MemberModel, MemberRole } from "../../monitor/index.ts";
 import type { Segment } from "../styled-line.ts";
 
-/** The sign is never alone: colour and sign say what the word says. */
+/** Each symbol and colour comes with a word, so neither is needed to understand the role. */
 const roles: Record<MemberRole, Segment> = {
   leader: { text: "● leader", tone: "accent" },
   follower: { text: "○ follower" },
@@ -10,11 +12,11 @@ const roles: Record<MemberRole, Segment> = {
   unknown: { text: "✖ unknown", tone: "dim" },
 };
 
-export function roleWord({ role }: MemberModel): Segment {
+export function roleLabel({ role }: MemberModel): Segment {
   return roles[role];
 }
 
-export function stateWord(member: MemberModel): Segment {
+export function stateLabel(member: MemberModel): Segment {
   switch (member.state) {
     case "healthy":
       return { text: "healthy", tone: "good" };
@@ -27,7 +29,7 @@ export function stateWord(member: MemberModel): Segment {
     case "alarm":
       return { text: member.alarms[0] ?? "alarm", tone: "bad" };
     case "late":
-      return { text: "slow to answer", tone: "warning" };
+      return { text: "slow to respond", tone: "warning" };
     case "unreachable":
       return { text: "unreachable", tone: "bad" };
     case "notStarted":

@@ -1,17 +1,19 @@
+/** Draws the borders of the dashboard's panels with box-drawing characters. */
+
 import { fitLine, type StyledLine, textWidth } from "../styled-line.ts";
 
 export interface RuleSpec {
-  /** Columns of the whole rule. */
+  /** Total width of the rule, in columns. */
   readonly width: number;
   readonly ends: readonly [left: string, right: string];
-  /** Columns where an upright comes from above, and where one goes down. */
+  /** Columns at which a vertical divider meets the rule from above (`above`) and from below (`below`). */
   readonly above: readonly number[];
   readonly below: readonly number[];
-  /** Titles with the column of the upright that each stands behind. */
+  /** Titles, each with the column of the divider that it follows. */
   readonly titles: readonly { readonly at: number; readonly text: string }[];
 }
 
-/** A horizontal rule with titles in it and joints where uprights meet it. */
+/** Draws a horizontal rule with titles, and with junctions where vertical dividers meet it. */
 export function rule({ width, ends, above, below, titles }: RuleSpec): StyledLine {
   const line: { text: string; tone: "dim" | "title" }[] = [];
   let column = 0;
@@ -44,15 +46,15 @@ function ruleCharacter(
   return below.includes(column) ? "┬" : "─";
 }
 
-/** Several panels side by side, each line between uprights, `rows` of them. */
+/** One of several panels that are drawn side by side. */
 export interface Panel {
-  /** Columns between its uprights. */
+  /** Width between the panel's dividers, in columns. */
   readonly width: number;
   readonly lines: readonly StyledLine[];
 }
 
-/** Columns of the uprights between panels of these widths. */
-export function uprights(widths: readonly number[]): number[] {
+/** Returns the columns of the dividers between panels of the given widths. */
+export function dividerColumns(widths: readonly number[]): number[] {
   let column = 0;
   return widths.slice(0, -1).map((width) => {
     column += width + 1;
@@ -71,7 +73,10 @@ export function sideBySide(panels: readonly Panel[], rows: number): StyledLine[]
   ]);
 }
 
-/** Divides the columns inside a frame of `width` columns by shares; the last panel takes what is left. */
+/**
+ * Divides the inside of a frame of `width` columns among panels by fraction. The last panel gets the
+ * remainder.
+ */
 export function divide(width: number, shares: readonly number[]): number[] {
   const inside = width - 1 - shares.length;
   const widths = shares.slice(0, -1).map((share) => Math.floor(inside * share));

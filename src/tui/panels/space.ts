@@ -1,8 +1,10 @@
+/** Renders the storage, data and alarm panels. */
+
 import type { ClusterModel } from "../../monitor/index.ts";
 import { bar, formatCount, formatSize } from "../../monitor/index.ts";
 import { plain, type StyledLine, type Tone } from "../styled-line.ts";
 
-/** From where the fullness of the quota deserves a look, and from where action. */
+/** Fractions of the quota at which the usage bar turns yellow (warning) and red (bad). */
 const fullShareWarning = 0.8;
 const fullShareBad = 0.95;
 
@@ -11,7 +13,7 @@ export function spaceLines({ space }: ClusterModel, width: number): StyledLine[]
   const size = plain(`size ${formatSize(dbSizeBytes)}`);
   const used = dbSizeBytes === 0 ? "" : ` (${Math.round((inUseBytes / dbSizeBytes) * 100)} %)`;
   const inUse = plain(`in use ${formatSize(inUseBytes)}${used}`);
-  // An unlimited quota is told as the greatest number there is.
+  // An unlimited quota is reported as the largest possible number.
   if (quotaBytes <= 0 || quotaBytes >= Number.MAX_SAFE_INTEGER) {
     return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, inUse];
   }

@@ -4,7 +4,7 @@ import type { KeyPress } from "../screen-state.ts";
 import type { ScreenStore } from "../screen-store.ts";
 import { Screen } from "./screen.tsx";
 
-/** The screen, with the keyboard. */
+/** The root component. It renders the store's view and passes key presses to `onKey`. */
 export function App({
   store,
   onKey,
@@ -24,7 +24,7 @@ export function App({
     };
     const isNamed = named.up || named.down || named.enter || named.escape || named.backspace || named.ctrl;
     if (isNamed) onKey({ input, ...named });
-    // Quick typing and pasting come as one text: it is typed key by key all the same.
+    // Fast typing and pasting arrive as one string, so split it into separate key presses.
     else for (const character of input) onKey({ ...named, ...fromCharacter(character) });
   });
   return <Screen view={view} />;

@@ -1,3 +1,5 @@
+/** Renders styled lines as Ink components. */
+
 import { Box, Text, type TextProps } from "ink";
 import type { StyledLine, Tone } from "../styled-line.ts";
 
@@ -9,26 +11,32 @@ const styles: Record<Tone, TextProps> = {
   accent: { color: "cyan" },
   title: { bold: true },
 };
-const oldStyle: TextProps = { dimColor: true };
+const staleStyle: TextProps = { dimColor: true };
 
-/** Lines below each other. What is old is grey, whatever it means. */
-export function Lines({ lines, isOld }: { readonly lines: readonly StyledLine[]; readonly isOld: boolean }) {
+/** Renders lines vertically. Stale lines are grey regardless of their tones. */
+export function Lines({
+  lines,
+  isStale,
+}: {
+  readonly lines: readonly StyledLine[];
+  readonly isStale: boolean;
+}) {
   return (
     <Box flexDirection="column" flexShrink={0}>
       {lines.map((line, row) => (
         // biome-ignore lint/suspicious/noArrayIndexKey: a row of the screen is its position
-        <Line key={row} line={line} isOld={isOld} />
+        <Line key={row} line={line} isStale={isStale} />
       ))}
     </Box>
   );
 }
 
-function Line({ line, isOld }: { readonly line: StyledLine; readonly isOld: boolean }) {
+function Line({ line, isStale }: { readonly line: StyledLine; readonly isStale: boolean }) {
   return (
     <Text wrap="truncate-end">
       {line.map(({ text, tone }, at) => (
         // biome-ignore lint/suspicious/noArrayIndexKey: a piece of a line is its position
-        <Text key={at} {...(isOld ? oldStyle : tone === undefined ? {} : styles[tone])}>
+        <Text key={at} {...(isStale ? staleStyle : tone === undefined ? {} : styles[tone])}>
           {text}
         </Text>
       ))}

@@ -1,15 +1,17 @@
+/** Runs the dashboard: polls the cluster, handles keys and signals, and connects Ink to the terminal. */
+
 import { EventEmitter } from "node:events";
 import { constants } from "node:os";
 import type { ReadStream, WriteStream } from "node:tty";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { ClusterSample } from "../../monitor/index.ts";
-import { advance, failureText } from "../../monitor/index.ts";
+import { failureText, updateModel } from "../../monitor/index.ts";
 import { headerLine } from "../panels/header.ts";
-import { type Disturbance, type KeyPress, press, type ScreenEffect, settle } from "../screen-state.ts";
+import { type FaultAction, type KeyPress, press, type ScreenEffect, settle } from "../screen-state.ts";
 import { ScreenStore } from "../screen-store.ts";
 import { Terminal } from "../terminal.ts";
 
-export interface LiveScreenOptions {
+export interface DashboardOptions {
   readonly stdin: ReadStream;
   readonly stdout: WriteStream;
   readonly stderr: NodeJS.WriteStream;
@@ -17,39 +19,43 @@ export interface LiveScreenOptions {
   /** Time between the starts of two samples, in milliseconds. */
   readonly intervalMs: number;
   readonly sample: () => Promise<ClusterSample>;
-  /** Absent: the key is not offered. Takes a member's id in hexadecimal. */
+  /**
+   * Transfers leadership to the member with the given hexadecimal id. If absent, the dashboard does not offer
+   * this action.
+   */
   readonly moveLeader?: (memberId: string) => Promise<void>;
-  /** For playgrounds. Resolves with what was done, in words. */
-  readonly disturb?: (action: Disturbance, memberName: string) => Promise<string>;
+  /** Kills, starts, pauses or resumes a playground member. Resolves with a description of the result. */
+  readonly injectFault?: (action: FaultAction, memberName: string) => Promise<string>;
 }
 
-/** Why the screen ended. */
-export type LiveScreenEnd =
+/** Why the dashboard closed. */
+export type DashboardExit =
   | { readonly kind: "quit" }
   | { readonly kind: "interrupt" }
   | { readonly kind: "signal"; readonly signal: NodeJS.Signals };
 
 const clockIntervalMs = 1_000;
 /**
- * What ends a process unless it listens. Ink's signal-exit listens for them too, and ends the process without an
- * exit event when nobody else does. SIGINT is the base command's.
+ * Signals that terminate a process by default. The dashboard must handle them to restore the terminal: if
+ * Ink's signal-exit is the only listener, it kills the process without an exit event. The base command
+ * handles SIGINT.
  */
-const deadlySignals: readonly NodeJS.Signals[] = [
+const fatalSignals: readonly NodeJS.Signals[] = [
   ...(["SIGTERM", "SIGHUP", "SIGQUIT", "SIGABRT", "SIGALRM", "SIGUSR2"] as const),
   ...(["SIGXCPU", "SIGXFSZ", "SIGVTALRM", "SIGSYS", "SIGTRAP"] as const),
 ];
 
-/** How long the last line says how something went. */
+/** How long the footer shows the outcome of an action. */
 const noticeMs = 8_000;
-/** The longest pause between tries while nobody answers. */
+/** Maximum delay between polls while no member responds. */
 const retryMsMax = 5_000;
 
 /**
- * Shows the cluster until the person at the terminal has seen enough, or a signal ends it. The terminal is as it was
- * when this returns or throws.
+ * Shows the dashboard until the user quits or a signal arrives. The terminal is restored before this returns
+ * or throws.
  */
-export async function runLiveScreen(options: LiveScreenOptions): Promise<LiveScreenEnd> {
-  const screen = new LiveScreen(options);
+export async function runDashboard(options: DashboardOptions): Promise<DashboardExit> {
+  const screen = new Dashboard(options);
   try {
     return await screen.run();
   } finally {
@@ -57,18 +63,18 @@ export async function runLiveScreen(options: LiveScreenOptions): Promise<LiveScr
   }
 }
 
-class LiveScreen {
-  readonly #options: LiveScreenOptions;
+class Dashboard {
+  readonly #options: DashboardOptions;
   readonly #terminal: Terminal;
   readonly #store: ScreenStore;
   readonly #canvas: Canvas;
-  readonly #end = createDeferred<LiveScreenEnd>();
+  readonly #end = createDeferred<DashboardExit>();
   readonly #undo: (() => void)[] = [];
   #isOver = false;
   #wake: (() => void) | undefined;
   #stopClock: () => void = () => {};
 
-  constructor(options: LiveScreenOptions) {
+  constructor(options: DashboardOptions) {
     this.#options = options;
     this.#terminal = new Terminal(options);
     this.#canvas = new Canvas(this.#terminal);
@@ -77,15 +83,16 @@ class LiveScreen {
       now: nowOf(),
       abilities: {
         canMoveLeader: options.moveLeader !== undefined,
-        canDisturb: options.disturb !== undefined,
+        canInjectFaults: options.injectFault !== undefined,
       },
     });
   }
 
-  async run(): Promise<LiveScreenEnd> {
+  async run(): Promise<DashboardExit> {
     this.#listen();
     this.#terminal.enter();
-    // Ink and React take half a second to load, and several where the computer is busy: meanwhile there is this line.
+    // Ink and React take half a second to load, or several seconds on a busy host. Show the header in the
+    // meantime.
     const { size, now } = this.#store.get();
     this.#terminal.draw(
       headerLine(undefined, now, size.columns)
@@ -93,7 +100,7 @@ class LiveScreen {
         .join(""),
     );
     const polling = this.#poll();
-    // Heard below, once there is somebody to hear it.
+    // Avoid an unhandled rejection during the import. The race below reports the error.
     polling.catch(() => undefined);
     const { renderApp } = await import("./render-app.tsx");
     const instance = renderApp(this.#store, (key) => this.#press(key), this.#options.stdin, this.#canvas);
@@ -101,7 +108,7 @@ class LiveScreen {
     return await Promise.race([
       this.#end.promise,
       polling,
-      // Ink ends by itself only when a component has thrown.
+      // Ink exits by itself only if a component throws.
       instance.waitUntilExit().then(() => this.#end.promise),
     ]);
   }
@@ -115,7 +122,8 @@ class LiveScreen {
 
   #listen(): void {
     const { stdin, stdout } = this.#options;
-    // Half a second after the samples, which are timed: drawing a frame takes some milliseconds.
+    // Tick half a second out of phase with the samples, so that drawing a frame does not inflate the measured
+    // response times.
     const tick = (delayMs: number): void => {
       const timer = setTimeout(() => {
         this.#store.set({ now: nowOf() });
@@ -129,7 +137,7 @@ class LiveScreen {
       this.#terminal.clear();
       this.#store.set({ size: this.#terminal.size, now: nowOf() });
     });
-    for (const signal of deadlySignals.filter((name) => name in constants.signals)) {
+    for (const signal of fatalSignals.filter((name) => name in constants.signals)) {
       this.#on(process, signal, () => this.#end.resolve({ kind: "signal", signal }));
     }
     this.#on(process, "SIGTSTP", () => this.#stop());
@@ -137,7 +145,7 @@ class LiveScreen {
       this.#terminal.enter();
       this.#terminal.repaint();
     });
-    // A keyboard that is gone is a terminal that is gone.
+    // If stdin closes, the terminal is gone.
     this.#on(stdin, "end", () => this.#end.resolve({ kind: "signal", signal: "SIGHUP" }));
     this.#on(stdin, "error", () => this.#end.resolve({ kind: "signal", signal: "SIGHUP" }));
   }
@@ -158,7 +166,7 @@ class LiveScreen {
       const startedMs = performance.now();
       const sample = await this.#options.sample();
       if (this.#isOver) return new Promise(() => {});
-      const model = advance(this.#store.get().model, sample);
+      const model = updateModel(this.#store.get().model, sample);
       failures = model.failure === undefined ? 0 : failures + 1;
       const pauseMs = failures <= 1 ? this.#options.intervalMs : retryMs(failures, this.#options.intervalMs);
       const nextSampleAtMs = Math.max(startedMs + pauseMs, performance.now());
@@ -181,30 +189,30 @@ class LiveScreen {
     const { state, model, abilities } = this.#store.get();
     const outcome = press(state, key, model, abilities);
     this.#store.set({ state: outcome.state, now: nowOf() });
-    if (outcome.effect !== undefined) this.#carryOut(outcome.effect);
+    if (outcome.effect !== undefined) this.#runEffect(outcome.effect);
   }
 
-  #carryOut(effect: ScreenEffect): void {
+  #runEffect(effect: ScreenEffect): void {
     switch (effect.kind) {
       case "quit":
         this.#end.resolve({ kind: effect.isInterrupt ? "interrupt" : "quit" });
         return;
       case "suspend":
-        // To the whole group, as the terminal itself would: npx and the like have to stop with us.
+        // Signal the whole process group, as the terminal would, so that wrappers such as npx stop too.
         process.kill(0, "SIGTSTP");
         return;
       case "repaint":
         this.#terminal.repaint();
         return;
       case "moveLeader":
-        this.#report(this.#options.moveLeader!(effect.targetId).then(() => "leadership has moved"));
+        this.#report(this.#options.moveLeader!(effect.targetId).then(() => "leadership transferred"));
         return;
-      case "disturb":
-        this.#report(this.#options.disturb!(effect.action, effect.member));
+      case "injectFault":
+        this.#report(this.#options.injectFault!(effect.action, effect.member));
     }
   }
 
-  /** Shows how it went, and what the cluster looks like after it. */
+  /** Shows the outcome of an action in the footer and polls the cluster immediately. */
   #report(action: Promise<string>): void {
     void action
       .catch((error: unknown) => {
@@ -214,11 +222,11 @@ class LiveScreen {
       .then((notice) => {
         this.#store.set({ state: settle(this.#store.get().state, notice) });
         this.#wake?.();
-        this.#forgetLater(notice);
+        this.#clearNoticeLater(notice);
       }, this.#end.reject);
   }
 
-  #forgetLater(notice: string): void {
+  #clearNoticeLater(notice: string): void {
     const timer = setTimeout(() => {
       const { state } = this.#store.get();
       if (state.notice === notice) this.#store.set({ state: { ...state, notice: undefined } });
@@ -227,9 +235,9 @@ class LiveScreen {
   }
 }
 
-/** What Ink takes for its stdout: each write is a whole frame. */
+/** The stream that Ink uses as its stdout. Each write is a complete frame. */
 class Canvas extends EventEmitter {
-  /** Ink would otherwise write sequences of its own between the frames. */
+  /** If this were true, Ink would write its own control sequences between frames. */
   readonly isTTY = false;
   readonly #terminal: Terminal;
 

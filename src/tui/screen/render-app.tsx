@@ -5,7 +5,7 @@ import type { KeyPress } from "../screen-state.ts";
 import type { ScreenStore } from "../screen-store.ts";
 import { App } from "./app.tsx";
 
-/** Draws the store's view on `canvas` from now on; each write to it is a whole frame. */
+/** Starts rendering the store's view to `canvas`, which receives one complete frame per write. */
 export function renderApp(
   store: ScreenStore,
   onKey: (key: KeyPress) => void,
@@ -15,7 +15,8 @@ export function renderApp(
   return render(<App store={store} onKey={onKey} />, {
     stdin,
     stdout: canvas as unknown as WriteStream,
-    // In this mode Ink hands over whole frames, and never moves the cursor itself: the terminal draws them.
+    // In debug mode Ink writes complete frames and never moves the cursor, which leaves the drawing to
+    // `Terminal`.
     debug: true,
     exitOnCtrlC: false,
     patchConsole: false,

@@ -1,3 +1,5 @@
+/** The React components that arrange the dashboard's panels. */
+
 import { Box } from "ink";
 import { formatAge } from "../../monitor/index.ts";
 import { type Layout, layoutOf, windowOf } from "../layout.ts";
@@ -10,28 +12,28 @@ import { footerLine } from "../panels/footer.ts";
 import { headerLine } from "../panels/header.ts";
 import { helpLines } from "../panels/help.ts";
 import { memberTable } from "../panels/member-table.ts";
-import { divide, rule, sideBySide, uprights } from "../panels/rule.ts";
+import { divide, dividerColumns, rule, sideBySide } from "../panels/rule.ts";
 import { alarmLines, dataLines, spaceLines } from "../panels/space.ts";
 import { selectedMember } from "../screen-state.ts";
 import type { ScreenView } from "../screen-store.ts";
 import { plain, type Segment, type StyledLine } from "../styled-line.ts";
 import { Lines } from "./line.tsx";
 
-/** The whole screen for one view: as many lines as the terminal has rows. */
+/** Renders one frame of the dashboard. */
 export function Screen({ view }: { readonly view: ScreenView }) {
   const { model, state, size, now, abilities } = view;
   const layout = layoutOf(size.columns, size.rows, model?.members.length ?? 0);
-  const isOld = model?.failure !== undefined;
+  const isStale = model?.failure !== undefined;
   const selectedId = selectedMember(state, model)?.id;
   if (layout.kind === "compact") {
-    return <Lines lines={compactLines(model, selectedId, now, layout)} isOld={isOld} />;
+    return <Lines lines={compactLines(model, selectedId, now, layout)} isStale={isStale} />;
   }
   return (
     <Box flexDirection="column" width={layout.columns} height={layout.rows} overflow="hidden">
-      <Lines lines={[headerLine(model, now, layout.columns)]} isOld={false} />
-      <Members view={view} layout={layout} isOld={isOld} />
-      <Body view={view} layout={layout} isOld={isOld} />
-      <Lines lines={[footerLine(message(view), abilities, layout.columns)]} isOld={false} />
+      <Lines lines={[headerLine(model, now, layout.columns)]} isStale={false} />
+      <Members view={view} layout={layout} isStale={isStale} />
+      <Body view={view} layout={layout} isStale={isStale} />
+      <Lines lines={[footerLine(message(view), abilities, layout.columns)]} isStale={false} />
     </Box>
   );
 }
@@ -39,10 +41,10 @@ export function Screen({ view }: { readonly view: ScreenView }) {
 interface PartProps {
   readonly view: ScreenView;
   readonly layout: Layout;
-  readonly isOld: boolean;
+  readonly isStale: boolean;
 }
 
-function Members({ view, layout, isOld }: PartProps) {
+function Members({ view, layout, isStale }: PartProps) {
   const { model, state } = view;
   const members = model?.members ?? [];
   const selected = selectedMember(state, model);
@@ -55,10 +57,10 @@ function Members({ view, layout, isOld }: PartProps) {
   const { head, rows } = memberTable(members, selected?.id, inside);
   const hidden = members.length - (to - from);
   const title = hidden === 0 ? "Members" : `Members ${from + 1} to ${to} of ${members.length}`;
-  const lines = members.length === 0 ? [plain("none known yet")] : rows.slice(from, to);
+  const lines = members.length === 0 ? [plain("no members known yet")] : rows.slice(from, to);
   return (
     <Lines
-      isOld={isOld}
+      isStale={isStale}
       lines={[
         topRule(layout.columns, title),
         ...sideBySide([{ width: layout.columns - 2, lines: [head, ...lines] }], layout.memberRows + 1),
@@ -67,24 +69,26 @@ function Members({ view, layout, isOld }: PartProps) {
   );
 }
 
-/** Below the members: charts, space and events, or what takes their place. */
+/** Renders the area below the member table: the overview, the help or a member's details. */
 function Body(props: PartProps) {
-  const { view, layout, isOld } = props;
+  const { view, layout, isStale } = props;
   const { model, state, now, abilities } = view;
   const member = selectedMember(state, model);
   const rows = layout.rows - layout.memberRows - 6;
   const inside = layout.columns - 4;
   if (state.view === "help") {
-    return <Lines lines={onePanel(layout.columns, "Help", helpLines(abilities), rows)} isOld={false} />;
+    return <Lines lines={onePanel(layout.columns, "Help", helpLines(abilities), rows)} isStale={false} />;
   }
   if (state.view === "details" && member !== undefined) {
     const details = detailLines(member, now.atMs, inside);
-    return <Lines lines={onePanel(layout.columns, `Member ${member.name}`, details, rows)} isOld={isOld} />;
+    return (
+      <Lines lines={onePanel(layout.columns, `Member ${member.name}`, details, rows)} isStale={isStale} />
+    );
   }
   return <Overview {...props} />;
 }
 
-function Overview({ view, layout, isOld }: PartProps) {
+function Overview({ view, layout, isStale }: PartProps) {
   const { model, state } = view;
   const { columns } = layout;
   const inside = columns - 4;
@@ -105,8 +109,8 @@ function Overview({ view, layout, isOld }: PartProps) {
           { width: spaces[1]!, lines: dataLines(model) },
           { width: spaces[2]!, lines: alarmLines(model, layout.spaceRows) },
         ];
-  const chartUprights = uprights(charts);
-  const spaceUprights = uprights(spaces);
+  const chartDividers = dividerColumns(charts);
+  const spaceDividers = dividerColumns(spaces);
   const memberCharts = model === undefined ? [] : memberChartLines(model.members, inside);
   const { dialog } = state;
   const events =
@@ -116,43 +120,43 @@ function Overview({ view, layout, isOld }: PartProps) {
   return (
     <>
       <Lines
-        isOld={isOld}
+        isStale={isStale}
         lines={[
           rule({
             width: columns,
             ends: ["├", "┤"],
             above: [],
-            below: chartUprights,
+            below: chartDividers,
             titles: [
               { at: 0, text: "Throughput" },
-              { at: chartUprights[0]!, text: "Latency p99, worst member" },
+              { at: chartDividers[0]!, text: "Latency p99, worst member" },
             ],
           }),
           ...sideBySide(blankIfNone(chartLines, charts), layout.chartRows),
           rule({
             width: columns,
             ends: ["├", "┤"],
-            above: chartUprights,
-            below: spaceUprights,
+            above: chartDividers,
+            below: spaceDividers,
             titles: [
-              { at: 0, text: "Space, fullest member" },
-              { at: spaceUprights[0]!, text: "Data" },
-              { at: spaceUprights[1]!, text: "Alarms" },
+              { at: 0, text: "Storage, fullest member" },
+              { at: spaceDividers[0]!, text: "Data" },
+              { at: spaceDividers[1]!, text: "Alarms" },
             ],
           }),
           ...sideBySide(blankIfNone(spacePanels, spaces), layout.spaceRows),
           ...(hasMemberCharts
             ? [
-                middleRule(columns, "Lag and answers", spaceUprights),
+                middleRule(columns, "Lag and response time", spaceDividers),
                 ...sideBySide([{ width: columns - 2, lines: memberCharts }], layout.memberChartRows),
               ]
             : []),
         ]}
       />
       <Lines
-        isOld={false}
+        isStale={false}
         lines={[
-          middleRule(columns, eventTitle, hasMemberCharts ? [] : spaceUprights),
+          middleRule(columns, eventTitle, hasMemberCharts ? [] : spaceDividers),
           ...sideBySide([{ width: columns - 2, lines: events }], layout.eventRows),
           bottomRule(columns),
         ]}
@@ -185,11 +189,14 @@ function bottomRule(width: number): StyledLine {
   return rule({ width, ends: ["└", "┘"], above: [], below: [], titles: [] });
 }
 
-/** What the last line says in place of the keys: why nobody answers, or how what was asked for went. */
+/**
+ * Returns the message that replaces the key list in the footer: why no member responds, or the outcome of the
+ * last action.
+ */
 function message({ model, state, now, nextSampleAtMs }: ScreenView): Segment | undefined {
   if (model?.failure !== undefined) {
     const left = nextSampleAtMs === undefined ? 0 : nextSampleAtMs - now.atMs;
-    const next = left < 500 ? "trying now" : `next try in ${formatAge(left)}`;
+    const next = left < 500 ? "retrying now" : `retrying in ${formatAge(left)}`;
     return { text: `${model.failure}; ${next}; q quits`, tone: "bad" };
   }
   return state.notice === undefined ? undefined : { text: state.notice, tone: "accent" };

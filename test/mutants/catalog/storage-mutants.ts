@@ -217,8 +217,8 @@ export const storageMutants: readonly Mutant[] = [
     number: 238,
     rule: "a layer goes when the write that holds it is done",
     file: "disk/record-store.ts",
-    from: "    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n    this.#stored = totals;\n    this.#storedCheckpoint = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n",
-    to: "    this.#stored = totals;\n    this.#storedCheckpoint = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#named.resolve();\n",
+    from: "    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#configured.resolve();\n    this.#stored = totals;\n    this.#storedCheckpoint = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n",
+    to: "    this.#stored = totals;\n    this.#storedCheckpoint = seal;\n    this.#written = totals.last;\n    this.#layers.shift();\n    if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });\n    if (root !== undefined) this.#configured.resolve();\n",
   },
   {
     number: 239,

@@ -75,7 +75,13 @@ describe("The observer of a cluster", () => {
   const open: ClusterObserver[] = [];
 
   function observe(endpoints: string, patienceMs = 300, timeoutMs = 800, graceMs = 0): ClusterObserver {
-    const observer = new ClusterObserver({ library, connect: { endpoints }, patienceMs, timeoutMs, graceMs });
+    const observer = new ClusterObserver({
+      library,
+      connect: { endpoints },
+      sampleWaitMs: patienceMs,
+      timeoutMs,
+      graceMs,
+    });
     open.push(observer);
     return observer;
   }

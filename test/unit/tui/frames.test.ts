@@ -7,7 +7,7 @@ import { render } from "ink-testing-library";
 import { createElement } from "react";
 import type { ClusterModel } from "../../../src/monitor/model/cluster-model.ts";
 import { Screen } from "../../../src/tui/screen/screen.tsx";
-import { firstScreenState, type ScreenState } from "../../../src/tui/screen-state.ts";
+import { initialScreenState, type ScreenState } from "../../../src/tui/screen-state.ts";
 import type { ScreenView } from "../../../src/tui/screen-store.ts";
 import { textWidth } from "../../../src/tui/styled-line.ts";
 import {
@@ -36,11 +36,11 @@ function frame(
   const atMs = model?.atMs ?? 10_000;
   const view: ScreenView = {
     model,
-    state: firstScreenState,
+    state: initialScreenState,
     size: { columns, rows },
     now: { atMs, wallMs: startWallMs + atMs - 10_000 },
     nextSampleAtMs: atMs + 3_000,
-    abilities: { canMoveLeader: true, canDisturb: false },
+    abilities: { canMoveLeader: true, canInjectFaults: false },
     ...change,
   };
   const screen = createElement(Screen, { view });
@@ -83,15 +83,15 @@ function busy(): ClusterModel {
     });
     return [
       member(1, { status: status(latest), metrics: counters }),
-      member(2, { status: status({ ...latest, applied: index - 1 }), metrics: counters, answerMs: 1.9 }),
+      member(2, { status: status({ ...latest, applied: index - 1 }), metrics: counters, responseMs: 1.9 }),
       member(3, {
         status: status({ ...latest, applied: index - 239 }),
         metrics: { ...counters, fsync: histogram(second, second, 10 * second, 3 * second) },
-        answerMs: 48,
+        responseMs: 48,
       }),
       member(4, {
         isLearner: true,
-        answerMs: 2.4,
+        responseMs: 2.4,
         metrics: counters,
         status: status({
           isLearner: true,
@@ -137,7 +137,7 @@ describe("The screen", () => {
 
   it("shows details, help and the question before leadership moves", () => {
     const show = (change: Partial<ScreenState>) =>
-      frame(busy(), 80, 24, { state: { ...firstScreenState, selectedId: "a2", ...change } });
+      frame(busy(), 80, 24, { state: { ...initialScreenState, selectedId: "a2", ...change } });
     matches("details-80x24", show({ view: "details" }));
     matches("help-80x24", show({ view: "help" }));
     const dialog = { targetId: "a2", targetName: "n2", typed: "n", complaint: "type n2 to confirm" };
@@ -158,7 +158,7 @@ describe("The screen", () => {
 
   it("scrolls to the selected one of more members than there is room for", () => {
     const many = modelOf(Array.from({ length: 20 }, (_, i) => member(i + 1)));
-    const drawn = frame(many, 80, 24, { state: { ...firstScreenState, selectedId: "a20" } });
+    const drawn = frame(many, 80, 24, { state: { ...initialScreenState, selectedId: "a20" } });
     assert.match(drawn, /Members 13 to 20 of 20/);
     assert.match(drawn, /▸ n20/);
   });
@@ -181,7 +181,7 @@ describe("The screen", () => {
         fc.constantFrom(...names),
         fc.constantFrom(...views),
         (columns, rows, name, view) => {
-          const lines = frame(models[name], columns, rows, { state: { ...firstScreenState, view } }).split(
+          const lines = frame(models[name], columns, rows, { state: { ...initialScreenState, view } }).split(
             "\n",
           );
           assert.ok(lines.length <= Math.max(1, rows), `${lines.length} lines`);

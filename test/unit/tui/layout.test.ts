@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { layoutOf, windowOf } from "../../../src/tui/layout.ts";
-import { divide, rule, sideBySide, uprights } from "../../../src/tui/panels/rule.ts";
+import { divide, dividerColumns, rule, sideBySide } from "../../../src/tui/panels/rule.ts";
 import { lineWidth } from "../../../src/tui/styled-line.ts";
 
 describe("The layout", () => {
@@ -75,7 +75,7 @@ describe("Rules and panels", () => {
         );
         assert.equal(lineWidth(line!), width);
         const drawn = text(line!);
-        for (const at of uprights(widths)) assert.equal(drawn[at], "│");
+        for (const at of dividerColumns(widths)) assert.equal(drawn[at], "│");
       }),
     );
   });

@@ -6,7 +6,7 @@ import type {
   MemberStatus,
 } from "../../../src/monitor/cluster-sample.ts";
 import type { ClusterModel } from "../../../src/monitor/model/cluster-model.ts";
-import { advance } from "../../../src/monitor/model/update-model.ts";
+import { updateModel } from "../../../src/monitor/model/update-model.ts";
 
 /** 2026-11-22 in the local zone, so that clocks on the screen do not depend on where the test runs. */
 export const startWallMs = new Date(2026, 10, 22, 16, 24, 7).getTime();
@@ -69,7 +69,7 @@ export function member(number: number, change: Partial<MemberSample> = {}): Memb
     status: status(),
     failure: undefined,
     isLate: false,
-    answerMs: 1.2,
+    responseMs: 1.2,
     metrics: undefined,
     ...change,
   };
@@ -77,7 +77,7 @@ export function member(number: number, change: Partial<MemberSample> = {}): Memb
 
 /** A member that does not answer. */
 export function silent(number: number, failure = "connection refused"): MemberSample {
-  return member(number, { status: undefined, failure, answerMs: undefined });
+  return member(number, { status: undefined, failure, responseMs: undefined });
 }
 
 /** A sample `second` seconds after the start. */
@@ -96,7 +96,7 @@ export function sample(second: number, members: readonly MemberSample[]): Cluste
 export function modelOf(...samples: readonly (readonly MemberSample[])[]): ClusterModel {
   let model: ClusterModel | undefined;
   samples.forEach((members, second) => {
-    model = advance(model, sample(second, members));
+    model = updateModel(model, sample(second, members));
   });
   if (model === undefined) throw new Error("a model needs a sample");
   return model;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
-  firstScreenState,
+  initialScreenState,
   type KeyPress,
   press,
   type ScreenEffect,
@@ -36,7 +36,7 @@ function afterKeys(
   keys: readonly string[],
   of = model,
   can = abilities,
-  state: ScreenState = firstScreenState,
+  state: ScreenState = initialScreenState,
 ) {
   const effects: ScreenEffect[] = [];
   for (const name of keys) {
@@ -85,7 +85,7 @@ describe("The keys", () => {
   it("complain of another name, take corrections, and forget it all with Escape", () => {
     const wrong = afterKeys(["down", "m", "n", "3", "enter"]);
     assert.deepEqual(wrong.effects, []);
-    assert.equal(wrong.state.dialog?.complaint, "type n2 to confirm");
+    assert.equal(wrong.state.dialog?.error, "type n2 to confirm");
     const mended = afterKeys(["backspace", "2", "enter"], model, abilities, wrong.state);
     assert.equal(mended.effects.length, 1);
     assert.equal(afterKeys(["escape"], model, abilities, wrong.state).state.dialog, undefined);
@@ -139,7 +139,7 @@ describe("The keys", () => {
     const models = [undefined, model, modelOf([]), modelOf([silent(1)])];
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.constantFrom(...names), fc.constantFrom(...models))), (steps) => {
-        let state = firstScreenState;
+        let state = initialScreenState;
         for (const [name, seen] of steps) {
           const { effect, state: next } = press(state, key(name), seen, abilities);
           state = next;

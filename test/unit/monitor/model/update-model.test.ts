@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { MemberSample } from "../../../../src/monitor/cluster-sample.ts";
 import type { ClusterModel } from "../../../../src/monitor/model/cluster-model.ts";
-import { advance } from "../../../../src/monitor/model/update-model.ts";
+import { updateModel } from "../../../../src/monitor/model/update-model.ts";
 import {
   healthy,
   histogram,
@@ -141,7 +141,7 @@ describe("The model of a cluster", () => {
     assert.equal(model.health, "unreachable");
     assert.equal(model.members.length, 3);
     assert.equal(model.revision, 1_284_551);
-    assert.equal(model.answeredAtMs, 10_000);
+    assert.equal(model.respondedAtMs, 10_000);
     assert.equal(model.failure, "connection refused");
     assert.deepEqual(model.alarms, ["NOSPACE n1"]);
     assert.ok(
@@ -157,7 +157,7 @@ describe("The model of a cluster", () => {
 
   it("starts anew when another cluster answers at the same addresses", () => {
     const other = { ...sample(1, [member(7)]), clusterId: "f00" };
-    const model = advance(modelOf(healthy), other);
+    const model = updateModel(modelOf(healthy), other);
     assert.deepEqual(
       model.members.map(({ name }) => name),
       ["n7"],
@@ -376,7 +376,12 @@ describe("Any sequence of samples", () => {
       .map(([number, said, isLearner, answerMs]) =>
         said === undefined
           ? { ...silent(number), isLearner }
-          : member(number, { status: said, isLearner, answerMs, metrics: metrics({ puts: said.revision }) }),
+          : member(number, {
+              status: said,
+              isLearner,
+              responseMs: answerMs,
+              metrics: metrics({ puts: said.revision }),
+            }),
       ),
     { selector: ({ id }) => id },
   );
@@ -413,7 +418,10 @@ describe("Any sequence of samples", () => {
   it("never remembers more than it can show", () => {
     let model: ClusterModel | undefined;
     for (let second = 0; second < 500; second++) {
-      model = advance(model, sample(second, second % 2 === 0 ? healthy : [member(1), member(2), silent(3)]));
+      model = updateModel(
+        model,
+        sample(second, second % 2 === 0 ? healthy : [member(1), member(2), silent(3)]),
+      );
     }
     assert.ok(model!.events.length <= 200);
     assert.ok(model!.throughput.every(({ history }) => history.length <= 180));
