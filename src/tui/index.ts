@@ -6,11 +6,11 @@
 export type { ClusterModel } from "../monitor/index.ts";
 export { ClusterObserver, type ObserverOptions, updateModel } from "../monitor/index.ts";
 export { eventText } from "./panels/events.ts";
-export type { DashboardExit, DashboardOptions } from "./screen/live-screen.ts";
+export type { DashboardExit, DashboardOptions } from "./screen/dashboard.ts";
 export type { FaultAction } from "./screen-state.ts";
 export { isHealthy, statusColumns, statusRecord, statusRow } from "./status-report.ts";
 
-import type { DashboardExit, DashboardOptions } from "./screen/live-screen.ts";
+import type { DashboardExit, DashboardOptions } from "./screen/dashboard.ts";
 
 /**
  * Runs the dashboard. Ink and React take half a second to load, so they are imported only after it has
@@ -19,6 +19,6 @@ import type { DashboardExit, DashboardOptions } from "./screen/live-screen.ts";
 export async function openDashboard(options: DashboardOptions): Promise<DashboardExit> {
   // React's development build is slower and prints warnings over the dashboard.
   process.env["NODE_ENV"] ??= "production";
-  const { runLiveScreen } = await import("./screen/live-screen.ts");
+  const { runLiveScreen } = await import("./screen/dashboard.ts");
   return runLiveScreen(options);
 }

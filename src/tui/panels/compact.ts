@@ -3,7 +3,7 @@ import { formatShortCount } from "../../monitor/index.ts";
 import { fitLine, type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 import { eventText } from "./events.ts";
 import { headerLine } from "./header.ts";
-import { roleLabel, stateLabel } from "./member-words.ts";
+import { roleLabel, stateLabel } from "./member-labels.ts";
 
 /** Renders the view for small terminals: the header, one line per member, and the latest event. */
 export function compactLines(

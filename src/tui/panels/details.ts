@@ -1,7 +1,7 @@
 import type { MemberModel, MemberStatus } from "../../monitor/index.ts";
 import { formatAge, formatCount, formatMs, formatSize, sparkline } from "../../monitor/index.ts";
 import { type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
-import { roleLabel, stateLabel } from "./member-words.ts";
+import { roleLabel, stateLabel } from "./member-labels.ts";
 
 const labelWidth = 14;
 

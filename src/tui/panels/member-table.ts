@@ -11,7 +11,7 @@ import {
   type MemberModel,
 } from "../../monitor/index.ts";
 import { fitLine, lineWidth, type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
-import { roleLabel, stateLabel } from "./member-words.ts";
+import { roleLabel, stateLabel } from "./member-labels.ts";
 
 type ColumnName =
   | "name"
