@@ -1,7 +1,7 @@
 /**
- * One cluster goes through everything that goes wrong by the book, one after the other, while clients write:
- * npm run test:operator [-- --storage memory|rocksdb] [--keep]. Without --storage on one engine after the other. Needs
- * `npm run build`. Ends with "N passed, N failed, N skipped".
+ * Entry point of `npm run test:operator [-- --storage memory|rocksdb] [--keep]`, which runs the incident
+ * drill (`operator/incident-drill.ts`). Without `--storage`, it runs once for each engine. Requires `npm run
+ * build`. The last line of the output is "N passed, N failed, N skipped".
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,9 +23,9 @@ async function main(): Promise<number> {
   let failed = 0;
   for (const storage of engines) {
     console.log(`\n${storage}`);
-    const isSound = report(await live(join(folder, storage), storage));
-    console.log(`  ${isSound ? "passed" : "FAILED"}`);
-    if (!isSound) failed++;
+    const hasPassed = report(await runDrill(join(folder, storage), storage));
+    console.log(`  ${hasPassed ? "passed" : "FAILED"}`);
+    if (!hasPassed) failed++;
   }
   if (failed > 0 || flags.keep) console.log(`\ndata and logs are kept in ${folder}`);
   else rmSync(folder, { recursive: true, force: true });
@@ -33,16 +33,17 @@ async function main(): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-async function live(folder: string, storage: string): Promise<ScenarioResult> {
-  const beganMs = performance.now();
-  const say = (text: string): void =>
-    console.log(`  ${((performance.now() - beganMs) / 1_000).toFixed(1)} s: ${text}`);
+async function runDrill(folder: string, storage: string): Promise<ScenarioResult> {
+  const startMs = performance.now();
+  const log = (text: string): void =>
+    console.log(`  ${((performance.now() - startMs) / 1_000).toFixed(1)} s: ${text}`);
   try {
-    return await runIncidentDrill({ folder, storage, log: say });
+    return await runIncidentDrill({ folder, storage, log: log });
   } catch (error) {
     return broken(error);
   }
 }
 
-// Not by running out of work: Node 20 then waits at times, spinning, for a request that it has lost.
+// Exit explicitly. Node 20 sometimes spins forever on a request that it has lost, instead of exiting when the
+// event loop is empty.
 process.exit(await main());

@@ -12,15 +12,15 @@ interface Rule {
   readonly expr: string;
 }
 
-const [block = ""] = readCommandBlocks("operations/deployment.md").get("Alerts") ?? [];
+const [block = ""] = readCommandBlocks("docs/operations/monitoring.md").get("Alert rules") ?? [];
 const [, file = ""] = /^cat > alerts.yml <<'END'\n(.*?)^END$/ms.exec(block) ?? [];
 const rules: readonly Rule[] = parse(file).groups[0].rules;
 
-/** As much of Prometheus' language as the rules use: one metric of each member, or its increase, against a number. */
-const language =
+/** Matches the subset of PromQL that the rules use: one metric, or its increase, compared with a number. */
+const expressionPattern =
   /^(?:(?<increase>increase)\()?(?<metric>\w+)(?:\{job="metastore"\})?(?:\[15m\]\))? (?<operator>==|>) (?<bound>[\d.]+)$/;
 
-/** What Prometheus knows of one member after a scrape. */
+/** Returns the metrics of a member, with the `up` metric that Prometheus adds to each scrape. */
 async function scrape(server: ServerProcess): Promise<string> {
   try {
     return `${await server.metrics()}\n# TYPE up gauge\nup 1\n`;
@@ -29,9 +29,9 @@ async function scrape(server: ServerProcess): Promise<string> {
   }
 }
 
-function isTrue(alert: string, now: string, before = now): boolean {
-  const { expr } = rules.find((rule) => rule.alert === alert) ?? assert.fail(`there is no ${alert}`);
-  const { increase, metric, operator, bound } = language.exec(expr)?.groups ?? assert.fail(expr);
+function isFiring(alert: string, now: string, before = now): boolean {
+  const { expr } = rules.find((rule) => rule.alert === alert) ?? assert.fail(`no rule is named ${alert}`);
+  const { increase, metric, operator, bound } = expressionPattern.exec(expr)?.groups ?? assert.fail(expr);
   const values = (text: string): number[] =>
     [...text.matchAll(new RegExp(`^${metric}(?:\\{.*\\})? (\\S+)$`, "gm"))].map(([, value]) => Number(value));
   const earlier = values(before);
@@ -40,53 +40,54 @@ function isTrue(alert: string, now: string, before = now): boolean {
     .some((value) => (operator === ">" ? value > Number(bound) : value === Number(bound)));
 }
 
-describe("The alert rules of docs/operations/deployment.md", function () {
+describe("Alert rules of docs/operations/monitoring.md", function () {
   this.timeout(60_000);
-  const tried = new Set<string>();
+  const fired = new Set<string>();
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), "metastore-alerts-"));
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
-  const fires = async (alert: string, server: ServerProcess, before?: string): Promise<void> => {
-    await until(`${alert} fires`, 15_000, async () => isTrue(alert, await scrape(server), before));
-    tried.add(alert);
+  const waitUntilFiring = async (alert: string, server: ServerProcess, before?: string): Promise<void> => {
+    await until(`${alert} fires`, 15_000, async () => isFiring(alert, await scrape(server), before));
+    fired.add(alert);
   };
 
-  it("are quiet in a healthy cluster, and tell of leaders that change, a member that is down, and a lost majority", async () => {
+  it("are silent in a healthy cluster, and fire on frequent leader changes, a member that is down and a lost quorum", async () => {
     const cluster = await Cluster.start({ kind: "metastore", size: 3, folder, isProxied: false });
     try {
       const [first, second, third] = cluster.members as [Member, Member, Member];
       const healthy = await scrape(first.process);
       for (const { alert, expr } of rules) {
-        const { metric } = language.exec(expr)?.groups ?? assert.fail(`the test cannot read ${expr}`);
+        const { metric } =
+          expressionPattern.exec(expr)?.groups ?? assert.fail(`the test cannot parse the expression ${expr}`);
         assert.match(healthy, new RegExp(`^# TYPE ${metric} `, "m"));
-        assert.equal(isTrue(alert, healthy), false, alert);
+        assert.equal(isFiring(alert, healthy), false, alert);
       }
       for (const next of [second, third, second, third, second]) {
         const leader = (await cluster.leader()) ?? assert.fail("no leader");
         if (leader !== next) await leader.admin.moveLeader(next.id!);
       }
-      await fires("MetaStoreManyLeaders", first.process, healthy);
+      await waitUntilFiring("MetaStoreManyLeaders", first.process, healthy);
       await third.kill();
-      await fires("MetaStoreMemberDown", third.process);
+      await waitUntilFiring("MetaStoreMemberDown", third.process);
       await second.kill();
-      await fires("MetaStoreNoLeader", first.process);
+      await waitUntilFiring("MetaStoreNoLeader", first.process);
     } finally {
       await cluster.close();
     }
   });
 
-  it("tell of a quota that fills, and of the alarm when it is full", async () => {
+  it("fire when the quota is nearly used up, and when the NOSPACE alarm is raised", async () => {
     const flags = ["--quota-backend-bytes=300000"];
     const server = await ServerProcess.start({ kind: "metastore", folder, flags });
     const client = connect({ endpoints: server.endpoint });
     try {
       await client.kv.put("a", Buffer.alloc(280_000));
-      await fires("MetaStoreQuotaFilling", server);
-      assert.equal(isTrue("MetaStoreAlarm", await scrape(server)), false);
+      await waitUntilFiring("MetaStoreQuotaFilling", server);
+      assert.equal(isFiring("MetaStoreAlarm", await scrape(server)), false);
       await assert.rejects(client.kv.put("b", Buffer.alloc(100_000)), /database space exceeded/);
-      await fires("MetaStoreAlarm", server);
+      await waitUntilFiring("MetaStoreAlarm", server);
     } finally {
       client.close();
       await server.kill();
@@ -104,14 +105,14 @@ describe("The alert rules of docs/operations/deployment.md", function () {
     const nodeFlags = ["--max-old-space-size=256", `--require=${preload}`];
     const server = await ServerProcess.start({ kind: "metastore", folder, nodeFlags });
     try {
-      await fires("MetaStoreHeapFilling", server);
-      await fires("MetaStoreMemoryFilling", server);
+      await waitUntilFiring("MetaStoreHeapFilling", server);
+      await waitUntilFiring("MetaStoreMemoryFilling", server);
     } finally {
       await server.kill();
     }
   });
 
-  it("are all tried here", () => {
-    assert.deepEqual([...tried].sort(), rules.map(({ alert }) => alert).sort());
+  it("have each fired in one of the tests above", () => {
+    assert.deepEqual([...fired].sort(), rules.map(({ alert }) => alert).sort());
   });
 });

@@ -8,54 +8,56 @@ import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Hosts, runbook } from "../cluster/harness/index.ts";
 
-/** Every command of docs/operations/troubleshooting.md is run as it stands there. */
-const [startCluster = ""] = runbook.get("") ?? [];
+const [startCluster = ""] = runbook.get("Example cluster") ?? [];
 const [first = "", second = "", third = ""] = startCluster.split("\n");
-const [askMembers = ""] = runbook.get("Which members run?") ?? [];
+const [checkCluster = ""] = runbook.get("Which members run?") ?? [];
 
-interface Situation {
+interface FlowContext {
   readonly hosts: Hosts;
-  /** Runs the next block of the section. */
-  readonly type: () => Promise<string>;
+  /** Runs the next command block of the section and returns its output. */
+  readonly runNextBlock: () => Promise<string>;
 }
 
-/** The section's trouble is made, its commands are typed, and nothing that was acknowledged is missing. */
-const flows: Record<string, (situation: Situation) => Promise<void>> = {
-  "Which members run?": async ({ hosts, type }) => {
+/**
+ * For each section with commands, a function that causes the problem, checks its symptoms and runs the
+ * section's commands.
+ */
+const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
+  "Which members run?": async ({ hosts, runNextBlock }) => {
     await hosts.kill("n3");
-    const seen = await type();
-    assert.match(seen, /n3 .*unreachable|n3 .*down|is unhealthy/);
+    const output = await runNextBlock();
+    assert.match(output, /n3 .*unreachable|n3 .*down|is unhealthy/);
   },
-  "One member is lost": async ({ hosts, type }) => {
+  "One member is lost": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n3");
-    await type();
+    await runNextBlock();
   },
-  "A member has already been bootstrapped": async ({ hosts, type }) => {
+  "A member has already been bootstrapped": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n3");
     const wiped = await hosts.serve(third);
     assert.match(wiped.output, /has already been bootstrapped, and the data directory does not hold its/);
-    await type();
+    await runNextBlock();
   },
-  "The majority is lost": async ({ hosts, type }) => {
+  "The majority is lost": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n2");
     await hosts.kill("n3");
     await hosts.stop("n1");
-    await type();
-    await type();
+    await runNextBlock();
+    await runNextBlock();
     const back = await hosts.serve(third);
     assert.match(back.output, /the member has been permanently removed from the cluster/);
-    await type();
+    await runNextBlock();
   },
-  "All members are lost, and there is a backup": async ({ hosts, type }) => {
+  "All members are lost, and there is a backup": async ({ hosts, runNextBlock }) => {
     assert.equal((await hosts.run("metastore snapshot save rescued.snap")).exitCode, 0);
     await hosts.lose("n1", "n2", "n3");
-    await type();
+    await runNextBlock();
   },
-  "`member add` is refused: the cluster is not healthy enough": async ({ hosts, type }) => {
+  "`member add` is refused: the cluster is not healthy enough": async ({ hosts, runNextBlock }) => {
     await hosts.kill("n3");
-    await type();
+    await runNextBlock();
   },
-  "A member does not start: the cluster waits for it": async ({ hosts, type }) => {
+  "A member does not start: the cluster waits for it": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n3");
     const changes = ["member remove n3", "member add n3 --peer-urls http://10.0.0.3:2380 --learner"];
     for (const change of changes) {
@@ -63,12 +65,12 @@ const flows: Record<string, (situation: Situation) => Promise<void>> = {
       assert.equal(exitCode, 0, output);
     }
     for (const wrong of ["", " --initial-cluster-token another"]) {
-      const refused = await hosts.serve(third + wrong);
-      assert.match(refused.output, /waits for this member.*\n?.*--initial-cluster-state=existing/s);
+      const rejected = await hosts.serve(third + wrong);
+      assert.match(rejected.output, /waits for this member.*\n?.*--initial-cluster-state=existing/s);
     }
-    await type();
+    await runNextBlock();
   },
-  "A member has the data of another cluster": async ({ hosts, type }) => {
+  "A member has the data of another cluster": async ({ hosts, runNextBlock }) => {
     await hosts.stop("n3");
     await hosts.lose("n1", "n2");
     await Promise.all([hosts.serve(first), hosts.serve(second)]);
@@ -78,17 +80,17 @@ const flows: Record<string, (situation: Situation) => Promise<void>> = {
       old.output,
       /the data directory is from another cluster than the one that most members form/,
     );
-    await type();
+    await runNextBlock();
   },
-  "A directory is that of another member": async ({ hosts, type }) => {
+  "A directory is that of another member": async ({ hosts, runNextBlock }) => {
     await hosts.stop("n2");
     await hosts.stop("n3");
     const swapped = await hosts.serve(`${second} --data-dir n3.metastore`);
     assert.match(swapped.output, /is the data directory of member n3 .* the flags are those of member n2/);
-    await type();
+    await runNextBlock();
   },
-  "A member holds other data": async ({ hosts, type }) => {
-    assert.equal((await hosts.run("metastore put planted right")).exitCode, 0);
+  "A member holds other data": async ({ hosts, runNextBlock }) => {
+    assert.equal((await hosts.run("metastore put victim right")).exitCode, 0);
     await hosts.runBlock("export METASTORE_CORRUPT_CHECK_TIME=1s");
     for (const name of ["n1", "n2", "n3"]) await hosts.stop(name);
     await replaceOnDisk(join(hosts.folder, "n3.metastore/member/db"), "right", "wrong");
@@ -100,25 +102,31 @@ const flows: Record<string, (situation: Situation) => Promise<void>> = {
     assert.deepEqual([one.exitCode, two.exitCode], [0, 0]);
     assert.match(three.output, /this member holds other data than the others at revision/);
     assert.equal((await hosts.serve(third)).exitCode, 0);
-    const refused = await refusedPut(hosts);
-    assert.match(refused, /has raised a CORRUPT alarm/);
-    assert.match(await type(), /^CORRUPT\t[0-9a-f]+$/m);
+    const rejected = await putUntilRejected(hosts);
+    assert.match(rejected, /has raised a CORRUPT alarm/);
+    assert.match(await runNextBlock(), /^CORRUPT\t[0-9a-f]+$/m);
     assert.equal((await hosts.run("metastore put after 1")).exitCode, 0);
-    assert.match((await hosts.run("metastore get planted")).output, /^right/);
+    assert.match((await hosts.run("metastore get victim")).output, /^right/);
   },
-  "A member moves to another address": async ({ hosts, type }) => {
-    await type();
+  "A member moves to another address": async ({ hosts, runNextBlock }) => {
+    await runNextBlock();
     await hosts.stop("n3");
-    await type();
+    await runNextBlock();
   },
 };
 
-/** Those that read or change a data directory are tried on both engines. */
+/** Sections that read or change a data directory, and therefore run on both engines. */
 const dataFlows = new Set(["The majority is lost", "All members are lost, and there is a backup"]);
-/** Those that need files without checksums of ours. */
+/**
+ * Sections that run on RocksDB only, because the test must change a stored value without invalidating a
+ * checksum.
+ */
 const diskFlows = new Set(["A member holds other data"]);
 
-/** As a fault of memory or of ours would leave it: nothing on the disk looks damaged. */
+/**
+ * Replaces text in the stored values through RocksDB, so that all checksums stay valid, as after a memory
+ * fault or a bug.
+ */
 async function replaceOnDisk(path: string, from: string, to: string): Promise<void> {
   const database = await openRocksDatabase({ path, cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 });
   const all = database.iterate({ start: Buffer.alloc(1), end: Buffer.alloc(8, 0xff) });
@@ -129,26 +137,28 @@ async function replaceOnDisk(path: string, from: string, to: string): Promise<vo
       if (text.includes(from)) changed.push({ key, value: Buffer.from(text.replace(from, to), "latin1") });
     }
   }
-  assert.ok(changed.length > 0, "the value is there");
+  assert.ok(changed.length > 0, "the database must contain the value to replace");
   await database.write(changed, { isSynced: true });
   await database.close();
 }
 
-async function refusedPut(hosts: Hosts): Promise<string> {
+async function putUntilRejected(hosts: Hosts): Promise<string> {
   for (;;) {
     const { exitCode, output } = await hosts.run("metastore put more 1");
     if (exitCode !== 0) return output;
   }
 }
 
-describe("What docs/operations/troubleshooting.md says", () => {
+describe("docs/operations/troubleshooting.md", () => {
   const folders: string[] = [];
   after(() => {
     for (const folder of folders) rmSync(folder, { recursive: true, force: true });
   });
 
-  it("is all tried here", () => {
-    const withCommands = [...runbook].filter(([title, blocks]) => title !== "" && blocks.length > 0);
+  it("has a test for every section with commands", () => {
+    const withCommands = [...runbook].filter(
+      ([title, blocks]) => title !== "Example cluster" && blocks.length > 0,
+    );
     assert.deepEqual(Object.keys(flows).sort(), withCommands.map(([title]) => title).sort());
   });
 
@@ -156,21 +166,21 @@ describe("What docs/operations/troubleshooting.md says", () => {
     const isOnDiskToo = dataFlows.has(title) && rocksSkipReason === undefined;
     const storages = diskFlows.has(title) ? ["rocksdb"] : isOnDiskToo ? ["memory", "rocksdb"] : ["memory"];
     for (const storage of storages) {
-      it(`helps: ${title} (${storage})`, async function () {
+      it(`keeps the data when the steps of "${title}" are followed (${storage})`, async function () {
         this.timeout(90_000);
         skipIf(this, storage === "rocksdb" && rocksSkipReason);
         const folder = mkdtempSync(join(tmpdir(), "metastore-page-"));
         folders.push(folder);
         const hosts = await Hosts.prepare(folder, storage);
         const blocks = [...(runbook.get(title) ?? [])];
-        const type = async (): Promise<string> =>
-          hosts.runBlock(blocks.shift() ?? assert.fail("no block left"));
+        const runNextBlock = async (): Promise<string> =>
+          hosts.runBlock(blocks.shift() ?? assert.fail("the section has no further command block"));
         try {
           await hosts.runBlock(startCluster);
-          await hosts.runBlock(askMembers);
+          await hosts.runBlock(checkCluster);
           assert.equal((await hosts.run("metastore put before 1")).exitCode, 0);
-          await flow({ hosts, type });
-          assert.deepEqual(blocks, [], "every block is typed");
+          await flow({ hosts, runNextBlock });
+          assert.deepEqual(blocks, [], "the test must run every command block of the section");
           const read = await hosts.run("metastore get before");
           assert.match(read.output, /^1\n?$/);
         } finally {

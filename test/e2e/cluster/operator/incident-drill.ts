@@ -8,17 +8,17 @@ import { Writers } from "./writers.ts";
 export interface DrillOptions {
   readonly folder: string;
   readonly storage: string;
-  /** Progress, for people. */
+  /** Prints a progress message. */
   readonly log: (text: string) => void;
 }
 
 const CLIENTS = 8;
-/** Where members serve clients, by and by. */
+/** Every client address that a member uses at some point of the drill. */
 const addresses = [1, 2, 3, 4].map((host) => `10.0.0.${host}:2379`);
 
 /**
- * One cluster of three goes through all that docs/operations/troubleshooting.md is about while eight clients write. After each
- * trouble, and on each member at the end, all is there that was acknowledged.
+ * Runs all incidents on one three-member cluster while eight clients write. Checks that no acknowledged write
+ * is missing after each incident, and on each member at the end.
  */
 export async function runIncidentDrill({ folder, storage, log }: DrillOptions): Promise<ScenarioResult> {
   mkdirSync(folder, { recursive: true });
@@ -26,7 +26,7 @@ export async function runIncidentDrill({ folder, storage, log }: DrillOptions): 
   const endpoints = hosts.onThisHost(addresses.join(","));
   const writers = Writers.start(CLIENTS, endpoints);
   try {
-    await hosts.runBlock(`export METASTORE_ENDPOINTS=${addresses}\n${runbook.get("")?.[0]}`);
+    await hosts.runBlock(`export METASTORE_ENDPOINTS=${addresses}\n${runbook.get("Example cluster")?.[0]}`);
     for (const { title, run } of incidents) {
       log(title);
       await writers.waitForProgress();
@@ -55,14 +55,16 @@ async function checkFinalState(endpoints: readonly string[], writers: Writers): 
       violations.push(...lost.map((text) => `${name}: ${text}`));
     }
     const { counts, errors, finalErrors } = writers.recorder;
-    const errorTexts = [...new Set(finalErrors)].map((text) => `no retry helps against ${text}`);
+    const errorTexts = [...new Set(finalErrors)].map(
+      (text) => `a write failed with a non-retryable error: ${text}`,
+    );
     return {
       violations: [...violations, ...errorTexts],
       figures: {
         "acknowledged writes": counts.get("put")?.ok ?? 0,
-        "held against the members": writers.acknowledged.size,
-        "calls that failed": [...errors.values()].reduce((sum, count) => sum + count, 0),
-        "revision of equal hashes": converged?.revision ?? "none",
+        "writes verified on each member": writers.acknowledged.size,
+        "failed calls": [...errors.values()].reduce((sum, count) => sum + count, 0),
+        "revision at which the hashes matched": converged?.revision ?? "none",
       },
     };
   } finally {

@@ -1,3 +1,8 @@
+/**
+ * The incidents of `incident-drill.ts`. Each breaks a running cluster and repairs it with the commands of
+ * docs/operations/troubleshooting.md.
+ */
+
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -5,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { type Hosts, runbook, until } from "../harness/index.ts";
 import type { Writers } from "./writers.ts";
 
-/** A cluster of n1 to n3 with its clients, and who looks after it. */
+/** A running cluster of n1 to n3, its clients, and a function that reports progress. */
 export interface IncidentContext {
   readonly hosts: Hosts;
   readonly writers: Writers;
@@ -14,38 +19,48 @@ export interface IncidentContext {
 
 export interface Incident {
   readonly title: string;
-  /** Makes the trouble, sees what the page promises, and types what it says. The cluster is whole again afterwards. */
+  /**
+   * Causes the incident, checks the documented symptoms and runs the documented fix. The cluster is healthy
+   * again afterwards.
+   */
   readonly run: (situation: IncidentContext) => Promise<void>;
 }
 
 const blockOf = (section: string, index = 0): string =>
-  runbook.get(section)?.[index] ?? assert.fail(`the page has no block ${index} under "${section}"`);
-const serveCommands = blockOf("").trim().split("\n");
+  runbook.get(section)?.[index] ??
+  assert.fail(`the troubleshooting guide has no command block ${index} under "${section}"`);
+const serveCommands = blockOf("Example cluster").trim().split("\n");
 const [first, second, third] = serveCommands as [string, string, string];
 const names = ["n1", "n2", "n3"] as const;
 const peerUrl = (host: number, scheme = "http"): string => `${scheme}://10.0.0.${host}:2380`;
 const allPeers = names.map((name, i) => `${name}=${peerUrl(i + 1)}`).join(",");
 
-/** In this order: at first the operator still begins anew, from nothing and from a backup; later nothing may be lost. */
+/**
+ * The incidents in the order in which they run. The first two discard data on purpose; the others must not
+ * lose a write.
+ */
 export const incidents: readonly Incident[] = [
-  { title: "a cluster begun anew, one old directory left", run: bootstrapAgain },
+  { title: "a cluster is bootstrapped again while one old data directory remains", run: bootstrapAgain },
   {
-    title: "a backup restored beside empty members, then once more beside a directory of the first time",
+    title: "a backup is restored next to empty members, then again next to a directory of the first restore",
     run: restore,
   },
-  { title: "a lost disk and a power cut", run: loseDiskAndPower },
-  { title: "a survivor without quorum, a mistyped URL, a forgotten --join", run: loseMajority },
-  { title: "directories swapped", run: swapDirectories },
-  { title: "a directory copied", run: copyDirectory },
-  { title: "members replaced", run: replaceMembers },
-  { title: "member update ahead of all moves", run: (situation) => moveAll(situation) },
-  { title: "peers from http to https, one by one", run: moveAllToHttps },
+  { title: "one disk is lost during a power failure", run: loseDiskAndPower },
+  {
+    title: "the majority is lost, and the cluster is regrown with a mistyped URL and a missing --join",
+    run: loseMajority,
+  },
+  { title: "the data directories of two members are swapped", run: swapDirectories },
+  { title: "a member is started on a copy of another member's data directory", run: copyDirectory },
+  { title: "members are replaced", run: replaceMembers },
+  { title: "all peer URLs are updated before any member moves", run: (situation) => moveAll(situation) },
+  { title: "the members switch their peer URLs from http to https, one at a time", run: moveAllToHttps },
 ];
 
 async function bootstrapAgain({ hosts, writers, log }: IncidentContext): Promise<void> {
   for (const name of names) await hosts.stop(name);
   await hosts.lose("n1", "n2");
-  log(`${writers.rollBackTo(new Map())} writes given up: the operator wants an empty cluster`);
+  log(`${writers.rollBackTo(new Map())} writes discarded on purpose: the cluster starts empty`);
   await hosts.runBlock(`${first}\n${second}`);
   await writers.waitForProgress();
   await assertStartFails(
@@ -70,15 +85,19 @@ async function restore({ hosts, writers, log }: IncidentContext): Promise<void> 
   const alone = hosts.serve(first);
   for (const name of names) await waitForLogLine(hosts, name, "cluster ID mismatch");
   await hosts.lose("n2", "n3");
-  log(`${writers.rollBackTo(kept)} writes given up: the backup is older, or empty members took them`);
+  log(`${writers.rollBackTo(kept)} writes discarded on purpose: they were made after the backup`);
   await hosts.runBlock([restored(2), restored(3), second, third].join("\n"));
   assert.equal((await alone).exitCode, 0);
   await writers.waitForProgress();
-  assert.deepEqual(await writers.findLostWrites(), [], "all that the backup's revision covers");
+  assert.deepEqual(
+    await writers.findLostWrites(),
+    [],
+    "the restored cluster must have every write up to the backup's revision",
+  );
 
   for (const name of names) await hosts.stop(name);
   await hosts.lose("n1", "n2");
-  log(`${writers.rollBackTo(kept)} writes given up: the same backup once more`);
+  log(`${writers.rollBackTo(kept)} writes discarded on purpose: the same backup is restored again`);
   await hosts.runBlock([restored(1), restored(2)].join("\n"));
   await hosts.runBlock(`${first}\n${second}`);
   await writers.waitForProgress();
@@ -103,7 +122,7 @@ async function loseDiskAndPower({ hosts, writers }: IncidentContext): Promise<vo
 async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> {
   const section = "The majority is lost";
   await hosts.lose("n2");
-  // From here on every acknowledged write is on n1 and n3, and with it all that was before.
+  // After the next acknowledged write, both n1 and n3 have every write so far.
   await writers.waitForProgress();
   await hosts.kill("n3");
   await hosts.stop("n1");
@@ -119,20 +138,24 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
   await waits;
   await hosts.runBlock(blockOf(section));
   const rescued = await revisionOf(hosts, "rescued.snap");
-  assert.equal(writers.upTo(rescued).size, writers.acknowledged.size, "the rescued backup has every write");
+  assert.equal(
+    writers.upTo(rescued).size,
+    writers.acknowledged.size,
+    "the backup of the surviving member must have every acknowledged write",
+  );
   await hosts.runBlock(blockOf(section, 1));
   await writers.waitForProgress();
   await assertStartFails(hosts, third, /the member has been permanently removed from the cluster/);
   await hosts.lose("n3");
 
-  // From one voter to two, with the URL of a host where nobody answers.
+  // Add a second voter with a peer URL at which no member listens.
   await hosts.runBlock(`metastore member add n2 --peer-urls ${peerUrl(4)}`);
   await writers.waitForProgress();
   const { output } = await hosts.run("metastore member list");
   const [, id] = /^(\w+), unstarted/m.exec(output) ?? assert.fail(output);
   const [, serveSecond = ""] = blockOf(section, 2).split("\n");
   await hosts.runBlock(`metastore member update ${id} --peer-urls ${peerUrl(2)}\n${serveSecond}`);
-  await until("n2 has its vote", 20_000, async () => {
+  await until("n2 is promoted to voter", 20_000, async () => {
     const { output } = await hosts.run("metastore member list");
     return /n2.*false$/m.test(output);
   });
@@ -178,7 +201,10 @@ async function replaceMembers({ hosts, writers }: IncidentContext): Promise<void
   await hosts.lose("n4");
 }
 
-/** All are told of all moves before the first member goes: the connections that there are stay until it does. */
+/**
+ * Updates the peer URLs of all members before the first one moves. Open connections keep working until a
+ * member stops.
+ */
 async function moveAll({ hosts, writers }: IncidentContext): Promise<void> {
   for (const [i, name] of names.entries()) {
     await hosts.runBlock(`metastore member update ${name} --peer-urls ${peerUrl(i + 4)}`);
@@ -208,19 +234,19 @@ async function moveAllToHttps({ hosts, writers }: IncidentContext): Promise<void
   await waitUntilHealthy(hosts);
 }
 
-/** The start of a member whose peers find it at another host. */
+/** Returns the command that starts member `index` (from 0) at its new peer URL. */
 function serveCommandAfterMove(index: number, scheme = "http"): string {
   return serveCommands[index]!.replaceAll(peerUrl(index + 1), peerUrl(index + 4, scheme));
 }
 
-/** The member does not serve: it ends and says why. */
+/** Runs a `serve` command and asserts that the member exits with a message that matches `reason`. */
 async function assertStartFails(hosts: Hosts, line: string, reason: RegExp): Promise<void> {
   const { exitCode, output } = await hosts.serve(line);
-  assert.notEqual(exitCode, 0, `it serves: ${line}`);
+  assert.notEqual(exitCode, 0, `the member should have failed to start: ${line}`);
   assert.match(output, reason);
 }
 
-/** Waits until a member has logged `text`, after so many characters. */
+/** Waits until the log of member `name` contains `text` at or after the character offset `after`. */
 async function waitForLogLine(hosts: Hosts, name: string, text: string, after = 0): Promise<void> {
   await until(`${name} logs "${text}"`, 20_000, () => hosts.logged(name).includes(text, after));
 }

@@ -3,25 +3,31 @@ import { connect, type MetaStoreClient, prefix } from "../../../../src/client/in
 import { until } from "../harness/index.ts";
 import { Recorder } from "../workload/recorder.ts";
 
-/** The revision of each acknowledged write by its key: a key is written once, and holds its own name. */
+/**
+ * Maps the key of each acknowledged write to its revision. Each key is written once, with its own name as the
+ * value.
+ */
 export type Acknowledged = ReadonlyMap<string, number>;
 
 const KEY_PREFIX = "written/";
 const PAUSE_MS = 20;
 const PAUSE_AFTER_FAILURE_MS = 100;
 const CALL_TIMEOUT_MS = 2_000;
-/** The whole store in one answer, on a busy machine. */
+/** Timeout for reading all keys in one response on a busy machine. */
 const READ_TIMEOUT_MS = 20_000;
 
-/** Clients that write from start() to stop(), whatever becomes of the cluster, and remember what it acknowledged. */
+/**
+ * Clients that write continuously from `start()` to `stop()`, ignoring failures, and record which writes were
+ * acknowledged.
+ */
 export class Writers {
-  /** What clients were told when a write failed. */
+  /** Counts the successful writes and the errors of the failed writes. */
   readonly recorder = new Recorder();
   readonly #clients: readonly MetaStoreClient[];
   readonly #counts: number[];
   readonly #running: Promise<unknown>;
   #acknowledged = new Map<string, number>();
-  /** Becomes another one when the operator goes back to a backup. */
+  /** Incremented by each `rollBackTo()`, so that late responses from the previous cluster can be ignored. */
   #generation = 0;
   #isStopped = false;
 
@@ -29,7 +35,7 @@ export class Writers {
     this.#clients = Array.from({ length: count }, () => connect({ endpoints, timeoutMs: CALL_TIMEOUT_MS }));
     this.#counts = this.#clients.map(() => 0);
     this.#running = Promise.all(this.#clients.map((client, writer) => this.#write(client, writer)));
-    // stop() tells of it.
+    // `stop()` reports the error.
     this.#running.catch(() => {});
   }
 
@@ -41,23 +47,25 @@ export class Writers {
     return this.#acknowledged;
   }
 
-  /** Waits until each client has had a write acknowledged that it began from now on. */
+  /** Waits until every client has completed a write that it started after this call. */
   async waitForProgress(limitMs = 20_000): Promise<void> {
     const before = [...this.#counts];
-    // The first one may have been under way.
-    await until("every client writes", limitMs, () =>
+    // Two writes are needed because the first may already have been in flight.
+    await until("every client makes progress", limitMs, () =>
       this.#counts.every((count, writer) => count >= before[writer]! + 2),
     );
   }
 
-  /** What was acknowledged up to a revision, such as that of a backup. */
+  /** Returns the acknowledged writes up to `revision`, for example the revision of a backup. */
   upTo(revision: number): Acknowledged {
     return new Map([...this.#acknowledged].filter(([, written]) => written <= revision));
   }
 
   /**
-   * The operator gives up all but `kept`, with the disks that it was on. No member that has more than that may run. Answers
-   * how many writes are gone.
+   * Forgets all acknowledged writes except `kept`, after the operator has deliberately discarded data. No
+   * member that still has the discarded writes may be running.
+   *
+   * @returns The number of writes that were forgotten.
    */
   rollBackTo(kept: Acknowledged): number {
     const before = this.#acknowledged.size;
@@ -66,7 +74,7 @@ export class Writers {
     return before - kept.size;
   }
 
-  /** Acknowledged writes that are not there as they were written. */
+  /** Returns a description of each acknowledged write that is missing or has another value or revision. */
   async findLostWrites(client: MetaStoreClient = this.#clients[0]!): Promise<string[]> {
     const expected = [...this.#acknowledged];
     const { kvs } = await client.kv.range(prefix(KEY_PREFIX), { timeoutMs: READ_TIMEOUT_MS });
@@ -74,7 +82,9 @@ export class Writers {
     return expected.flatMap(([key, revision]) => {
       const kv = found.get(key);
       if (kv?.string() === key && kv.modRevision === revision) return [];
-      return [`${key} of revision ${revision} is ${kv === undefined ? "gone" : `of ${kv.modRevision}`}`];
+      return [
+        `${key}, written at revision ${revision}, is ${kv === undefined ? "missing" : `at revision ${kv.modRevision}`}`,
+      ];
     });
   }
 
@@ -94,7 +104,7 @@ export class Writers {
         const { header } = await client.kv.put(key, key);
         this.recorder.count("put", "ok");
         this.#counts[writer]! += 1;
-        // By a member that is gone: its answer came late.
+        // Ignore a late response from a member whose data has been discarded since.
         if (era === this.#generation) this.#acknowledged.set(key, header.revision);
         await sleep(PAUSE_MS);
       } catch (error) {
