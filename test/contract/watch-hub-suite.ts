@@ -11,7 +11,7 @@ import {
   EngineSource,
   type Operation,
   type RecordingSink,
-  WatchWorld,
+  WatchFixture,
 } from "../unit/server/watch/watch-fixture.ts";
 import type { CreateEngine } from "./engine-suite.ts";
 
@@ -96,7 +96,7 @@ interface Expectation {
 }
 
 class Checker {
-  readonly world: WatchWorld<EngineSource>;
+  readonly world: WatchFixture<EngineSource>;
   readonly stream: WatchStream;
   readonly sink: RecordingSink;
   readonly active = new Map<WatchId, Expectation>();
@@ -105,7 +105,7 @@ class Checker {
   readonly compacted = new Set<WatchId>();
   #pending: { request: WatchCreateRequest; from: number } | undefined;
 
-  constructor(world: WatchWorld<EngineSource>) {
+  constructor(world: WatchFixture<EngineSource>) {
     this.world = world;
     const { stream, sink } = world.open();
     this.stream = stream;
@@ -229,7 +229,7 @@ function checkBatches({ seen }: Expectation): void {
   }
 }
 
-async function perform(world: WatchWorld<EngineSource>, checkers: Checker[], step: Step): Promise<void> {
+async function perform(world: WatchFixture<EngineSource>, checkers: Checker[], step: Step): Promise<void> {
   const { source, hub, clock } = world;
   switch (step.kind) {
     case "commit":
@@ -254,11 +254,11 @@ async function perform(world: WatchWorld<EngineSource>, checkers: Checker[], ste
       checkers[step.stream]!.stream.requestProgress();
       return;
     case "squeeze":
-      checkers[step.stream]!.sink.room = step.room;
+      checkers[step.stream]!.sink.capacity = step.room;
       return;
     case "resume": {
       const { sink, stream } = checkers[step.stream]!;
-      sink.room = step.room + 1;
+      sink.capacity = step.room + 1;
       sink.isFull = false;
       stream.resume();
       return;
@@ -310,14 +310,14 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
               stepsPerTimeCheck: 1,
               timeSliceMs,
             };
-            const world = new WatchWorld(limits, new EngineSource(under.engine));
+            const world = new WatchFixture(limits, new EngineSource(under.engine));
             world.clock.readStepMs = readStepMs;
             const checkers = [0, 1, 2].map(() => new Checker(world));
             for (const transaction of past)
               await perform(world, checkers, { kind: "commit", operations: transaction });
             for (const one of steps) await perform(world, checkers, one);
             for (const { sink, stream } of checkers) {
-              sink.room = Number.POSITIVE_INFINITY;
+              sink.capacity = Number.POSITIVE_INFINITY;
               sink.isFull = false;
               stream.resume();
             }

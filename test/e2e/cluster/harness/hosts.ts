@@ -87,7 +87,7 @@ export class Hosts {
         });
       await once(child, "close");
       const ran = { exitCode: child.exitCode, output: output.join("") };
-      const isTooEarly = /counts after 5 seconds/.test(ran.output) && performance.now() < endMs;
+      const isTooEarly = /has been connected for 5 seconds/.test(ran.output) && performance.now() < endMs;
       if (!isTooEarly) return ran;
       await sleep(500);
     }

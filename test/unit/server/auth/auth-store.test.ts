@@ -32,42 +32,57 @@ function storeAfter(...changes: readonly AuthChange[]): AuthStore {
   return store;
 }
 
-describe("Users and roles", () => {
-  const refusals: readonly [string, readonly AuthChange[], AuthChange, ErrorName][] = [
-    ["to be switched on without a user root", [], enable, "rootUserMissing"],
-    ["to be switched on when root has not the role", [rootUser[0] as AuthChange], enable, "rootRoleMissing"],
-    ["a user without a name", [], authChange("userAdd"), "userEmpty"],
-    ["a user twice", alice, authChange("userAdd", { name: "alice" }), "userExists"],
-    ["to remove a user who is not there", [], authChange("userDelete", { name: "x" }), "userNotFound"],
+describe("AuthStore", () => {
+  const rejections: readonly [string, readonly AuthChange[], AuthChange, ErrorName][] = [
+    ["enabling authentication without a root user", [], enable, "rootUserMissing"],
     [
-      "to remove root while it is on",
+      "enabling authentication if the root user lacks the root role",
+      [rootUser[0] as AuthChange],
+      enable,
+      "rootRoleMissing",
+    ],
+    ["adding a user without a name", [], authChange("userAdd"), "userEmpty"],
+    ["adding a user that exists", alice, authChange("userAdd", { name: "alice" }), "userExists"],
+    ["deleting an unknown user", [], authChange("userDelete", { name: "x" }), "userNotFound"],
+    [
+      "deleting the root user while authentication is enabled",
       [...rootUser, enable],
       authChange("userDelete", { name: "root" }),
       "authManagementInvalid",
     ],
-    ["a password for nobody", [], authChange("userChangePassword", { name: "x" }), "userNotFound"],
     [
-      "a role that is not there",
+      "changing the password of an unknown user",
+      [],
+      authChange("userChangePassword", { name: "x" }),
+      "userNotFound",
+    ],
+    [
+      "granting an unknown role",
       alice,
       authChange("userGrantRole", { name: "alice", role: "x" }),
       "roleNotFound",
     ],
     [
-      "to take a role that a user has not",
+      "revoking a role that the user does not have",
       alice,
       authChange("userRevokeRole", { name: "alice", role: "x" }),
       "roleNotGranted",
     ],
     [
-      "to take root's role while it is on",
+      "revoking the root user's root role while authentication is enabled",
       [...rootUser, enable],
       authChange("userRevokeRole", { name: "root", role: "root" }),
       "authManagementInvalid",
     ],
-    ["a role without a name", [], authChange("roleAdd"), "roleEmpty"],
-    ["a role twice", alice, authChange("roleAdd", { role: "r" }), "roleExists"],
-    ["to remove a role that is not there", [], authChange("roleDelete", { role: "r" }), "roleNotFound"],
-    ["no permission at all", alice, authChange("roleGrantPermission", { role: "r" }), "permissionNotGiven"],
+    ["adding a role without a name", [], authChange("roleAdd"), "roleEmpty"],
+    ["adding a role that exists", alice, authChange("roleAdd", { role: "r" }), "roleExists"],
+    ["deleting an unknown role", [], authChange("roleDelete", { role: "r" }), "roleNotFound"],
+    [
+      "a grant without a permission",
+      alice,
+      authChange("roleGrantPermission", { role: "r" }),
+      "permissionNotGiven",
+    ],
     [
       "a permission without a key",
       alice,
@@ -75,26 +90,26 @@ describe("Users and roles", () => {
       "authManagementInvalid",
     ],
     [
-      "a permission that ends before it begins (etcd PR 15619)",
+      "a permission whose range ends before it starts (etcd PR 15619)",
       alice,
       authChange("roleGrantPermission", { role: "r", permission: permission("b", "a") }),
       "authManagementInvalid",
     ],
     [
-      "a permission for no role",
+      "granting a permission to an unknown role",
       alice,
       authChange("roleGrantPermission", { role: "x", permission: permission("a") }),
       "roleNotFound",
     ],
     [
-      "to take another range than was granted",
+      "revoking a range that was not granted",
       alice,
       authChange("roleRevokePermission", { role: "r", permission: permission("a", "b") }),
       "permissionNotGranted",
     ],
   ];
-  for (const [what, before, change, code] of refusals) {
-    it(`refuse ${what}, and change nothing`, () => {
+  for (const [what, before, change, code] of rejections) {
+    it(`rejects ${what} and stays unchanged`, () => {
       const store = storeAfter(...before);
       const { revision } = store;
       const encoded = store.encoded();
@@ -103,7 +118,7 @@ describe("Users and roles", () => {
     });
   }
 
-  it("count each change but that which switches them on, and none that changes nothing", () => {
+  it("increments the revision for every change except enabling authentication and no-ops", () => {
     const store = storeAfter(...rootUser, ...alice);
     assert.equal(store.revision, 7);
     store.apply(enable);
@@ -114,7 +129,7 @@ describe("Users and roles", () => {
     assert.equal(store.revision, 8);
   });
 
-  it("know nobody any more whose credentials are from before they were switched off", () => {
+  it("rejects credentials from before authentication was last disabled", () => {
     const store = storeAfter(...rootUser, ...alice, enable);
     const caller = { user: "alice", checkedAt: store.revision };
     store.assertKnown(caller);
@@ -124,7 +139,7 @@ describe("Users and roles", () => {
     store.assertKnown({ user: "alice", checkedAt: store.revision });
   });
 
-  it("share what the same roles grant: a role may have many thousand permissions, and as many users", () => {
+  it("shares the cached grants between users with the same roles", () => {
     const bob = [
       authChange("userAdd", { name: "bob" }),
       authChange("userGrantRole", { name: "bob", role: "r" }),
@@ -135,21 +150,21 @@ describe("Users and roles", () => {
     assert.equal(writable("alice"), writable("bob"));
   });
 
-  it("forget the key of tokens when they are switched off, and keep it when they are switched on twice", () => {
+  it("keeps the token key if enabled again and drops it when disabled", () => {
     const store = storeAfter(...rootUser, enable, authChange("enable", { tokenKey: "other" as ByteString }));
     assert.equal(store.tokenKey, tokenKey);
     store.apply(authChange("disable"));
     assert.equal(store.tokenKey, EMPTY);
   });
 
-  it("take a role that is removed from all who have it", () => {
+  it("removes a deleted role from its users", () => {
     const store = storeAfter(...rootUser, ...alice, enable, authChange("roleDelete", { role: "r" }));
     assert.deepEqual(store.user("alice")?.roles, []);
     const caller = { user: "alice", checkedAt: store.revision };
     assert.throws(() => store.assertReads(caller, permission("a")), { code: "permissionDenied" });
   });
 
-  it("do not know who signed in before the password was changed, or the user made anew", () => {
+  it("rejects credentials from before a password change or before the user was recreated", () => {
     const store = storeAfter(...rootUser, ...alice, enable);
     const caller = { user: "alice", checkedAt: store.revision };
     store.assertReads(caller, permission("a"));
@@ -161,7 +176,7 @@ describe("Users and roles", () => {
     assert.throws(() => store.assertKnown(caller), { code: "authRevisionOld" });
   });
 
-  it("are the same after a snapshot", () => {
+  it("restores the same state from its encoding", () => {
     const store = storeAfter(...rootUser, ...alice, enable);
     const copy = new AuthStore();
     copy.restore(store.encoded());
@@ -174,7 +189,7 @@ describe("Users and roles", () => {
     );
   });
 
-  it("are authRecordsMax at most", () => {
+  it("rejects additions beyond authRecordsMax", () => {
     const grant = (at: number) => permission(at.toString(36).padStart(6, "0"));
     const many = new AuthStore();
     many.restore(

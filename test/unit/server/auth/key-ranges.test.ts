@@ -3,34 +3,35 @@ import fc from "fast-check";
 import { type ByteString, EMPTY, inRange, OPEN_END } from "../../../../src/lib/bytes.ts";
 import { type KeyRange, KeyRanges } from "../../../../src/server/auth/key-ranges.ts";
 
-/** All keys of a small world, and one beyond each: what holds for them holds for any. */
+/** The letters of a small key space, which also contains the immediate successor of each one-letter key. */
 const letters = ["a", "b", "c", "d"];
-const world = letters.flatMap((first) => [
+const keySpace = letters.flatMap((first) => [
   first,
   `${first}\0`,
   ...letters.map((next) => first + next),
 ]) as ByteString[];
-const key = fc.constantFrom(...world);
+const key = fc.constantFrom(...keySpace);
 const end = fc.oneof(fc.constant(EMPTY), fc.constant(OPEN_END), key);
 const range: fc.Arbitrary<KeyRange> = fc.record({ key, rangeEnd: end }, { noNullPrototype: true });
 
 const isIn = (each: ByteString, { key, rangeEnd }: KeyRange): boolean => inRange(each, key, rangeEnd);
 
-describe("Ranges of keys", () => {
-  it("cover what each key of is in one of them, and nothing else", () => {
+describe("KeyRanges", () => {
+  it("covers a range only if each of its keys is in one of the given ranges", () => {
     fc.assert(
-      fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, asked) => {
+      fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, queried) => {
         const given = ranges.filter(
           ({ key, rangeEnd }) => rangeEnd === EMPTY || rangeEnd === OPEN_END || key < rangeEnd,
         );
-        const keys = world.filter((each) => isIn(each, asked));
-        // Its first key stands for a range that has none.
-        const wanted = keys.length > 0 ? keys : [asked.key];
-        const isCovered = new KeyRanges(given).covers(asked);
+        const keys = keySpace.filter((each) => isIn(each, queried));
+        // A range without keys is represented by its start key.
+        const wanted = keys.length > 0 ? keys : [queried.key];
+        const isCovered = new KeyRanges(given).covers(queried);
         const isEach = wanted.every((each) => given.some((one) => isIn(each, one)));
-        // Between two keys of the world there are others: ranges may leave them out, but never the other way round.
-        if (isCovered) assert.ok(isEach, "nothing is covered that is in none");
-        else if (asked.rangeEnd === EMPTY) assert.ok(!isEach, "a single key that is in one is covered");
+        // Other keys exist between the sampled ones, so the converse can only be checked for single keys.
+        if (isCovered) assert.ok(isEach, "a key outside all ranges must not be covered");
+        else if (queried.rangeEnd === EMPTY)
+          assert.ok(!isEach, "a single key inside a range must be covered");
       }),
       { numRuns: 20_000 },
     );
@@ -41,18 +42,18 @@ describe("Ranges of keys", () => {
     rangeEnd: last as ByteString,
   });
   const cases: readonly [string, KeyRange[], KeyRange, boolean][] = [
-    ["two that touch", [to("a", "c"), to("c", "e")], to("b", "d"), true],
-    ["two that leave a key between them", [to("a", "c"), to("d", "e")], to("b", "e"), false],
-    ["one in another", [to("a", "z"), to("b", "c")], to("b", "y"), true],
-    ["one without end, asked for all that follows", [to("b", OPEN_END)], to("c", OPEN_END), true],
-    ["one that ends, asked for all that follows", [to("a", "z")], to("b", OPEN_END), false],
-    ["a single key, asked for all that follows", [to("a", "")], to("a", OPEN_END), false],
-    ["a single key, asked for those that begin with it", [to("a", "")], to("a", "b"), false],
-    ["none", [], to("a", ""), false],
+    ["a range that spans two adjacent ranges", [to("a", "c"), to("c", "e")], to("b", "d"), true],
+    ["a range that spans a gap between two ranges", [to("a", "c"), to("d", "e")], to("b", "e"), false],
+    ["a range inside a range that contains another", [to("a", "z"), to("b", "c")], to("b", "y"), true],
+    ["an open-ended range inside an open-ended range", [to("b", OPEN_END)], to("c", OPEN_END), true],
+    ["an open-ended range, given a bounded range", [to("a", "z")], to("b", OPEN_END), false],
+    ["an open-ended range, given a single key", [to("a", "")], to("a", OPEN_END), false],
+    ["a prefix range, given a single key", [to("a", "")], to("a", "b"), false],
+    ["a key, given no ranges", [], to("a", ""), false],
   ];
-  for (const [what, given, asked, isCovered] of cases) {
-    it(`${isCovered ? "cover" : "do not cover"}: ${what}`, () => {
-      assert.equal(new KeyRanges(given).covers(asked), isCovered);
+  for (const [what, given, queried, isCovered] of cases) {
+    it(`${isCovered ? "covers" : "does not cover"} ${what}`, () => {
+      assert.equal(new KeyRanges(given).covers(queried), isCovered);
     });
   }
 });

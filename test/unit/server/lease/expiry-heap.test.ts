@@ -43,7 +43,7 @@ function perform(heap: ExpiryHeap<HeapNode>, nodes: HeapNode[], model: Map<HeapN
 }
 
 describe("ExpiryHeap", () => {
-  it("holds what a plain map holds, and gives the least first, after any steps", () => {
+  it("matches a Map-based model and pops the earliest node first after random operations", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const heap = new ExpiryHeap<HeapNode>();
@@ -68,7 +68,7 @@ describe("ExpiryHeap", () => {
     );
   });
 
-  it("refuses a node that is in another heap", () => {
+  it("throws for a node that is in another heap", () => {
     const [first, second] = [new ExpiryHeap<HeapNode>(), new ExpiryHeap<HeapNode>()];
     const node = createNode(1);
     first.set(node, 5);

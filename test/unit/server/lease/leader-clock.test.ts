@@ -4,16 +4,16 @@ import { toLeaseTimeMs, toMonotonicMs } from "../../../../src/server/lease/leade
 describe("LeaderClock", () => {
   const clock = { promotedAtMs: 1_000.5, leaseTimeAtPromoteMs: 70_000 };
 
-  it("goes on from the lease time of the log", () => {
+  it("continues from the lease time at the promotion", () => {
     assert.equal(toLeaseTimeMs(clock, 1_000.5), 70_000);
     assert.equal(toLeaseTimeMs(clock, 3_000.75), 72_000.25);
   });
 
-  it("does not go below it", () => {
+  it("never returns a lease time before the promotion", () => {
     assert.equal(toLeaseTimeMs(clock, 0), 70_000);
   });
 
-  it("leads back", () => {
+  it("converts a lease time back to the same monotonic time", () => {
     assert.equal(toMonotonicMs(clock, toLeaseTimeMs(clock, 5_000)), 5_000);
   });
 });

@@ -5,8 +5,8 @@ import { idsInOrder } from "../../../../src/server/lease/lease-order.ts";
 
 const remainingMs = ({ leftMs }: { readonly leftMs: number }): number => leftMs;
 
-describe("Leases in the order of what they have left", () => {
-  it("are those that there are, the ones with as much left as they came", () => {
+describe("idsInOrder", () => {
+  it("sorts leases by remaining time and keeps the order of equal ones", () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 30_000 }), fc.integer({ min: 1, max: 7 }), (count, step) => {
         const leases = Array.from({ length: count }, (_, i) => ({
@@ -20,15 +20,15 @@ describe("Leases in the order of what they have left", () => {
     );
   });
 
-  it("are sorted in bites of a few thousand: others have turns meanwhile", () => {
-    const looks: number[] = [0];
+  it("yields after each batch of 2,000 leases", () => {
+    const batchSizes: number[] = [0];
     const leases = Array.from({ length: 50_000 }, (_, i) => ({ id: BigInt(i), leftMs: -i }));
     const steps = idsInOrder(leases, (lease) => {
-      looks[looks.length - 1]!++;
+      batchSizes[batchSizes.length - 1]!++;
       return lease.leftMs;
     });
-    while (steps.next().done !== true) looks.push(0);
-    assert.equal(Math.max(...looks), 2_000);
-    assert.ok(looks.length > 50, `${looks.length} bites`);
+    while (steps.next().done !== true) batchSizes.push(0);
+    assert.equal(Math.max(...batchSizes), 2_000);
+    assert.ok(batchSizes.length > 50, `${batchSizes.length} batches`);
   });
 });

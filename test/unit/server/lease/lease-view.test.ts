@@ -19,7 +19,7 @@ const sorted = (records: readonly LeaseRecord[]): LeaseRecord[] =>
   records.toSorted((left, right) => (left.id < right.id ? -1 : 1));
 
 describe("LeaseView", () => {
-  it("reads the leases in the order they were granted in", () => {
+  it("iterates over the leases in the order in which they were granted", () => {
     const lessor = new Lessor();
     for (const id of [5n, 1n, 9n]) lessor.grant(id, 10, 2_000);
     const view = lessor.openSnapshot();
@@ -30,7 +30,7 @@ describe("LeaseView", () => {
     );
   });
 
-  it("is of its moment, wherever the reader stands when leases are granted, changed and revoked", () => {
+  it("shows the leases as they were when it was opened, despite concurrent grants, changes and revocations", () => {
     const operation = fc.record({
       kind: fc.constantFrom("read", "read", "grant", "float", "tick", "revoke", "again"),
       id: fc.bigInt({ min: 1n, max: 30n }),
@@ -66,7 +66,7 @@ describe("LeaseView", () => {
     );
   });
 
-  it("two at a time are each of their own moment", () => {
+  it("keeps two open views independent of each other", () => {
     const lessor = lessorOf(10);
     const [first, firstRecords] = [lessor.openSnapshot(), recordsOf(lessor)];
     lessor.revoke(3n);
@@ -78,7 +78,7 @@ describe("LeaseView", () => {
     assert.deepEqual(sorted([...first.leases]), sorted(firstRecords));
   });
 
-  it("fails when others take the place of the leases, whether it was begun or not", () => {
+  it("throws after a snapshot has replaced the leases, whether or not iteration has started", () => {
     const lessor = lessorOf(3);
     const views = [lessor.openSnapshot(), lessor.openSnapshot()];
     const reader = views[1]!.leases[Symbol.iterator]();

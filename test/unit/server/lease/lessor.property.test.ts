@@ -6,7 +6,7 @@ import { Lessor } from "../../../../src/server/lease/index.ts";
 
 const runs = Number(process.env["LEASE_PROPERTY_RUNS"] ?? 1_000);
 
-/** What a lease has left after a change of leaders, whatever the log says. */
+/** Returns the minimum time that a lease has left after a leader change. */
 function leastLeftMs(ttlMs: number): number {
   return Math.min(ttlMs, limits.leaseRemainingSecondsMin * 1000);
 }
@@ -17,7 +17,7 @@ type Entry =
   | { readonly kind: "float"; readonly ids: readonly bigint[] }
   | { readonly kind: "revoke"; readonly id: bigint };
 
-/** An entry and when its leader proposed it. */
+/** A log entry and the time at which the leader proposed it. */
 interface Logged {
   readonly entry: Entry;
   readonly proposedAtMs: number;
@@ -25,26 +25,26 @@ interface Logged {
 
 interface Guarantee {
   readonly ttlMs: number;
-  /** The lease must not be handed out before this. */
+  /** The lease must not expire before this time. */
   earliestMs: number;
-  /** It must be handed out when this has passed. */
+  /** The lease must have expired by this time. */
   latestMs: number;
 }
 
 /**
- * One leader at a time over a log that outlives it. What is applied is never lost; of the rest a crash keeps some.
- * Time goes on for all; the lease clock stands still while there is no leader.
+ * Simulates successive leaders over one log. Applied entries are never lost, and a crash keeps only some of
+ * the others. Real time always advances, but the lease clock stops while there is no leader.
  */
-class World {
+class Simulation {
   nowMs = 10_000;
   lessor = new Lessor();
-  readonly promises = new Map<bigint, Guarantee>();
+  readonly guarantees = new Map<bigint, Guarantee>();
   readonly #log: Logged[] = [];
   #applied = 0;
-  /** When the lease time that is applied was stamped. */
+  /** The real time at which the latest applied lease time was taken. */
   #stampedAtMs = 0;
   #waiting: { readonly id: bigint; readonly logIndex: number }[] = [];
-  #handedOut = new Set<bigint>();
+  #expired = new Set<bigint>();
   #granting = new Set<bigint>();
 
   constructor() {
@@ -73,44 +73,44 @@ class World {
 
   keepAlive(id: bigint): void {
     const outcome = this.lessor.renew(id, this.nowMs);
-    const promise = this.promises.get(id);
+    const guarantee = this.guarantees.get(id);
     if (outcome.kind === "unknown") {
-      assert.equal(promise, undefined);
+      assert.equal(guarantee, undefined);
       return;
     }
-    assert(promise !== undefined);
+    assert(guarantee !== undefined);
     if (outcome.kind === "expiring") {
-      assert(this.nowMs >= promise.earliestMs, "a lease is over early");
+      assert(this.nowMs >= guarantee.earliestMs, "a lease expired too early");
       return;
     }
-    promise.latestMs = this.nowMs + promise.ttlMs;
-    if (outcome.kind === "renewed") promise.earliestMs = this.nowMs + promise.ttlMs;
+    guarantee.latestMs = this.nowMs + guarantee.ttlMs;
+    if (outcome.kind === "renewed") guarantee.earliestMs = this.nowMs + guarantee.ttlMs;
     else {
       this.#waiting.push({ id, logIndex: this.#log.length });
       this.propose({ kind: "float", ids: [id] });
     }
   }
 
-  tick(isRefused: boolean): void {
+  tick(isRejected: boolean): void {
     const tick = this.lessor.nextTick(this.nowMs);
     if (tick === undefined) return;
-    if (isRefused) this.lessor.tickFailed(tick);
+    if (isRejected) this.lessor.tickFailed(tick);
     else this.propose({ kind: "tick", tick });
   }
 
   scan(max: number, fails: boolean): void {
     for (const id of this.lessor.dueForRevoke(this.nowMs, max)) {
-      assert(!this.#handedOut.has(id), "handed out twice");
-      assert(this.nowMs >= this.promises.get(id)!.earliestMs, "a lease is revoked early");
+      assert(!this.#expired.has(id), "a lease was returned for revocation twice");
+      assert(this.nowMs >= this.guarantees.get(id)!.earliestMs, "a lease was revoked too early");
       if (fails) this.lessor.revokeFailed(id);
       else {
-        this.#handedOut.add(id);
+        this.#expired.add(id);
         this.propose({ kind: "revoke", id });
       }
     }
-    if (fails || max < this.promises.size) return;
-    for (const [id, { latestMs }] of this.promises) {
-      assert(this.nowMs < latestMs || this.#handedOut.has(id), "a lease lives too long");
+    if (fails || max < this.guarantees.size) return;
+    for (const [id, { latestMs }] of this.guarantees) {
+      assert(this.nowMs < latestMs || this.#expired.has(id), "a lease outlived its deadline");
     }
   }
 
@@ -128,7 +128,7 @@ class World {
         this.#granting.delete(entry.id);
         this.#stampedAtMs = Math.max(this.#stampedAtMs, proposedAtMs);
         const ttlMs = entry.ttl * 1000;
-        this.promises.set(entry.id, {
+        this.guarantees.set(entry.id, {
           ttlMs,
           earliestMs: proposedAtMs + ttlMs,
           latestMs: this.nowMs + ttlMs,
@@ -144,8 +144,8 @@ class World {
         break;
       case "revoke":
         if (this.lessor.has(entry.id)) this.lessor.revoke(entry.id);
-        this.promises.delete(entry.id);
-        this.#handedOut.delete(entry.id);
+        this.guarantees.delete(entry.id);
+        this.#expired.delete(entry.id);
         break;
     }
     const woken = this.#waiting.filter(({ logIndex }) => logIndex === index);
@@ -153,7 +153,9 @@ class World {
     for (const { id } of woken) this.keepAlive(id);
   }
 
-  /** The leader dies; `kept` of its entries that were not applied survive; the next one leads after a while. */
+  /**
+   * Crashes the leader. `kept` of its unapplied entries survive, and a new leader starts after `electionMs`.
+   */
   crash(kept: number, electionMs: number): void {
     this.#log.length = Math.min(this.#log.length, this.#applied + kept);
     this.#waiting = [];
@@ -165,16 +167,16 @@ class World {
     this.apply(Infinity);
     this.nowMs += electionMs;
     this.#granting.clear();
-    this.#handedOut.clear();
+    this.#expired.clear();
     const floating = new Set(
       [...this.lessor.openSnapshot().leases]
         .filter((lease) => lease.deadlineMs === undefined)
         .map(({ id }) => id),
     );
-    for (const [id, promise] of this.promises) {
-      if (floating.has(id)) promise.latestMs = this.nowMs + promise.ttlMs;
-      else promise.latestMs += this.nowMs - this.#stampedAtMs;
-      promise.latestMs = Math.max(promise.latestMs, this.nowMs + leastLeftMs(promise.ttlMs));
+    for (const [id, guarantee] of this.guarantees) {
+      if (floating.has(id)) guarantee.latestMs = this.nowMs + guarantee.ttlMs;
+      else guarantee.latestMs += this.nowMs - this.#stampedAtMs;
+      guarantee.latestMs = Math.max(guarantee.latestMs, this.nowMs + leastLeftMs(guarantee.ttlMs));
     }
     this.#promote();
   }
@@ -182,60 +184,63 @@ class World {
 
 const id = fc.integer({ min: -2, max: 2 }).map((n) => (n === 0 ? 2n ** 63n - 1n : BigInt(n)));
 const step = fc.oneof(
-  { weight: 6, arbitrary: fc.nat(1_500).map((ms) => (world: World) => world.wait(ms)) },
+  { weight: 6, arbitrary: fc.nat(1_500).map((ms) => (simulation: Simulation) => simulation.wait(ms)) },
   {
     weight: 2,
-    arbitrary: fc.tuple(id, fc.integer({ min: 1, max: 8 })).map(([id, ttl]) => (world: World) => {
-      world.grant(id, ttl);
+    arbitrary: fc.tuple(id, fc.integer({ min: 1, max: 8 })).map(([id, ttl]) => (simulation: Simulation) => {
+      simulation.grant(id, ttl);
     }),
   },
-  { weight: 5, arbitrary: id.map((id) => (world: World) => world.keepAlive(id)) },
-  { weight: 4, arbitrary: fc.nat(9).map((n) => (world: World) => world.tick(n === 0)) },
-  { weight: 6, arbitrary: fc.integer({ min: 1, max: 4 }).map((n) => (world: World) => world.apply(n)) },
+  { weight: 5, arbitrary: id.map((id) => (simulation: Simulation) => simulation.keepAlive(id)) },
+  { weight: 4, arbitrary: fc.nat(9).map((n) => (simulation: Simulation) => simulation.tick(n === 0)) },
+  {
+    weight: 6,
+    arbitrary: fc.integer({ min: 1, max: 4 }).map((n) => (simulation: Simulation) => simulation.apply(n)),
+  },
   {
     weight: 3,
-    arbitrary: fc.tuple(fc.constantFrom(1, 100), fc.nat(4)).map(([max, n]) => (world: World) => {
-      world.scan(max, n === 0);
+    arbitrary: fc.tuple(fc.constantFrom(1, 100), fc.nat(4)).map(([max, n]) => (simulation: Simulation) => {
+      simulation.scan(max, n === 0);
     }),
   },
   {
     weight: 1,
-    arbitrary: fc.tuple(fc.nat(3), fc.nat(2_000)).map(([kept, electionMs]) => (world: World) => {
-      world.crash(kept, electionMs);
+    arbitrary: fc.tuple(fc.nat(3), fc.nat(2_000)).map(([kept, electionMs]) => (simulation: Simulation) => {
+      simulation.crash(kept, electionMs);
     }),
   },
 );
 
 describe("Lessor over a log with crashes", () => {
-  it("never ends a lease before its time, hands it out once and not too late", () => {
+  it("expires each lease exactly once, never early and never too late", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
-        const world = new World();
-        for (const one of steps) one(world);
-        world.apply(Infinity);
-        world.scan(100, false);
-        world.wait(100_000);
-        world.scan(100, false);
-        world.apply(Infinity);
-        assert.equal(world.promises.size, 0);
-        assert.equal(world.lessor.size, 0);
+        const simulation = new Simulation();
+        for (const one of steps) one(simulation);
+        simulation.apply(Infinity);
+        simulation.scan(100, false);
+        simulation.wait(100_000);
+        simulation.scan(100, false);
+        simulation.apply(Infinity);
+        assert.equal(simulation.guarantees.size, 0);
+        assert.equal(simulation.lessor.size, 0);
       }),
       { numRuns: runs },
     );
   });
 
-  it("keeps the remaining TTL to one tick for each change of leaders", () => {
+  it("adds at most one tick to the remaining TTL per leader change, apart from the guaranteed minimum", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 30 }),
         fc.nat(2_000),
         fc.array(fc.integer({ min: 50, max: 5_000 }), { maxLength: 5 }),
-        (ttl, pauseMs, reigns) => {
+        (ttl, pauseMs, epochs) => {
           let lessor = new Lessor();
           let nowMs = 0;
           let ledMs = 0;
           let expectedMs = ttl * 1000;
-          const reign = (durationMs: number): boolean => {
+          const lead = (durationMs: number): boolean => {
             lessor.promote(nowMs);
             lessor.takeOver(1);
             for (let i = 0; i < durationMs; i += 50, nowMs += 50, ledMs += 50) {
@@ -248,9 +253,9 @@ describe("Lessor over a log with crashes", () => {
             return false;
           };
           let isOver = false;
-          for (const durationMs of reigns) {
+          for (const durationMs of epochs) {
             if (isOver) break;
-            isOver = reign(durationMs);
+            isOver = lead(durationMs);
             const { leaseTimeMs, leases } = lessor.openSnapshot();
             const kept = [...leases];
             lessor = new Lessor();
@@ -258,10 +263,10 @@ describe("Lessor over a log with crashes", () => {
             nowMs += pauseMs;
             if (!isOver) expectedMs = Math.max(expectedMs + 1_000, ledMs + leastLeftMs(ttl * 1000));
           }
-          if (!isOver) isOver = reign(1_000_000);
+          if (!isOver) isOver = lead(1_000_000);
           assert(isOver);
-          assert(ledMs >= ttl * 1000, `over after ${ledMs} ms`);
-          assert(ledMs <= expectedMs, `over after ${ledMs} ms, expected at most ${expectedMs}`);
+          assert(ledMs >= ttl * 1000, `expired after ${ledMs} ms`);
+          assert(ledMs <= expectedMs, `expired after ${ledMs} ms, expected at most ${expectedMs}`);
         },
       ),
       { numRuns: runs },

@@ -13,13 +13,13 @@ function throwsCode(fn: () => unknown, code: string): void {
   assert.throws(fn, (error) => error instanceof RequestError && error.code === code);
 }
 
-/** Makes it the leader, at once of all its leases. */
+/** Promotes the lessor and takes over all its leases. */
 function promote(lessor: Lessor, nowMs: number): void {
   lessor.promote(nowMs);
   assert.equal(lessor.takeOver(Number.POSITIVE_INFINITY), false);
 }
 
-/** A leader at monotonic time 1000 with lease 1 of 10 s, fixed. */
+/** Returns a leader promoted at monotonic time 1000 with the fixed lease 1, whose TTL is 10 s. */
 function createLeader(): Lessor {
   const lessor = new Lessor();
   promote(lessor, 1_000);
@@ -27,7 +27,7 @@ function createLeader(): Lessor {
   return lessor;
 }
 
-/** The same with lease 1 floating. */
+/** Like createLeader, but lease 1 is floating. */
 function createFloating(): Lessor {
   const lessor = createLeader();
   lessor.float([1n]);
@@ -42,7 +42,7 @@ function restart(lessor: Lessor): Lessor {
 }
 
 describe("Lessor: replicated state", () => {
-  it("refuses a TTL beyond the limit and an id that exists", () => {
+  it("rejects a TTL above the limit and an id that already exists", () => {
     const lessor = new Lessor();
     throwsCode(() => lessor.grant(1n, limits.leaseTtlSecondsMax + 1, 0), "leaseTtlTooLarge");
     lessor.grant(1n, limits.leaseTtlSecondsMax, 0);
@@ -50,13 +50,13 @@ describe("Lessor: replicated state", () => {
     assert.equal(lessor.size, 1);
   });
 
-  it("leaves the choice of an id and of the least TTL to the proposer", () => {
+  it("asserts that the proposer has chosen an id and raised the TTL", () => {
     const lessor = new Lessor();
-    assert.throws(() => lessor.grant(0n, 5, 0), /chooses/);
-    assert.throws(() => lessor.grant(1n, 0, 0), /raises/);
+    assert.throws(() => lessor.grant(0n, 5, 0), /must choose/);
+    assert.throws(() => lessor.grant(1n, 0, 0), /must raise/);
   });
 
-  it("takes negative ids and ids of 64 bits", () => {
+  it("accepts negative and 64-bit ids", () => {
     const lessor = new Lessor();
     const ids = [-1n, -(2n ** 63n), 2n ** 63n - 1n];
     for (const id of ids) lessor.grant(id, 5, 0);
@@ -68,7 +68,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(lessor.has(ids[2]!), true);
   });
 
-  it("knows the attached keys of a lease until it is revoked", () => {
+  it("tracks the attached keys of a lease until it is revoked", () => {
     const lessor = new Lessor();
     lessor.grant(1n, 5, 0);
     for (const name of ["b", "\xff", "a", "c", "B"]) lessor.attach(1n, key(name));
@@ -81,7 +81,7 @@ describe("Lessor: replicated state", () => {
     assert.throws(() => lessor.attach(1n, key("a")), /I6/);
   });
 
-  it("never moves the lease clock back", () => {
+  it("never moves the lease clock backwards", () => {
     const lessor = new Lessor();
     lessor.tick({ leaseTimeMs: 5_000, fixed: [] });
     lessor.tick({ leaseTimeMs: 4_000, fixed: [{ id: 9n, deadlineMs: 1 }] });
@@ -90,7 +90,7 @@ describe("Lessor: replicated state", () => {
     assert.deepEqual([...lessor.openSnapshot().leases], [{ id: 1n, ttlSeconds: 1, deadlineMs: 6_000 }]);
   });
 
-  it("keeps its state through a snapshot", () => {
+  it("restores the same state from a snapshot", () => {
     const lessor = createFloating();
     lessor.grant(2n, 20, 0);
     const copy = restart(lessor);
@@ -99,7 +99,7 @@ describe("Lessor: replicated state", () => {
     assert.throws(() => lessor.restore({ leaseTimeMs: 0, leases: [] }), /leader/);
   });
 
-  it("answers on a follower with what the log knows", () => {
+  it("reports remaining times on a follower from the replicated state", () => {
     const follower = new Lessor();
     follower.grant(1n, 10, 0);
     follower.grant(2n, 5, 0);
@@ -113,7 +113,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(follower.isPrimary, false);
   });
 
-  it("floats a lease that was granted on a member that does not know the lease time", () => {
+  it("makes a lease floating if its proposer did not know the lease time", () => {
     const follower = new Lessor();
     assert.equal(follower.proposalLeaseTimeMs(5_000), LEASE_TIME_UNKNOWN);
     follower.grant(1n, 10, LEASE_TIME_UNKNOWN);
@@ -126,7 +126,7 @@ describe("Lessor: replicated state", () => {
     assert.deepEqual(follower.dueForRevoke(70_000, 1), [1n]);
   });
 
-  it("refuses the leader's work on a member that does not lead", () => {
+  it("rejects leader-only operations on a follower", () => {
     const follower = new Lessor();
     follower.grant(1n, 10, 0);
     throwsCode(() => follower.renew(1n, 0), "notPrimaryLessor");
@@ -139,7 +139,7 @@ describe("Lessor: replicated state", () => {
 });
 
 describe("Lessor: expiry on the leader", () => {
-  it("hands an expired lease out once, and again when its revoke failed", () => {
+  it("returns an expired lease once, and again if its revocation failed", () => {
     const lessor = createLeader();
     assert.equal(lessor.nextWakeMs(), 11_000);
     assert.deepEqual(lessor.dueForRevoke(10_999, 10), []);
@@ -155,7 +155,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(99_000, 10), []);
   });
 
-  it("hands out no more than asked for, the oldest first", () => {
+  it("returns at most the requested number of expired leases, oldest first", () => {
     const lessor = new Lessor();
     promote(lessor, 0);
     for (let i = 1; i <= 5; i++) lessor.grant(BigInt(i), 6 - i, 0);
@@ -176,7 +176,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.nextWakeMs(), 6_000);
   });
 
-  it("shows the remaining seconds truncated toward zero, and below zero while the revoke is on its way", () => {
+  it("truncates the remaining seconds toward zero, and goes negative until the lease is revoked", () => {
     const lessor = createLeader();
     lessor.attach(1n, key("b"));
     lessor.attach(1n, key("a"));
@@ -189,7 +189,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 13_500, false)?.ttlSeconds, -2);
   });
 
-  it("keeps what a fixed lease has left, to the tick, over a change of leaders", () => {
+  it("preserves the remaining time of a fixed lease, as of the last tick, across a leader change", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.nextTick(5_000), { leaseTimeMs: 4_000, fixed: [] });
     lessor.tick({ leaseTimeMs: 4_000, fixed: [] });
@@ -199,7 +199,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(next.proposalLeaseTimeMs(70_500.7), 4_500);
   });
 
-  it("gives a fixed lease leaseRemainingSecondsMin at least after a change of leaders, and no more than its TTL", () => {
+  it("gives a fixed lease at least leaseRemainingSecondsMin, but no more than its TTL, after a leader change", () => {
     const lessor = new Lessor();
     const leastMs = limits.leaseRemainingSecondsMin * 1000;
     lessor.grant(1n, 100, 0);
@@ -213,7 +213,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(200_000 + leastMs, 9), [1n]);
   });
 
-  it("takes leases over bit by bit: until then it renews, tells and revokes them, and none expires", () => {
+  it("takes over leases incrementally; a lease can be renewed, queried and revoked earlier but does not expire", () => {
     const lessor = new Lessor();
     for (const id of [1n, 2n, 3n, 4n]) lessor.grant(id, 10, LEASE_TIME_UNKNOWN);
     lessor.promote(1_000);
@@ -227,7 +227,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(12_000, 9), [3n]);
   });
 
-  it("takes over nothing of what an earlier reign of its own has left behind", () => {
+  it("ignores state left over from its own earlier leadership epoch", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(6_000)!;
     assert.equal(tick.fixed.length, 1);
@@ -241,7 +241,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.nextWakeMs(), 30_000);
   });
 
-  it("tells no more of a renewal than a quorum has confirmed: the next leader may not know it", () => {
+  it("excludes a renewal from the reported TTL until a quorum has confirmed the leader", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.renew(1n, 6_000), { kind: "needsFloat" });
     assert.equal(lessor.timeToLive(1n, 6_000, false)?.ttlSeconds, 5);
@@ -254,7 +254,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 6_000, false)?.ttlSeconds, 10);
   });
 
-  it("gives a floating lease its whole TTL after a change of leaders", () => {
+  it("gives a floating lease its full TTL after a leader change", () => {
     const lessor = createFloating();
     const next = restart(lessor);
     promote(next, 70_000);
@@ -262,7 +262,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(next.renew(1n, 71_000), { kind: "renewed", ttlSeconds: 10 });
   });
 
-  it("forgets deadlines, expiring and fixing leases when it is demoted", () => {
+  it("forgets expiry times and pending expirations when it is demoted", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.dueForRevoke(11_000, 1), [1n]);
     lessor.demote();
@@ -273,26 +273,26 @@ describe("Lessor: expiry on the leader", () => {
 });
 
 describe("Lessor: renewals", () => {
-  it("needs the log for the first renewal of a lease and memory for the rest", () => {
+  it("renews a fixed lease through the log and a floating lease in memory", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.renew(1n, 4_000), { kind: "needsFloat" });
-    assert.equal(lessor.nextWakeMs(), 14_000, "it does not expire while the log is on its way");
+    assert.equal(lessor.nextWakeMs(), 14_000, "the lease must not expire while the renewal is in flight");
     lessor.float([1n, 7n]);
     assert.deepEqual(lessor.renew(1n, 4_100), { kind: "renewed", ttlSeconds: 10 });
     assert.deepEqual(lessor.renew(1n, 5_000), { kind: "renewed", ttlSeconds: 10 });
     assert.equal(lessor.nextWakeMs(), 15_000);
     lessor.float([1n]);
-    assert.equal(lessor.nextTick(5_000), undefined, "no fixed lease, no tick");
+    assert.equal(lessor.nextTick(5_000), undefined, "no tick is needed without a fixed lease");
   });
 
-  it("knows no lease that is revoked or was never granted", () => {
+  it("reports a revoked or never granted lease as unknown", () => {
     const lessor = createFloating();
     lessor.revoke(1n);
     assert.deepEqual(lessor.renew(1n, 1_000), { kind: "unknown" });
     assert.deepEqual(lessor.renew(2n, 1_000), { kind: "unknown" });
   });
 
-  it("does not renew a lease that is over, handed out or not", () => {
+  it("does not renew an expired lease, whether or not its revocation has started", () => {
     const lessor = createFloating();
     assert.deepEqual(lessor.renew(1n, 11_000), { kind: "expiring" });
     assert.deepEqual(lessor.dueForRevoke(11_000, 1), [1n]);
@@ -302,7 +302,7 @@ describe("Lessor: renewals", () => {
     assert.deepEqual(lessor.renew(1n, 11_000), { kind: "expiring" });
   });
 
-  it("does not fix a lease that was handed out for revoke", () => {
+  it("does not fix a lease that is being revoked", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.dueForRevoke(11_000, 1), [1n]);
     lessor.float([1n]);
@@ -316,13 +316,13 @@ describe("Lessor: fixing idle leases", () => {
     assert.equal(lessor.nextTick(4_999), undefined);
     const tick = lessor.nextTick(5_000);
     assert.deepEqual(tick, { leaseTimeMs: 4_000, fixed: [{ id: 1n, deadlineMs: 10_000 }] });
-    assert.equal(lessor.nextTick(5_100), undefined, "listed once");
+    assert.equal(lessor.nextTick(5_100), undefined, "a lease must be listed in only one tick");
     lessor.tick(tick!);
     assert.deepEqual([...lessor.openSnapshot().leases], [{ id: 1n, ttlSeconds: 10, deadlineMs: 10_000 }]);
     assert.deepEqual(lessor.nextTick(6_000), { leaseTimeMs: 5_000, fixed: [] });
   });
 
-  it("leaves a lease floating that is renewed often", () => {
+  it("keeps a frequently renewed lease floating", () => {
     const lessor = createFloating();
     for (let nowMs = 1_000; nowMs < 60_000; nowMs += 3_333) {
       assert.equal(lessor.renew(1n, nowMs).kind, "renewed");
@@ -330,11 +330,11 @@ describe("Lessor: fixing idle leases", () => {
     }
   });
 
-  it("sends a renewal through the log while a tick that fixes the lease is on its way", () => {
+  it("sends a renewal through the log while a tick that fixes the lease is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     assert.deepEqual(lessor.renew(1n, 5_100), { kind: "needsFloat" });
-    assert.equal(lessor.nextTick(9_500), undefined, "no second tick may fix it meanwhile");
+    assert.equal(lessor.nextTick(9_500), undefined, "no second tick may fix the lease meanwhile");
     lessor.tick(tick);
     lessor.float([1n]);
     assert.deepEqual(lessor.renew(1n, 9_600), { kind: "renewed", ttlSeconds: 10 });
@@ -343,7 +343,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.equal(next.nextWakeMs(), 10_000);
   });
 
-  it("does not take an older float for the answer to a tick proposed after it", () => {
+  it("still renews through the log if an older float is applied while a tick is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.float([1n]);
@@ -352,7 +352,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.deepEqual(lessor.renew(1n, 5_300), { kind: "needsFloat" });
   });
 
-  it("lists a lease again when its tick certainly failed", () => {
+  it("fixes a lease in a later tick if its tick was rejected", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.tickFailed(tick);
@@ -363,7 +363,7 @@ describe("Lessor: fixing idle leases", () => {
     lessor.tickFailed(tick);
   });
 
-  it("passes over a lease that a tick fixed while it was waiting to be looked at", () => {
+  it("skips the idle check of a lease that a tick has fixed meanwhile", () => {
     const lessor = createFloating();
     lessor.tick({ leaseTimeMs: 100, fixed: [{ id: 1n, deadlineMs: 9_000 }] });
     assert.deepEqual(lessor.nextTick(9_000), { leaseTimeMs: 8_000, fixed: [] });
@@ -379,7 +379,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.equal(lessor.nextTick(5_000)?.fixed.length, 1);
   });
 
-  it("gives a lease that is over a deadline that is over", () => {
+  it("fixes an expired lease with the current lease time as its deadline", () => {
     const lessor = createFloating();
     assert.deepEqual(lessor.nextTick(30_000), {
       leaseTimeMs: 29_000,

@@ -14,7 +14,7 @@ const range: fc.Arbitrary<KeyInterval> = fc
 const step = fc.record({ isInsert: fc.boolean(), range });
 
 describe("IntervalTree", () => {
-  it("finds exactly the ranges that hold a key, in order, after any inserts and removals", () => {
+  it("finds exactly the ranges that contain a key, in order, after random inserts and removals", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), fc.nat(), (steps, seed) => {
         const tree = new IntervalTree<string>(createPrng(seed));
@@ -44,7 +44,7 @@ describe("IntervalTree", () => {
     );
   });
 
-  it("refuses nothing and changes nothing for a range it does not hold", () => {
+  it("finds nothing in an empty tree", () => {
     const tree = new IntervalTree<number>(createPrng(1));
     const found: number[] = [];
     tree.collect(bytes("a"), found);

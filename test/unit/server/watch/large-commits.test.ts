@@ -9,115 +9,126 @@ import {
   describeEvents,
   ManualClock,
   RecordingSink,
-  WatchWorld,
+  WatchFixture,
 } from "./watch-fixture.ts";
 
 const catchUp = { ...watchCatchUpLimits, dispatchRecordsMax: 2, stepsPerTimeCheck: 1 };
 
-/** A large commit @2 is being looked through; two events for a watcher of "w" wait behind it, the first compacted. */
-function createWorldWithEventsKeptBack() {
-  const world = new WatchWorld(catchUp);
-  const { stream, sink } = world.open();
+/**
+ * Sets up a large commit at revision 2 that is still being matched. Two events for a watcher of "w" are
+ * deferred behind it, and the first is compacted.
+ */
+function createFixtureWithDeferredEvents() {
+  const fixture = new WatchFixture(catchUp);
+  const { stream, sink } = fixture.open();
   stream.create(createRequest({ key: bytes("w") }));
   sink.take();
-  // Each look at the clock finds a bite's time gone.
-  world.clock.readStepMs = 10;
-  world.put("a", "b", "c");
-  world.put("w");
-  world.put("w");
-  world.source.compact(4);
+  // Every read of the clock now exceeds the time slice.
+  fixture.clock.readStepMs = 10;
+  fixture.put("a", "b", "c");
+  fixture.put("w");
+  fixture.put("w");
+  fixture.source.compact(4);
   const eventsInTheEnd = (): string[] => {
-    world.clock.readStepMs = 0;
-    world.clock.advance(10_000);
+    fixture.clock.readStepMs = 0;
+    fixture.clock.advance(10_000);
     return sink.take().flatMap(describeEvents);
   };
-  return { world, eventsInTheEnd };
+  return { world: fixture, eventsInTheEnd };
 }
 
 describe("LargeCommits", () => {
-  it("keep history for nobody once the hub is closed, though they were not looked through", () => {
-    const world = new WatchWorld({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
-    const { stream } = world.open();
+  it("releases its pins when the hub is closed during matching", () => {
+    const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
+    const { stream } = fixture.open();
     stream.create(createRequest({ key: bytes("c") }));
-    world.clock.readStepMs = 10;
-    world.put("a", "b", "c");
-    assert.equal(world.source.pins.length, 1);
-    world.hub.close();
-    assert.deepEqual([world.source.pins.length, world.clock.timerCount], [0, 0]);
+    fixture.clock.readStepMs = 10;
+    fixture.put("a", "b", "c");
+    assert.equal(fixture.source.pins.length, 1);
+    fixture.hub.close();
+    assert.deepEqual([fixture.source.pins.length, fixture.clock.timerCount], [0, 0]);
   });
 
-  it("are those of few records too that concern watchers of very many ranges", () => {
-    const world = new WatchWorld({ dispatchMatchesMax: 5 });
-    const { stream, sink } = world.open();
+  it("also handles a commit with few records that match very many ranges", () => {
+    const fixture = new WatchFixture({ dispatchMatchesMax: 5 });
+    const { stream, sink } = fixture.open();
     for (const end of ["l", "m", "n"])
       stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes(end) }));
     sink.take();
-    world.put("k1", "k2");
+    fixture.put("k1", "k2");
     assert.deepEqual(sink.take().map(describeEvents), Array(3).fill(["put k1@2", "put k2@2"]));
-    world.put("k1", "k2", "k3");
-    assert.deepEqual(sink.take(), [], "nine events are too many for one turn");
-    world.put("k4");
-    world.clock.advance(100);
+    fixture.put("k1", "k2", "k3");
+    assert.deepEqual(sink.take(), [], "nine matches must exceed the limit for synchronous dispatch");
+    fixture.put("k4");
+    fixture.clock.advance(100);
     const events = ["put k1@3", "put k2@3", "put k3@3", "put k4@4"];
     assert.deepEqual(sink.take().map(describeEvents), Array(3).fill(events));
-    world.put("k1");
-    assert.equal(sink.take().length, 3, "and they are live again");
+    fixture.put("k1");
+    assert.equal(sink.take().length, 3, "the watchers must be synced again");
   });
 
-  it("let others have turns where each record is of very many ranges whose watchers do not want it", () => {
-    const world = new WatchWorld({ dispatchMatchesMax: 5, stepsPerTimeCheck: 5 });
-    const { stream, sink } = world.open();
-    world.put("k1", "k2", "k3");
+  it("yields to the event loop if each record matches many ranges whose watchers filter it out", () => {
+    const fixture = new WatchFixture({ dispatchMatchesMax: 5, stepsPerTimeCheck: 5 });
+    const { stream, sink } = fixture.open();
+    fixture.put("k1", "k2", "k3");
     for (const end of ["l", "m", "n", "o", "p"]) {
       const filters = [watchFilter.noDelete];
       stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes(end), filters }));
     }
     sink.take();
-    world.clock.readStepMs = 10;
-    world.delete("k1", "k2", "k3");
-    assert.equal(world.source.pins.length, 1, "it is still being looked through");
-    world.clock.readStepMs = 0;
-    world.clock.advance(1_000);
-    assert.deepEqual([world.source.pins, sink.take()], [[], []]);
+    fixture.clock.readStepMs = 10;
+    fixture.delete("k1", "k2", "k3");
+    assert.equal(fixture.source.pins.length, 1, "the commit must still be in the process of being matched");
+    fixture.clock.readStepMs = 0;
+    fixture.clock.advance(1_000);
+    assert.deepEqual([fixture.source.pins, sink.take()], [[], []]);
   });
 
-  it("look once at watchers of a range who want no deletes, however many keys are deleted", () => {
-    const world = new WatchWorld({ dispatchRecordsMax: 2, stepsPerTimeCheck: 10, timeSliceMs: 0 });
+  it("visits watchers that filter out deletes only once, however many keys are deleted", () => {
+    const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 10, timeSliceMs: 0 });
     const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
-    world.put(...keys);
-    const { stream, sink } = world.open();
+    fixture.put(...keys);
+    const { stream, sink } = fixture.open();
     for (let i = 0; i < 50; i++) {
       const range = { key: bytes("k"), rangeEnd: bytes("l") };
       stream.create(createRequest({ ...range, filters: [watchFilter.noDelete] }));
     }
     stream.create(createRequest({ key: bytes("w") }));
-    world.clock.advance(1_000);
+    fixture.clock.advance(1_000);
     sink.take();
-    world.delete(...keys);
-    world.put("w");
-    let bites = 0;
-    for (; sink.deliveries.length === 0; bites++) world.clock.runNext();
-    assert.ok(bites < 50, `others waited for ${bites} bites`);
-    world.put("k1");
+    fixture.delete(...keys);
+    fixture.put("w");
+    let slices = 0;
+    for (; sink.deliveries.length === 0; slices++) fixture.clock.runNext();
+    assert.ok(slices < 50, `other watchers waited for ${slices} time slices`);
+    fixture.put("k1");
     assert.equal(sink.take().length, 51);
   });
 
-  it("lose no event that is kept back when it is compacted before another large commit comes", () => {
-    const { world, eventsInTheEnd } = createWorldWithEventsKeptBack();
-    world.put("a", "b", "c");
+  it("loses no deferred event that is compacted before another large commit arrives", () => {
+    const { world: fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
+    fixture.put("a", "b", "c");
     assert.deepEqual(eventsInTheEnd(), ["put w@3", "put w@4"]);
-    assert.deepEqual(world.source.pins, [], "and the history may go when all have read it");
+    assert.deepEqual(
+      fixture.source.pins,
+      [],
+      "the pin must be released once all watchers have read the events",
+    );
   });
 
-  it("lose no event that is kept back when it is compacted before a commit that is not in memory", () => {
-    const { world, eventsInTheEnd } = createWorldWithEventsKeptBack();
-    world.source.apply(["a", "b", "c"].map((key) => ({ kind: "delete", key }) as const));
-    world.hub.notify(5, undefined);
+  it("loses no deferred event that is compacted before a commit arrives without its records", () => {
+    const { world: fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
+    fixture.source.apply(["a", "b", "c"].map((key) => ({ kind: "delete", key }) as const));
+    fixture.hub.notify(5, undefined);
     assert.deepEqual(eventsInTheEnd(), ["put w@3", "put w@4"]);
-    assert.deepEqual(world.source.pins, [], "and the history may go when all have read it");
+    assert.deepEqual(
+      fixture.source.pins,
+      [],
+      "the pin must be released once all watchers have read the events",
+    );
   });
 
-  it("lose no event that is kept back while the store removes what is compacted", async () => {
+  it("loses no deferred event while a real store removes compacted records", async () => {
     const { store } = createStore();
     const clock = new ManualClock();
     const source = store.watchSource;
@@ -134,7 +145,7 @@ describe("LargeCommits", () => {
     store.txn(large);
     for (let i = 0; i < 100; i++) {
       clock.runNext();
-      for (let turns = 0; turns < 20; turns++) await yieldControl();
+      for (let iterations = 0; iterations < 20; iterations++) await yieldControl();
     }
     assert.deepEqual(sink.take().flatMap(describeEvents), ["put w@3", "put w@4"]);
   });

@@ -4,7 +4,7 @@ import { PreviousValues } from "../../../../src/server/watch/previous-values.ts"
 import { bytes, ModelSource } from "./watch-fixture.ts";
 
 describe("PreviousValues", () => {
-  it("gives so many bytes of each revision, and then nothing more of it", () => {
+  it("returns up to previousBytesMax of previous values per revision and omits the rest", () => {
     const source = new ModelSource();
     const value = "x".repeat(limits.previousBytesMax / 2);
     source.apply([
@@ -15,7 +15,7 @@ describe("PreviousValues", () => {
     const previous = new PreviousValues(source, limits.previousBytesMax);
     const given = (revision: number): string[] =>
       ["a", "b", "c"].filter((key) => previous.at(bytes(key), revision) !== undefined);
-    assert.deepEqual(given(2), ["a", "b"], "to the byte, as a delete that gives them back");
+    assert.deepEqual(given(2), ["a", "b"], "values that reach the limit exactly must be returned");
     assert.deepEqual([previous.isOverLimit(2), previous.isOverLimit(3)], [true, false]);
     assert.deepEqual(given(2), []);
     assert.deepEqual(given(3), ["a", "b"]);

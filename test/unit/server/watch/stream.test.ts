@@ -10,10 +10,10 @@ import {
   describeEvents,
   ManualClock,
   RecordingSink,
-  WatchWorld,
+  WatchFixture,
 } from "./watch-fixture.ts";
 
-function answer(fields: Partial<WatchDelivery>): WatchDelivery {
+function deliveryOf(fields: Partial<WatchDelivery>): WatchDelivery {
   return {
     watchId: 0,
     revision: 1,
@@ -27,38 +27,38 @@ function answer(fields: Partial<WatchDelivery>): WatchDelivery {
   };
 }
 
-describe("HubStream: create (A2)", () => {
-  it("answers with the current revision and the id 0, then 1, 2", () => {
-    const world = new WatchWorld();
-    world.put("a");
-    const { stream, sink } = world.open();
+describe("HubStream: create", () => {
+  it("responds with the current revision and assigns the ids 0, 1, 2", () => {
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    const { stream, sink } = fixture.open();
     for (let i = 0; i < 3; i++) stream.create(createRequest({ key: bytes("a") }));
     assert.deepEqual(sink.take(), [
-      answer({ watchId: 0, revision: 2, created: true }),
-      answer({ watchId: 1, revision: 2, created: true }),
-      answer({ watchId: 2, revision: 2, created: true }),
+      deliveryOf({ watchId: 0, revision: 2, created: true }),
+      deliveryOf({ watchId: 1, revision: 2, created: true }),
+      deliveryOf({ watchId: 2, revision: 2, created: true }),
     ]);
   });
 
-  it("takes an empty key for the first possible key", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+  it("treats an empty key as the smallest possible key", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("") }));
     stream.create(createRequest({ key: bytes(""), rangeEnd: OPEN_END }));
     sink.take();
-    world.put("\0", "z");
+    fixture.put("\0", "z");
     assert.deepEqual(sink.take().map(describeEvents), [["put \0@2"], ["put \0@2", "put z@2"]]);
   });
 
-  it("refuses a negative start revision with the words for a compacted one", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it('rejects a negative start revision with etcd\'s "compacted" error', () => {
+    const { stream, sink } = new WatchFixture().open();
     stream.create(createRequest({ key: bytes("a"), startRevision: -1 }));
     const cancelReason = "etcdserver: mvcc: required revision has been compacted";
-    assert.deepEqual(sink.take(), [answer({ watchId: -1, created: true, canceled: true, cancelReason })]);
+    assert.deepEqual(sink.take(), [deliveryOf({ watchId: -1, created: true, canceled: true, cancelReason })]);
   });
 
-  it("refuses an empty range, and takes the open end for none", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it("rejects an empty range but accepts an open-ended one", () => {
+    const { stream, sink } = new WatchFixture().open();
     for (const rangeEnd of ["a", "b", "\0"]) {
       stream.create(createRequest({ key: bytes("b"), rangeEnd: bytes(rangeEnd) }));
     }
@@ -72,8 +72,8 @@ describe("HubStream: create (A2)", () => {
     );
   });
 
-  it("takes the id it is given, negative too, and refuses one in use", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it("uses the requested id, even a negative one, and rejects an id that is in use", () => {
+    const { stream, sink } = new WatchFixture().open();
     for (const watchId of [7, -3, 7]) stream.create(createRequest({ key: bytes("a"), watchId }));
     assert.deepEqual(
       sink.take().map(({ watchId, cancelReason }) => [watchId, cancelReason]),
@@ -85,8 +85,8 @@ describe("HubStream: create (A2)", () => {
     );
   });
 
-  it("skips ids in use when it chooses one, and lets a cancelled one be used again", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it("skips ids in use when it assigns one, and allows a cancelled id to be reused", () => {
+    const { stream, sink } = new WatchFixture().open();
     stream.create(createRequest({ key: bytes("a"), watchId: 1 }));
     for (let i = 0; i < 2; i++) stream.create(createRequest({ key: bytes("a") }));
     stream.cancel(1);
@@ -104,46 +104,46 @@ describe("HubStream: create (A2)", () => {
   });
 
   it("delivers nothing before a start revision in the future", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 4 }));
     sink.take();
-    world.put("a");
-    world.put("a");
-    world.put("a");
-    world.put("a");
+    fixture.put("a");
+    fixture.put("a");
+    fixture.put("a");
+    fixture.put("a");
     assert.deepEqual(sink.take().map(describeEvents), [["put a@4"], ["put a@5"]]);
   });
 
-  it("answers created before the events of a watcher that starts in the past", () => {
-    const world = new WatchWorld();
-    world.put("a");
-    const { stream, sink } = world.open();
+  it("sends the created response before the events of a watcher that starts in the past", () => {
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2 }));
-    world.clock.advance(100);
+    fixture.clock.advance(100);
     const [created, events] = sink.take();
     assert.equal(created?.created, true);
     assert.deepEqual(describeEvents(events!), ["put a@2"]);
   });
 
   it("accepts a compacted start revision and cancels with the compact revision afterwards", () => {
-    const world = new WatchWorld();
-    for (let i = 0; i < 4; i++) world.put("a");
-    world.source.compact(3);
-    const { stream, sink } = world.open();
+    const fixture = new WatchFixture();
+    for (let i = 0; i < 4; i++) fixture.put("a");
+    fixture.source.compact(3);
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2 }));
-    assert.deepEqual(sink.take(), [answer({ revision: 5, created: true })]);
-    world.clock.advance(100);
-    assert.deepEqual(sink.take(), [answer({ revision: 0, canceled: true, compactRevision: 3 })]);
+    assert.deepEqual(sink.take(), [deliveryOf({ revision: 5, created: true })]);
+    fixture.clock.advance(100);
+    assert.deepEqual(sink.take(), [deliveryOf({ revision: 0, canceled: true, compactRevision: 3 })]);
   });
 
-  it("keeps the id of a watcher that a compaction has ended for it until the client cancels it, which is answered", () => {
-    const world = new WatchWorld();
-    for (let i = 0; i < 4; i++) world.put("a");
-    world.source.compact(3);
-    const { stream, sink } = world.open();
+  it("reserves the id of a watcher cancelled by compaction until the client cancels it too", () => {
+    const fixture = new WatchFixture();
+    for (let i = 0; i < 4; i++) fixture.put("a");
+    fixture.source.compact(3);
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2, watchId: 7 }));
-    world.clock.advance(100);
+    fixture.clock.advance(100);
     sink.take();
     stream.create(createRequest({ key: bytes("a"), watchId: 7 }));
     stream.cancel(7);
@@ -159,20 +159,20 @@ describe("HubStream: create (A2)", () => {
     );
   });
 
-  it("reads from exactly the compact revision, a deletion there included", () => {
-    const world = new WatchWorld();
-    world.put("a");
-    world.delete("a");
-    world.put("b");
-    world.source.compact(3);
-    const { stream, sink } = world.open();
+  it("delivers events from exactly the compact revision, including a deletion at that revision", () => {
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    fixture.delete("a");
+    fixture.put("b");
+    fixture.source.compact(3);
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), rangeEnd: OPEN_END, startRevision: 3 }));
-    world.clock.advance(100);
+    fixture.clock.advance(100);
     assert.deepEqual(sink.take().map(describeEvents), [[], ["delete a@3", "put b@4"]]);
   });
 
-  it("refuses more watchers than one stream may have", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it("rejects watchers beyond watchersPerStreamMax", () => {
+    const { stream, sink } = new WatchFixture().open();
     for (let i = 0; i <= limits.watchersPerStreamMax; i++) stream.create(createRequest({ key: bytes("a") }));
     const last = sink.deliveries.at(-1)!;
     assert.equal(last.cancelReason, "mvcc: too many watchers on the WatchStream");
@@ -180,7 +180,7 @@ describe("HubStream: create (A2)", () => {
   });
 
   it("rejects a client's watcher while all streams together use watcherBytesMax", () => {
-    const world = new WatchWorld({}, undefined, 15_000);
+    const fixture = new WatchFixture({}, undefined, 15_000);
     const request = createRequest({ key: bytes("k".repeat(10_000)), watchId: 1 });
     const fits = (isInternal = false): boolean => {
       let isCreated = false;
@@ -188,12 +188,12 @@ describe("HubStream: create (A2)", () => {
         isCreated = !canceled;
         return true;
       };
-      const stream = world.hub.openStream({ send, isInternal });
+      const stream = fixture.hub.openStream({ send, isInternal });
       stream.create(request);
       stream.close();
       return isCreated;
     };
-    const { stream } = world.open();
+    const { stream } = fixture.open();
     const endings = [() => stream.cancel(1), () => stream.retain(() => false, String), () => stream.close()];
     for (const end of endings) {
       stream.cancel(1);
@@ -205,56 +205,56 @@ describe("HubStream: create (A2)", () => {
   });
 });
 
-describe("HubStream: cancel and close (A3)", () => {
-  it("answers a cancel, and no event of that id follows", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+describe("HubStream: cancel and close", () => {
+  it("confirms a cancellation and sends no further events for that id", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
-    world.put("a");
+    fixture.put("a");
     sink.take();
     stream.cancel(0);
-    world.put("a");
-    assert.deepEqual(sink.take(), [answer({ revision: 2, canceled: true })]);
+    fixture.put("a");
+    assert.deepEqual(sink.take(), [deliveryOf({ revision: 2, canceled: true })]);
   });
 
-  it("says nothing to a cancel of an unknown id", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it("ignores the cancellation of an unknown id", () => {
+    const { stream, sink } = new WatchFixture().open();
     stream.cancel(0);
     assert.deepEqual(sink.take(), []);
   });
 
   it("cancels a watcher that is catching up, and one that is behind", () => {
-    const world = new WatchWorld();
-    world.put("a");
-    const { stream, sink } = world.open();
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2 }));
     stream.cancel(0);
-    sink.room = 1;
+    sink.capacity = 1;
     stream.create(createRequest({ key: bytes("a") }));
-    world.put("a");
-    assert.equal(world.hub.metrics().slow, 1);
+    fixture.put("a");
+    assert.equal(fixture.hub.metrics().slow, 1);
     stream.cancel(1);
-    assert.equal(world.hub.metrics().slow, 0);
+    assert.equal(fixture.hub.metrics().slow, 0);
     stream.resume();
-    world.clock.advance(1_000);
+    fixture.clock.advance(1_000);
     assert.equal(sink.deliveries.filter(({ events }) => events.length > 0).length, 0);
   });
 
-  it("ends everything with the stream: events, progress, timers and answers", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+  it("sends nothing and leaves no timer after the stream is closed", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), progressNotify: true }));
     sink.take();
     stream.close();
     stream.close();
-    world.put("a");
+    fixture.put("a");
     stream.create(createRequest({ key: bytes("a") }));
     stream.requestProgress();
     stream.resume();
-    world.clock.advance(10_000);
+    fixture.clock.advance(10_000);
     assert.deepEqual(sink.take(), []);
-    assert.equal(world.clock.timerCount, 0);
-    assert.deepEqual(world.hub.metrics(), {
+    assert.equal(fixture.clock.timerCount, 0);
+    assert.deepEqual(fixture.hub.metrics(), {
       watchers: 0,
       streams: 0,
       slow: 0,
@@ -264,37 +264,37 @@ describe("HubStream: cancel and close (A3)", () => {
   });
 
   it("may be closed by its sink in the middle of a commit", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
     stream.create(createRequest({ key: bytes("a") }));
     stream.create(createRequest({ key: bytes("a"), rangeEnd: OPEN_END }));
     sink.take();
     sink.onSend = () => stream.close();
-    world.put("a");
+    fixture.put("a");
     assert.equal(sink.take().length, 1);
   });
 });
 
-describe("HubStream: progress (A6)", () => {
-  it("answers a manual request for the whole stream", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+describe("HubStream: progress", () => {
+  it("responds to a progress request once for the whole stream", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
-    world.put("b");
+    fixture.put("b");
     sink.take();
     stream.requestProgress();
-    assert.deepEqual(sink.take(), [answer({ watchId: -1, revision: 2 })]);
+    assert.deepEqual(sink.take(), [deliveryOf({ watchId: -1, revision: 2 })]);
   });
 
-  it("answers each of many requests, and looks at the watchers at most twice a turn", () => {
-    let looks = 0;
+  it("responds to each of many progress requests but checks the watchers at most twice per event-loop iteration", () => {
+    let checks = 0;
     const clock = new ManualClock();
     const host = {
       ...{ clock, prng: createPrng(7), progressIntervalMs: 1_000, currentRevision: 5, notifiedRevision: 5 },
       freeBytes: Number.POSITIVE_INFINITY,
       get hasPendingLargeCommit() {
-        looks++;
+        checks++;
         return false;
       },
       ...{ enter: () => {}, leave: () => {}, delivered: () => {}, closed: () => {} },
@@ -307,88 +307,88 @@ describe("HubStream: progress (A6)", () => {
     assert.equal(sink.deliveries.length, 1);
     clock.advance(0);
     assert.equal(sink.take().length, 50);
-    assert.equal(looks, 400);
+    assert.equal(checks, 400);
     stream.requestProgress();
     assert.equal(sink.take().length, 1);
   });
 
-  it("does not answer on a stream without watchers", () => {
-    const { stream, sink } = new WatchWorld().open();
+  it("sends no progress on a stream without watchers", () => {
+    const { stream, sink } = new WatchFixture().open();
     stream.requestProgress();
     assert.deepEqual(sink.take(), []);
   });
 
-  it("does not answer while one watcher is catching up", () => {
-    const world = new WatchWorld();
-    world.put("a");
-    const { stream, sink } = world.open();
+  it("sends no progress while a watcher is catching up", () => {
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
     stream.create(createRequest({ key: bytes("a"), startRevision: 1 }));
     sink.take();
     stream.requestProgress();
     assert.deepEqual(sink.take(), []);
-    world.clock.advance(100);
+    fixture.clock.advance(100);
     stream.requestProgress();
     assert.deepEqual(sink.take().map(describeEvents), [["put a@2"], []]);
   });
 
-  it("does not answer while one watcher waits for a future revision", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+  it("sends no progress while a watcher waits for a future revision", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2, progressNotify: true }));
     sink.take();
     stream.requestProgress();
-    world.clock.advance(1_100);
+    fixture.clock.advance(1_100);
     assert.deepEqual(sink.take(), []);
-    world.put("b");
+    fixture.put("b");
     stream.requestProgress();
     assert.equal(sink.take().length, 1);
   });
 
-  it("does not answer while the sink is full", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
-    sink.room = 1;
+  it("sends no progress while the sink is full", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
+    sink.capacity = 1;
     stream.create(createRequest({ key: bytes("a"), progressNotify: true }));
     sink.take();
     stream.requestProgress();
-    world.clock.advance(3_000);
+    fixture.clock.advance(3_000);
     assert.deepEqual(sink.take(), []);
   });
 
-  it("sends periodic answers to those that asked, at the period plus at most a tenth", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+  it("sends periodic progress to watchers that requested it, after the interval plus at most 10 %", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
     stream.create(createRequest({ key: bytes("a"), progressNotify: true }));
     stream.create(createRequest({ key: bytes("b"), progressNotify: true }));
     sink.take();
-    world.clock.advance(999);
+    fixture.clock.advance(999);
     assert.deepEqual(sink.take(), []);
-    world.clock.advance(101);
-    assert.deepEqual(sink.take(), [answer({ watchId: 1 }), answer({ watchId: 2 })]);
+    fixture.clock.advance(101);
+    assert.deepEqual(sink.take(), [deliveryOf({ watchId: 1 }), deliveryOf({ watchId: 2 })]);
   });
 
-  it("skips one periodic answer after events", () => {
-    const world = new WatchWorld();
-    const { stream, sink } = world.open();
+  it("skips the periodic progress notification after an interval with events", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), progressNotify: true }));
-    world.put("a");
+    fixture.put("a");
     sink.take();
-    world.clock.advance(1_100);
+    fixture.clock.advance(1_100);
     assert.deepEqual(sink.take(), []);
-    world.clock.advance(1_100);
-    assert.deepEqual(sink.take(), [answer({ revision: 2 })]);
+    fixture.clock.advance(1_100);
+    assert.deepEqual(sink.take(), [deliveryOf({ revision: 2 })]);
   });
 
-  it("sends no periodic answer to a watcher that is catching up", () => {
-    const world = new WatchWorld();
-    world.put("a");
-    const { stream, sink } = world.open();
-    sink.room = 1;
+  it("sends no periodic progress to a watcher that is behind", () => {
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    const { stream, sink } = fixture.open();
+    sink.capacity = 1;
     stream.create(createRequest({ key: bytes("a"), startRevision: 1, progressNotify: true }));
-    world.clock.advance(1_100);
+    fixture.clock.advance(1_100);
     assert.equal(sink.take().length, 1);
-    assert.equal(world.hub.metrics().slow, 1);
+    assert.equal(fixture.hub.metrics().slow, 1);
   });
 });

@@ -4,7 +4,7 @@ import { WatchBatch } from "../../../../src/server/watch/watch-batch.ts";
 import { ModelSource } from "./watch-fixture.ts";
 
 describe("WatchBatch", () => {
-  it("takes each event once, whoever brings it, and tells the last revision from those before", () => {
+  it("adds each event only once and can separate the last revision from earlier ones", () => {
     const source = new ModelSource();
     const eventOf = (key: string) =>
       source

@@ -1,3 +1,8 @@
+/**
+ * Fixtures for the tests of the watch hub: a manual clock, models of the store's history, and a sink that
+ * records deliveries.
+ */
+
 import { setImmediate as turn } from "node:timers/promises";
 import type { WatchCreateRequest } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
@@ -19,7 +24,7 @@ import type {
 } from "../../../../src/server/storage/index.ts";
 import { type CatchUpLimits, WatchHub, watchCatchUpLimits } from "../../../../src/server/watch/index.ts";
 
-/** A clock that moves only when told, or by `readStepMs` with each look at it. */
+/** A clock that advances only on request, and by `readStepMs` each time it is read. */
 export class ManualClock implements Clock {
   readStepMs = 0;
   #nowMs = 1_000;
@@ -50,14 +55,14 @@ export class ManualClock implements Clock {
     return this.#timers.length;
   }
 
-  /** Runs what is due within the next `durationMs`, in order. */
+  /** Runs, in order, the timers that are due within the next `durationMs`. */
   advance(durationMs: number): void {
     const endMs = this.#nowMs + durationMs;
     while (this.#timers.some(({ atMs }) => atMs <= Math.max(endMs, this.#nowMs))) this.runNext();
     this.#nowMs = Math.max(this.#nowMs, endMs);
   }
 
-  /** Runs the one task that is due next, whenever that is. */
+  /** Advances to the next timer and runs it. */
   runNext(): void {
     const atMs = Math.min(...this.#timers.map((timer) => timer.atMs));
     const index = this.#timers.findIndex((timer) => timer.atMs === atMs);
@@ -86,7 +91,7 @@ export interface Operation {
   readonly value?: string;
 }
 
-/** History in the plainest form. `all` keeps what compaction removed, for the checks. */
+/** A simple list-based model of the store's history. `all` also keeps compacted records, for assertions. */
 export class ModelSource implements WatchSource {
   currentRevision = 1;
   compactRevision = -1;
@@ -96,7 +101,9 @@ export class ModelSource implements WatchSource {
   kept: VersionedRecord[] = [];
   #epoch = 0;
 
-  /** A snapshot takes the place of the store: reads that began before must not go on. */
+  /**
+   * Simulates a snapshot replacing the store. Cursors that were opened earlier throw if they are read again.
+   */
   replace(): void {
     this.#epoch++;
   }
@@ -140,7 +147,7 @@ export class ModelSource implements WatchSource {
     this.removeCompacted();
   }
 
-  /** The compact revisions at which readers have pinned the history. */
+  /** The compact revision at the time each active pin was taken. */
   readonly pins: number[] = [];
 
   pin(): () => void {
@@ -180,7 +187,7 @@ export class ModelSource implements WatchSource {
     this.openCursors++;
     return {
       next: (countMax) => {
-        if (epoch !== this.#epoch) throw new Error("a read of the replaced store goes on");
+        if (epoch !== this.#epoch) throw new Error("a cursor was read after the store had been replaced");
         const page: VersionedRecord[] = [];
         while (page.length < countMax) {
           const record = next();
@@ -209,16 +216,16 @@ export class ModelSource implements WatchSource {
   }
 }
 
-/** The model with pages that come when the test says so, as from a slow disk. */
-export class LateSource extends ModelSource {
+/** A model whose pages arrive only when the test delivers them, like pages from a slow disk. */
+export class SlowDiskSource extends ModelSource {
   readonly loader: EngineLoader = {
     load: async (wants) => wants.length,
     beginIncrementalWrite: () => {
-      throw new Error("nobody writes here");
+      throw new Error("the watch hub must not write");
     },
     responseBytesMax: Number.POSITIVE_INFINITY,
     view: () => {
-      throw new Error("nobody answers requests here");
+      throw new Error("the watch hub must not open a request view");
     },
     viewKeys: async (wants) => {
       this.previousWanted += wants.length;
@@ -243,7 +250,7 @@ export class LateSource extends ModelSource {
     };
   }
 
-  /** The page that has been awaited longest comes; resolves when that has been taken in. */
+  /** Delivers the oldest pending page and resolves once the hub has received it. */
   async deliver(): Promise<void> {
     this.#waiting.shift()?.deliver();
     await new Promise((resolve) => setImmediate(resolve));
@@ -255,7 +262,7 @@ export class LateSource extends ModelSource {
   }
 }
 
-/** The model with its history in an engine, where the hub reads it. */
+/** A model that stores its history in a real engine, from which the hub reads it. */
 export class EngineSource extends ModelSource {
   readonly loader: EngineLoader | undefined;
   readonly #engine: Engine;
@@ -267,7 +274,7 @@ export class EngineSource extends ModelSource {
     this.loader = engine.loader;
   }
 
-  /** To be called before apply(). */
+  /** Prefetches the keys of `operations`. Call this before `apply`. */
   async load(operations: readonly Operation[]): Promise<void> {
     const wants = operations.map(
       ({ key }) => ({ kind: "key", key: bytes(key), revision: undefined }) as const,
@@ -286,13 +293,16 @@ export class EngineSource extends ModelSource {
     this.#removal = revision;
   }
 
-  /** A bite of the removal after a compaction. */
+  /** Removes one batch of compacted records from the engine. */
   async remove(): Promise<void> {
     if (this.#removal === undefined || this.pins.some((pinned) => pinned < (this.#removal ?? 0))) return;
     if (await this.#engine.compactStep(this.#removal, 2)) this.#removal = undefined;
   }
 
-  /** A snapshot takes the place of all: as if `transactions` had been committed, and compacted up to `compactBack` ago. */
+  /**
+   * Replaces the store with a snapshot in which `transactions` are committed and all but the last
+   * `compactBack` revisions are compacted.
+   */
   async replaceBy(transactions: readonly Operation[][], compactBack: number): Promise<void> {
     const next = new ModelSource();
     next.take(this);
@@ -316,22 +326,22 @@ export class EngineSource extends ModelSource {
   }
 }
 
-/** Takes deliveries down; says "no more now" once `room` of them are taken. */
+/** Records deliveries, and reports that it is full once `capacity` is used up. */
 export class RecordingSink implements WatchSink {
   readonly deliveries: WatchDelivery[] = [];
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   isFull = false;
-  /** Deliveries with events that came while full: must stay 0. */
+  /** Number of event deliveries that arrived while the sink was full. It must stay 0. */
   overruns = 0;
   onSend: ((delivery: WatchDelivery) => void) | undefined;
 
   send(delivery: WatchDelivery): boolean {
     if (this.isFull && delivery.events.length > 0) this.overruns++;
-    // A sink may encode them much later, and once for all that see the same list.
+    // A real sink may encode the events later and share the encoding, so the hub must not change them.
     Object.freeze(delivery.events);
     this.deliveries.push(delivery);
-    this.room--;
-    this.isFull = this.room <= 0;
+    this.capacity--;
+    this.isFull = this.capacity <= 0;
     this.onSend?.(delivery);
     return !this.isFull;
   }
@@ -354,7 +364,7 @@ export function createRequest(fields: Partial<WatchCreateRequest> & { key: ByteS
   };
 }
 
-export class WatchWorld<Source extends ModelSource = ModelSource> {
+export class WatchFixture<Source extends ModelSource = ModelSource> {
   readonly clock = new ManualClock();
   readonly source: Source;
   readonly hub: WatchHub;
@@ -399,7 +409,7 @@ export function bytes(text: string): ByteString {
   return text as ByteString;
 }
 
-/** "put a@5" for each event. */
+/** Describes each event of a delivery in the form "put a@5". */
 export function describeEvents(delivery: WatchDelivery): string[] {
   return delivery.events.map(
     ({ event }) => `${event.type === 0 ? "put" : "delete"} ${event.kv.key}@${event.kv.modRevision}`,

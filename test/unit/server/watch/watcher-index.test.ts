@@ -34,7 +34,7 @@ function collect(index: WatcherIndex, key: string): WatchGroup[] {
 }
 
 describe("WatcherIndex", () => {
-  it("keeps the watchers of one range together", () => {
+  it("groups the watchers of the same range", () => {
     const index = new WatcherIndex(createPrng(1));
     const watchers = [createWatcher("a", ""), createWatcher("a", ""), createWatcher("a", "c")];
     for (const watcher of watchers) index.add(watcher);
@@ -50,7 +50,7 @@ describe("WatcherIndex", () => {
     assert.deepEqual(collect(index, "c"), []);
   });
 
-  it("forgets a range with its last watcher", () => {
+  it("removes a group together with its last watcher", () => {
     const index = new WatcherIndex(createPrng(1));
     const watchers = [createWatcher("a", ""), createWatcher("a", ""), createWatcher("a", "c")];
     for (const watcher of watchers) index.add(watcher);
@@ -61,7 +61,7 @@ describe("WatcherIndex", () => {
     assert.deepEqual(collect(index, "a"), []);
   });
 
-  it("does not take a watcher of the same range for the one it holds", () => {
+  it("ignores the removal of a different watcher with the same range", () => {
     const index = new WatcherIndex(createPrng(1));
     index.add(createWatcher("a", ""));
     index.remove(createWatcher("a", ""));

@@ -33,7 +33,7 @@ describe("Lease service", () => {
   const keepAlive = (id: bigint) => encodeLeaseKeepAliveRequest({ id });
   const ttls = (stream: FakeStream) => stream.sent.map((m) => decodeLeaseKeepAliveResponse(m).ttl);
 
-  it("grants with the given or a chosen id, and shows the TTL that was raised", async () => {
+  it("grants a lease with the requested or a generated id, and reports a TTL that was raised to the minimum", async () => {
     const given = decodeLeaseGrantResponse(await grant(10, ID));
     assert.deepEqual([given.id, given.ttl, given.error], [ID, 10, ""]);
     assert.deepEqual(given.header, {
@@ -48,7 +48,7 @@ describe("Lease service", () => {
     await api.rejects(`${LEASE}/LeaseGrant`, encodeLeaseGrantRequest({ ttl: 10, id: ID }), "leaseExists");
   });
 
-  it("checks the quota, then the TTL", async () => {
+  it("checks the quota before it validates the TTL", async () => {
     const tooLong = encodeLeaseGrantRequest({ ttl: limits.leaseTtlSecondsMax + 1, id: 1n });
     await api.rejects(`${LEASE}/LeaseGrant`, tooLong, "leaseTtlTooLarge");
     assert.equal(node.commands.length, 0);
@@ -56,46 +56,46 @@ describe("Lease service", () => {
     await api.rejects(`${LEASE}/LeaseGrant`, tooLong, "noSpace");
   });
 
-  it("revokes with the keys, and tells of an unknown lease", async () => {
+  it("deletes the attached keys on revoke, and rejects an unknown lease", async () => {
     await grant(10, 7n);
     node.kv.put(putRequest("a", "1", { lease: 7n }));
-    const answer = decodeLeaseRevokeResponse(
+    const response = decodeLeaseRevokeResponse(
       await api.call(`${LEASE}/LeaseRevoke`, encodeLeaseRevokeRequest({ id: 7n })),
     );
-    assert.equal(answer.header?.revision, 3);
-    assert.equal(answer.header?.memberId, node.memberId);
+    assert.equal(response.header?.revision, 3);
+    assert.equal(response.header?.memberId, node.memberId);
     await api.rejects(`${LEASE}/LeaseRevoke`, encodeLeaseRevokeRequest({ id: 7n }), "leaseNotFound");
   });
 
-  it("tells the time to live, the keys, and -1 of an unknown lease", async () => {
+  it("reports the TTL and attached keys, and TTL -1 for an unknown lease", async () => {
     await grant(100, 7n);
     node.kv.put(putRequest("a", "1", { lease: 7n }));
-    const ask = async (id: bigint, keys: boolean) =>
+    const query = async (id: bigint, keys: boolean) =>
       decodeLeaseTimeToLiveResponse(
         await api.call(`${LEASE}/LeaseTimeToLive`, encodeLeaseTimeToLiveRequest({ id, keys })),
       );
-    const known = await ask(7n, true);
+    const known = await query(7n, true);
     assert.ok(known.ttl >= 98 && known.ttl <= 100);
     assert.deepEqual([known.grantedTtl, known.keys, known.header?.revision], [100, ["a"], 2]);
-    assert.deepEqual((await ask(7n, false)).keys, []);
-    const unknown = await ask(8n, true);
+    assert.deepEqual((await query(7n, false)).keys, []);
+    const unknown = await query(8n, true);
     assert.deepEqual([unknown.id, unknown.ttl, unknown.grantedTtl], [8n, -1, 0]);
   });
 
   it("lists the leases", async () => {
     await grant(100, 7n);
     await grant(50, ID);
-    const answer = decodeLeaseLeasesResponse(await api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0)));
-    assert.deepEqual(answer.leases, [{ id: ID }, { id: 7n }]);
-    assert.equal(answer.header?.clusterId, node.clusterId);
+    const response = decodeLeaseLeasesResponse(await api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0)));
+    assert.deepEqual(response.leases, [{ id: ID }, { id: 7n }]);
+    assert.equal(response.header?.clusterId, node.clusterId);
   });
 
-  it("lists more leases than it encodes in one turn, for all who ask at once", async () => {
+  it("lists more leases than fit in one batch to concurrent callers", async () => {
     const count = 25_000;
     for (let i = 1; i <= count; i++) await node.leaseGrant(BigInt(i), 100 + i);
-    const ask = () => api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0));
-    for (const answer of await Promise.all([ask(), ask()])) {
-      const { header, leases } = decodeLeaseLeasesResponse(answer);
+    const query = () => api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0));
+    for (const response of await Promise.all([query(), query()])) {
+      const { header, leases } = decodeLeaseLeasesResponse(response);
       assert.equal(header?.memberId, node.memberId);
       assert.deepEqual(
         leases.map(({ id }) => id),
@@ -105,7 +105,7 @@ describe("Lease service", () => {
   });
 
   describe("keep-alive", () => {
-    it("answers each request in order, TTL 0 for an unknown lease, and ends with the caller", async () => {
+    it("responds to each request in order, with TTL 0 for an unknown lease, and ends after the client half-closes", async () => {
       await grant(10, 1n);
       await grant(20, 2n);
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
@@ -120,7 +120,7 @@ describe("Lease service", () => {
       assert.equal(stream.ended, "ok");
     });
 
-    it("keeps the order when renewals finish out of order, and makes the header before the renewal", async () => {
+    it("keeps responses in order when renewals finish out of order, and takes each header before the renewal", async () => {
       const renewals: ((ttl: number) => void)[] = [];
       node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
@@ -140,7 +140,7 @@ describe("Lease service", () => {
       );
     });
 
-    it("ends with the error of a renewal that fails, once", async () => {
+    it("ends the stream with the error of the first failed renewal", async () => {
       node.leaseRenew = () => Promise.reject(new RequestError("notPrimaryLessor"));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
       stream.receive(keepAlive(1n));
@@ -150,13 +150,13 @@ describe("Lease service", () => {
       assert.deepEqual(stream.sent, []);
     });
 
-    it("ends on bytes that are no request", () => {
+    it("ends the stream on a malformed request", () => {
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
       stream.receive(Buffer.from([0x08]));
       assert.ok(stream.ended instanceof DecodeError);
     });
 
-    it("reads no more while too many renewals wait or answers are not taken", async () => {
+    it("stops reading while too many renewals are pending or the client is not reading", async () => {
       let open = 0;
       const renewals: (() => void)[] = [];
       node.leaseRenew = () => {
@@ -206,7 +206,7 @@ describe("Lease service", () => {
       assert.equal(flood(500).waiting, 0);
     });
 
-    it("forgets the call when the caller cancels", async () => {
+    it("sends nothing after the client cancels the call", async () => {
       let resolveRenewal: (ttl: number) => void = () => {};
       node.leaseRenew = () =>
         new Promise((resolve) => {
@@ -221,7 +221,7 @@ describe("Lease service", () => {
       assert.deepEqual(stream.sent, []);
     });
 
-    it("requires a leader when it is asked to", () => {
+    it("fails without a leader if the client sets the hasleader metadata", () => {
       node.leaderId = 0n;
       const stream = api.open(`${LEASE}/LeaseKeepAlive`, { hasleader: "true" });
       assert.ok(stream.ended instanceof RequestError && stream.ended.code === "noLeader");

@@ -56,34 +56,38 @@ describe("Maintenance service", () => {
     });
   });
 
-  it("goes down to no earlier version, and has nothing to cancel", async () => {
-    const ask = (action: number, version: string) => encodeDowngradeRequest({ action, version });
+  it("rejects every downgrade target and accepts a cancellation", async () => {
+    const downgradeRequest = (action: number, version: string) => encodeDowngradeRequest({ action, version });
     const path = `${MAINTENANCE}/Downgrade`;
     for (const action of [downgradeAction.validate, downgradeAction.enable]) {
       for (const earlier of ["3.6", "3.6.0", "3.6.0-rc.1"])
-        await api.rejects(path, ask(action, earlier), "downgradeVersionInvalid");
-      await api.rejects(path, ask(action, "three"), "downgradeVersionMalformed");
+        await api.rejects(path, downgradeRequest(action, earlier), "downgradeVersionInvalid");
+      await api.rejects(path, downgradeRequest(action, "three"), "downgradeVersionMalformed");
     }
-    const answer = decodeDowngradeResponse(await api.call(path, ask(downgradeAction.cancel, "")));
-    assert.equal(answer.version, "3.7");
-    assert.equal(answer.header?.revision, node.kv.currentRevision);
-    await assert.rejects(api.call(path, ask(7, "3.6")), { message: "etcdserver: unknown method" });
+    const response = decodeDowngradeResponse(
+      await api.call(path, downgradeRequest(downgradeAction.cancel, "")),
+    );
+    assert.equal(response.version, "3.7");
+    assert.equal(response.header?.revision, node.kv.currentRevision);
+    await assert.rejects(api.call(path, downgradeRequest(7, "3.6")), {
+      message: "etcdserver: unknown method",
+    });
   });
 
-  it("lists what is wrong: no leader, and the alarms in protobuf's text form", async () => {
+  it("lists a missing leader and the active alarms in the errors of Status", async () => {
     node.leaderId = 0n;
     node.activeAlarms.push({ memberId: 1_234n, alarm: alarmType.noSpace });
     node.activeAlarms.push({ memberId: 0n, alarm: alarmType.corrupt });
-    const answer = await status();
-    assert.deepEqual(answer.errors, [
+    const response = await status();
+    assert.deepEqual(response.errors, [
       "etcdserver: no leader",
       "memberID:1234 alarm:NOSPACE",
       "alarm:CORRUPT",
     ]);
-    assert.equal(answer.leader, 0n);
+    assert.equal(response.leader, 0n);
   });
 
-  it("raises, lists and clears alarms through the log", async () => {
+  it("raises, lists and clears alarms through the Raft log", async () => {
     const alarm = async (action: number, type: number) =>
       decodeAlarmResponse(
         await api.call(
@@ -99,7 +103,7 @@ describe("Maintenance service", () => {
     assert.equal(node.commands.length, 4);
   });
 
-  it("raises no alarm of a member or a type that does not exist, and clears any", async () => {
+  it("rejects raising an alarm for an unknown member or type, but clears any alarm", async () => {
     const request = (action: number, memberId: bigint, alarm: number) =>
       encodeAlarmRequest({ action, memberId, alarm });
     const { activate, deactivate } = alarmAction;
@@ -111,7 +115,7 @@ describe("Maintenance service", () => {
     assert.equal(node.commands.length, 2);
   });
 
-  it("hashes the keys at a revision, and the whole", async () => {
+  it("returns the hash at a revision from HashKV and the current hash from Hash", async () => {
     node.kv.put(putRequest("a", "1"));
     node.kv.put(putRequest("a", "2"));
     const hash = async (revision: number) =>
@@ -125,7 +129,7 @@ describe("Maintenance service", () => {
     assert.equal(whole.header?.raftTerm, 3);
   });
 
-  it("defragments, and answers without a header", async () => {
+  it("defragments and responds without a header", async () => {
     assert.deepEqual(await api.call(`${MAINTENANCE}/Defragment`, empty), empty);
     assert.equal(node.defragments, 1);
   });
@@ -138,14 +142,14 @@ describe("Maintenance service", () => {
     });
   });
 
-  it("hands leadership over, and answers without a header", async () => {
-    const answer = await api.call(`${MAINTENANCE}/MoveLeader`, encodeMoveLeaderRequest({ targetId: 9n }));
-    assert.deepEqual(decodeHeaderOnlyResponse(answer), { header: undefined });
+  it("transfers leadership and responds without a header", async () => {
+    const response = await api.call(`${MAINTENANCE}/MoveLeader`, encodeMoveLeaderRequest({ targetId: 9n }));
+    assert.deepEqual(decodeHeaderOnlyResponse(response), { header: undefined });
     assert.deepEqual(node.changes, [["moveLeader", 9n]]);
     assert.equal(node.leaderId, 9n);
   });
 
-  it("moves the leader only as the leader", async () => {
+  it("rejects MoveLeader on a follower or learner, and reports a failed transfer", async () => {
     const request = encodeMoveLeaderRequest({ targetId: 9n });
     for (const leaderId of [0n, 9n]) {
       node.leaderId = leaderId;

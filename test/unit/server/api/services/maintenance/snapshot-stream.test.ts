@@ -28,7 +28,7 @@ describe("Maintenance.Snapshot", () => {
   beforeEach(() => {
     node = new FakeNode();
     clock = new SimClock();
-    // Time stands still, turns of the loop do not.
+    // Timers are simulated, but deferred callbacks use the real event loop.
     clock.defer = (fn) => void setImmediate(fn);
     api = new FakeApi(node, { clock });
   });
@@ -51,7 +51,7 @@ describe("Maintenance.Snapshot", () => {
   const contentOf = (messages: readonly SnapshotResponse[]): Buffer =>
     Buffer.concat(messages.map(({ blob }) => blob));
 
-  it("is what etcdctl takes for whole: its size modulo 512 is 32, and it ends with the SHA-256 of all before", async () => {
+  it("passes etcdctl's integrity check: the size modulo 512 is 32 and the data ends with its SHA-256", async () => {
     for (const count of [0, 1, 2, 3, 50, 400]) {
       fill(count, 7 * count);
       const content = contentOf(await read());
@@ -61,7 +61,7 @@ describe("Maintenance.Snapshot", () => {
     }
   });
 
-  it("comes in messages of backupMessageBytes at most, the digest alone in the last, as from etcd", async () => {
+  it("sends blobs of at most backupMessageBytes and the digest in its own last message, as etcd does", async () => {
     fill(40, 20_000);
     const messages = await read();
     assert.ok(messages.length > 20);
@@ -74,7 +74,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(messages.at(-1)?.blob.length, 32);
   });
 
-  it("says how much is left, to the byte, from the first message on", async () => {
+  it("reports the exact number of remaining bytes in every message", async () => {
     fill(300, 5_000);
     const messages = await read();
     let left = contentOf(messages).length;
@@ -84,7 +84,7 @@ describe("Maintenance.Snapshot", () => {
     }
   });
 
-  it("holds the state at the moment of the call, whatever is written and compacted while it is read", async () => {
+  it("contains the state at the time of the call, despite concurrent writes and compaction", async () => {
     fill(200, 2_000);
     const revision = node.kv.currentRevision;
     const stream = api.stream(PATH, empty, false);
@@ -106,21 +106,21 @@ describe("Maintenance.Snapshot", () => {
     });
   });
 
-  it("waits for a peer that is slow, with two messages on the way", async () => {
+  it("applies backpressure to a slow client, with at most two full messages queued", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);
     await new Promise((resolve) => setTimeout(resolve, 20));
-    assert.ok(stream.queuedBytes < 3 * limits.backupMessageBytes, `${stream.queuedBytes} bytes wait`);
+    assert.ok(stream.queuedBytes < 3 * limits.backupMessageBytes, `${stream.queuedBytes} bytes are queued`);
     assert.equal(node.openSnapshots, 1);
     stream.take();
     await until(() => stream.ended === "ok");
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("keeps the state backupHoldMsMax for a slow peer, and has the rest in a file without a name", async () => {
+  it("spills to an unlinked file and releases the state after waiting backupHoldMsMax for a slow client", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
-    writeFileSync(join(directory, "left.tmp"), "by a run that was killed");
+    writeFileSync(join(directory, "left.tmp"), "left by a killed process");
     const freed: number[] = [Number.POSITIVE_INFINITY];
     const freeBytes = async (): Promise<number> => freed.shift() ?? 0;
     const space = new SpillFiles(new NodeFs(), directory, freeBytes, silentLogger);
@@ -133,7 +133,7 @@ describe("Maintenance.Snapshot", () => {
     await until(() => node.openSnapshots === 0);
     assert.ok(slow.queuedBytes < 3 * limits.backupMessageBytes);
     assert.deepEqual(readdirSync(directory), []);
-    // There is no room for another: it holds the state as long as it takes.
+    // The disk has no space for a second file, so this backup holds the state until the client has read it.
     const second = slowApi.stream(PATH, empty, false);
     await new Promise((resolve) => setTimeout(resolve, 1.5 * limits.backupHoldMsMax));
     assert.equal(node.openSnapshots, 1);
@@ -147,7 +147,7 @@ describe("Maintenance.Snapshot", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("needs backupFreeBytesMin, and as much again as it takes, on the disk for a file", async () => {
+  it("opens a spill file only if backupFreeBytesMin plus twice the backup's size is free", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     let free = limits.backupFreeBytesMin + 300;
     const space = new SpillFiles(new NodeFs(), directory, async () => free, silentLogger);
@@ -163,7 +163,7 @@ describe("Maintenance.Snapshot", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("lets go of the state when the call is cancelled", async () => {
+  it("releases the state when the call is cancelled", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);
@@ -172,7 +172,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("is given up when its peer takes nothing for backupStallMsMax, since it keeps space from being freed", async () => {
+  it("aborts and releases the state if the client reads nothing for backupStallMsMax", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);
@@ -184,17 +184,17 @@ describe("Maintenance.Snapshot", () => {
     await until(() => stream.ended !== undefined);
     const end: unknown = stream.ended;
     assert.ok(end instanceof StatusError);
-    assert.match(end.message, /not read for 60 s/);
+    assert.match(end.message, /read nothing for 60 s/);
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("is refused beyond backupsMax at a time, and given again when one has ended", async () => {
+  it("rejects more than backupsMax concurrent backups, and accepts another once one has ended", async () => {
     fill(100, 20_000);
     const streams = Array.from({ length: limits.backupsMax }, () => api.stream(PATH, empty, false));
     const further = api.stream(PATH, empty);
     await until(() => further.ended !== undefined);
     assert.ok(further.ended instanceof StatusError);
-    assert.match(further.ended.message, /8 snapshots are being sent already/);
+    assert.match(further.ended.message, /8 snapshots are already in progress/);
     streams[3]!.context.cancel();
     await until(() => node.openSnapshots === limits.backupsMax - 1);
     await read();
@@ -202,7 +202,7 @@ describe("Maintenance.Snapshot", () => {
     await until(() => node.openSnapshots === 0);
   });
 
-  it("is given by a learner, and by a member without a leader: it may be all that is left", async () => {
+  it("works on a learner and without a leader", async () => {
     node.isLearner = true;
     node.leaderId = 0n;
     fill(3, 3);
@@ -210,7 +210,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(report.keys, 3);
   });
 
-  it("ends with the error of a state that is replaced while it is read", async () => {
+  it("fails if a Raft snapshot replaces the state during the backup", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);

@@ -18,9 +18,9 @@ import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../request
 
 const KV = "/etcdserverpb.KV";
 const LEASE = "/etcdserverpb.Lease";
-const turn = () => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = () => new Promise((resolve) => setImmediate(resolve));
 
-describe("Long answers", () => {
+describe("Large responses", () => {
   let node: FakeNode;
   beforeEach(() => {
     node = new FakeNode();
@@ -33,20 +33,23 @@ describe("Long answers", () => {
       txnRequest({ success: [{ case: "put", request: putRequest("small", "v") }, ...keys.map(get)] }),
     );
 
-  /** Begins calls while clients leave all unread that they may; `answered` tells of how many there is an answer. */
-  async function waitForRoom(begin: () => void, answered: () => number, count: number): Promise<void> {
+  /**
+   * Calls `begin` while the response budget is exhausted and asserts that nothing is sent. Then frees the
+   * budget and waits until `responded` returns `count`.
+   */
+  async function assertDeferred(begin: () => void, responded: () => number, count: number): Promise<void> {
     responseBudget.add(limits.unreadResponseBytesMax);
     try {
       begin();
-      for (let i = 0; i < 20; i++) await turn();
-      assert.equal(answered(), 0);
+      for (let i = 0; i < 20; i++) await nextIteration();
+      assert.equal(responded(), 0);
     } finally {
       responseBudget.add(-limits.unreadResponseBytesMax);
     }
-    await until(() => answered() === count);
+    await until(() => responded() === count);
   }
 
-  it("of all kinds are not made while unreadResponseBytesMax wait to be read", async () => {
+  it("of unary calls are deferred while unread responses exceed unreadResponseBytesMax", async () => {
     const api = new FakeApi(node);
     for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
@@ -57,18 +60,18 @@ describe("Long answers", () => {
       [`${LEASE}/LeaseLeases`, Buffer.alloc(0)],
       [`${LEASE}/LeaseTimeToLive`, encodeLeaseTimeToLiveRequest({ id: 1n, keys: true })],
     ];
-    let answered = 0;
+    let responded = 0;
     const begin = (): void => {
-      for (const [path, request] of calls) void api.call(path, request).then(() => answered++);
+      for (const [path, request] of calls) void api.call(path, request).then(() => responded++);
     };
-    await waitForRoom(begin, () => answered, calls.length);
-    answered = 0;
+    await assertDeferred(begin, () => responded, calls.length);
+    responded = 0;
     const remove = encodeDeleteRangeRequest({ ...range, prevKv: true });
-    const beginDelete = (): void => void api.call(`${KV}/DeleteRange`, remove).then(() => answered++);
-    await waitForRoom(beginDelete, () => answered, 1);
+    const beginDelete = (): void => void api.call(`${KV}/DeleteRange`, remove).then(() => responded++);
+    await assertDeferred(beginDelete, () => responded, 1);
   });
 
-  it("in streams are not made meanwhile either", async () => {
+  it("of streaming calls are deferred while unread responses exceed unreadResponseBytesMax", async () => {
     const api = new FakeApi(node);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     const watch = api.open("/etcdserverpb.Watch/Watch");
@@ -81,25 +84,25 @@ describe("Long answers", () => {
       node.kv.put(putRequest("large", "w".repeat(100_000)));
       sent = () => watch.sent.length - 1 + list.sent.length;
     };
-    await waitForRoom(begin, () => sent(), 2);
+    await assertDeferred(begin, () => sent(), 2);
   });
 
-  it("of a transaction that gets large keys one by one take a turn for each", async () => {
+  it("of a transaction yield to the event loop after each large result", async () => {
     const clock = new SimClock();
     const api = new FakeApi(node, { clock });
     const keys = Array.from({ length: 20 }, (_, i) => `large ${i}`);
     for (const key of keys) node.kv.put(putRequest(key, "v".repeat(1_000_000)));
-    let answer: Buffer | undefined;
-    void api.call(`${KV}/Txn`, writeAndGet(...keys)).then((made) => {
-      answer = made;
+    let response: Buffer | undefined;
+    void api.call(`${KV}/Txn`, writeAndGet(...keys)).then((encoded) => {
+      response = encoded;
     });
-    let turns = 0;
-    for (; answer === undefined; turns++) {
-      await turn();
+    let iterations = 0;
+    for (; response === undefined; iterations++) {
+      await nextIteration();
       clock.runDeferred();
-      assert.ok(turns < 1_000);
+      assert.ok(iterations < 1_000);
     }
-    assert.ok(turns >= keys.length, `${turns} turns for ${keys.length} MB`);
-    assert.equal(decodeTxnResponse(answer).responses.length, keys.length + 1);
+    assert.ok(iterations >= keys.length, `${iterations} event-loop iterations for ${keys.length} MB`);
+    assert.equal(decodeTxnResponse(response).responses.length, keys.length + 1);
   });
 });

@@ -12,16 +12,16 @@ import { putRequest, watchCreate } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";
 
-describe("A watch response of very many events", () => {
+describe("A watch response with very many events", () => {
   const KEYS = 40_000;
   let node: FakeNode;
   let clock: SimClock;
-  let slowly: FakeApi;
+  let api: FakeApi;
 
   beforeEach(() => {
     node = new FakeNode();
     clock = new SimClock();
-    slowly = new FakeApi(node, { clock });
+    api = new FakeApi(node, { clock });
     for (let i = 0; i < KEYS; i++) node.kv.put(putRequest(`k${100_000 + i}`, "v"));
   });
 
@@ -29,40 +29,40 @@ describe("A watch response of very many events", () => {
 
   const create = (key: string, fields = {}): Buffer =>
     encodeWatchRequest({ case: "create", request: watchCreate(key, fields) });
-  const answers = (stream: FakeStream): WatchResponse[] => stream.sent.map((m) => decodeWatchResponse(m));
+  const responses = (stream: FakeStream): WatchResponse[] => stream.sent.map((m) => decodeWatchResponse(m));
   const values = (stream: FakeStream): string[] =>
-    answers(stream).flatMap((answer) => answer.events.map((event) => toUtf8(event.kv.value)));
+    responses(stream).flatMap((response) => response.events.map((event) => toUtf8(event.kv.value)));
 
-  /** All keys go at once; resolves when the hub has handed that to all who watch them. */
+  /** Deletes all keys in one revision. Resolves when the hub has delivered the events to all watchers. */
   const deleteAll = async (watchers: number): Promise<void> => {
     const { eventsTotal } = node.watchHub.metrics();
     await node.kv.deleteRange({ key: fromUtf8("k"), rangeEnd: fromUtf8("l"), prevKv: false });
     await until(() => node.watchHub.metrics().eventsTotal === eventsTotal + watchers * KEYS);
   };
-  const turn = async (): Promise<void> => {
+  const nextIteration = async (): Promise<void> => {
     clock.runDeferred();
     await new Promise((resolve) => setImmediate(resolve));
   };
   const whole = { rangeEnd: fromUtf8("l") };
 
-  it("is encoded over many turns, in which others get theirs; its own stream keeps its order", async () => {
-    const stream = slowly.open(PATH);
-    const other = slowly.open(PATH);
+  it("is encoded incrementally without delaying other streams or reordering its own stream", async () => {
+    const stream = api.open(PATH);
+    const other = api.open(PATH);
     stream.receive(create("k", whole));
     stream.receive(create("o"));
     other.receive(create("o"));
     await deleteAll(1);
     assert.equal(stream.sent.length, 2);
-    let turns = 0;
-    for (; stream.sent.length === 2; turns++) {
-      node.kv.put(putRequest("o", `${turns}`));
-      assert.equal(values(other).at(-1), `${turns}`);
-      if (turns === 3) stream.receive(encodeWatchRequest({ case: "cancel", watchId: 1 }));
-      await turn();
+    let iterations = 0;
+    for (; stream.sent.length === 2; iterations++) {
+      node.kv.put(putRequest("o", `${iterations}`));
+      assert.equal(values(other).at(-1), `${iterations}`);
+      if (iterations === 3) stream.receive(encodeWatchRequest({ case: "cancel", watchId: 1 }));
+      await nextIteration();
     }
-    assert.ok(turns >= 9, `${turns} turns for ${KEYS} events`);
-    await turn();
-    const [, , large, ...rest] = answers(stream);
+    assert.ok(iterations >= 9, `${iterations} event-loop iterations for ${KEYS} events`);
+    await nextIteration();
+    const [, , large, ...rest] = responses(stream);
     assert.deepEqual([large?.watchId, large?.fragment, large?.events.length], [0, false, KEYS]);
     assert.deepEqual(
       rest.map(({ canceled, events }) => (canceled ? "cancelled" : toUtf8(events[0]?.kv.value ?? EMPTY))),
@@ -72,15 +72,15 @@ describe("A watch response of very many events", () => {
     assert.deepEqual(values(stream).at(-1), "after");
   });
 
-  it("leaves in fragments for a watcher that asked for them, and nothing comes between", async () => {
-    const stream = slowly.open(PATH);
+  it("is sent as consecutive fragments if the watcher requested fragments", async () => {
+    const stream = api.open(PATH);
     stream.receive(create("k", { ...whole, fragment: true }));
     stream.receive(create("o"));
     await deleteAll(1);
     node.kv.put(putRequest("o", "later"));
     while (stream.sent.length === 2 || decodeWatchResponse(stream.sent.at(-1) as Buffer).watchId !== 1)
-      await turn();
-    const [, , ...events] = answers(stream);
+      await nextIteration();
+    const [, , ...events] = responses(stream);
     const parts = events.slice(0, -1);
     assert.ok(parts.length > 5, `${parts.length} fragments`);
     assert.ok(parts.every(({ fragment, watchId }, i) => watchId === 0 && fragment === i < parts.length - 1));
@@ -90,13 +90,13 @@ describe("A watch response of very many events", () => {
     );
   });
 
-  it("bounds what waits behind it, and all arrives in the end", async () => {
-    const stream = slowly.open(PATH);
+  it("bounds the queue behind it, and all later events still arrive", async () => {
+    const stream = api.open(PATH);
     stream.receive(create("k", whole));
     stream.receive(create("o"));
     await deleteAll(1);
     for (let i = 0; i < 1_000; i++) node.kv.put(putRequest("o", `${i}`));
-    assert.equal(node.watchHub.metrics().slow, 1, "it goes on in history");
+    assert.equal(node.watchHub.metrics().slow, 1, "the watcher must be parked and continue from history");
     stream.isReading = false;
     await until(() => {
       clock.runDeferred();
@@ -109,15 +109,15 @@ describe("A watch response of very many events", () => {
     );
   });
 
-  it("is given up when its call ends, and the next one is made", async () => {
-    const [gone, stays] = [slowly.open(PATH), slowly.open(PATH)];
+  it("is abandoned if its call is cancelled, and the next one is still sent", async () => {
+    const [gone, stays] = [api.open(PATH), api.open(PATH)];
     gone.receive(create("k", whole));
     stays.receive(create("k", whole));
     await deleteAll(2);
-    await turn();
+    await nextIteration();
     gone.context.cancel();
-    while (stays.sent.length === 1) await turn();
-    assert.equal(answers(stays)[1]?.events.length, KEYS);
+    while (stays.sent.length === 1) await nextIteration();
+    assert.equal(responses(stays)[1]?.events.length, KEYS);
     assert.equal(gone.sent.length, 1);
   });
 });

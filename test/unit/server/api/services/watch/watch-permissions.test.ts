@@ -5,11 +5,11 @@ import { WatchPermissions } from "../../../../../../src/server/api/services/watc
 import { AuthStore, authChange } from "../../../../../../src/server/auth/index.ts";
 import { until } from "../../fake-call.ts";
 
-describe("Watches whose permissions may have changed", () => {
-  it("are looked at within a second, however many callers have to be asked for first", async () => {
+describe("WatchPermissions", () => {
+  it("reviews all calls within a second of an auth change, even if many reviews are slow", async () => {
     const users = new AuthStore();
     const permissions = new WatchPermissions(users, new SystemClock());
-    // A token that this member does not know takes a read barrier.
+    // The delay stands for the read barrier that an unknown token requires.
     for (let i = 0; i < 1_000; i++) permissions.add({ review: () => delay(5) });
     let isReviewed = false;
     permissions.add({

@@ -28,11 +28,11 @@ describe("Watch service", () => {
   const create = (key: string, fields = {}): Buffer =>
     encodeWatchRequest({ case: "create", request: watchCreate(key, fields) });
   const request = (message: WatchRequest): Buffer => encodeWatchRequest(message);
-  const answers = (stream: FakeStream): WatchResponse[] => stream.sent.map((m) => decodeWatchResponse(m));
+  const responses = (stream: FakeStream): WatchResponse[] => stream.sent.map((m) => decodeWatchResponse(m));
   const values = (stream: FakeStream): string[] =>
-    answers(stream).flatMap((answer) => answer.events.map((event) => toUtf8(event.kv.value)));
+    responses(stream).flatMap((response) => response.events.map((event) => toUtf8(event.kv.value)));
 
-  it("answers creations, events, progress and cancels in order, with complete headers", () => {
+  it("sends create, event, progress and cancel responses in order, with complete headers", () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
     node.kv.put(putRequest("a", "1"));
@@ -40,7 +40,7 @@ describe("Watch service", () => {
     stream.receive(request({ case: "progress" }));
     stream.receive(request({ case: "cancel", watchId: 0 }));
     stream.receive(request({ case: undefined }));
-    const [created, event, progress, cancelled, ...rest] = answers(stream);
+    const [created, event, progress, cancelled, ...rest] = responses(stream);
     assert.deepEqual(rest, []);
     assert.deepEqual([created?.created, created?.watchId, created?.header?.revision], [true, 0, 1]);
     assert.deepEqual(event?.header, {
@@ -54,7 +54,7 @@ describe("Watch service", () => {
     assert.deepEqual([cancelled?.canceled, cancelled?.watchId, cancelled?.cancelReason], [true, 0, ""]);
   });
 
-  it("goes on after the caller's half-close", () => {
+  it("keeps sending events after the client half-closes", () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
     stream.halfClose();
@@ -63,7 +63,7 @@ describe("Watch service", () => {
     assert.equal(stream.ended, undefined);
   });
 
-  it("removes its watchers and ends with 'watch canceled' when the caller cancels", () => {
+  it('removes its watchers and ends with "watch canceled" when the client cancels the call', () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
     assert.equal(node.watchHub.metrics().watchers, 1);
@@ -73,7 +73,7 @@ describe("Watch service", () => {
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "watchCanceled");
   });
 
-  it("ends the stream, and its watchers, on bytes that are no request", () => {
+  it("ends the stream and removes its watchers on a malformed request", () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
     stream.receive(Buffer.from([0x0a, 0x7f]));
@@ -81,7 +81,7 @@ describe("Watch service", () => {
     assert.equal(node.watchHub.metrics().watchers, 0);
   });
 
-  it("splits large responses of watchers that asked for it, and only theirs", () => {
+  it("fragments large responses only for watchers that requested it", () => {
     const small = new FakeApi(node, { requestBytesMax: 1 });
     const stream = small.open(PATH);
     stream.receive(create("a", { rangeEnd: OPEN_END, fragment: true }));
@@ -93,9 +93,9 @@ describe("Watch service", () => {
       success: keys.map((key) => ({ case: "put", request: putRequest(key, value) })),
       failure: [],
     });
-    const [, , ...events] = answers(stream);
-    const parts = events.filter((answer) => answer.watchId === 0);
-    const whole = events.filter((answer) => answer.watchId === 1);
+    const [, , ...events] = responses(stream);
+    const parts = events.filter((response) => response.watchId === 0);
+    const whole = events.filter((response) => response.watchId === 1);
     assert.deepEqual(
       parts.map((part) => [part.fragment, part.events.length]),
       [
@@ -113,11 +113,11 @@ describe("Watch service", () => {
       keys,
     );
     assert.deepEqual(
-      whole.map((answer) => [answer.fragment, answer.events.length]),
+      whole.map((response) => [response.fragment, response.events.length]),
       [[false, 6]],
     );
     for (const [index, message] of stream.sent.entries()) {
-      if (parts.includes(answers(stream)[index] as WatchResponse)) assert.ok(message.length < 524_289);
+      if (parts.includes(responses(stream)[index] as WatchResponse)) assert.ok(message.length < 524_289);
     }
   });
 
@@ -126,10 +126,10 @@ describe("Watch service", () => {
     for (const stream of streams) stream.receive(create("a"));
     node.kv.put(putRequest("a", "1"));
     const messages = new Set(streams.map((stream) => stream.sent[1]));
-    assert.equal(messages.size, 1, "streams whose watcher has the same id share the message itself");
+    assert.equal(messages.size, 1, "streams whose watchers have the same id must share one message");
   });
 
-  it("bounds what waits for a peer that never reads, and delivers all once it does", async () => {
+  it("bounds the number of queued responses while the client is not reading, and delivers all events afterwards", async () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
     stream.isReading = false;
@@ -146,7 +146,7 @@ describe("Watch service", () => {
     );
   });
 
-  it("bounds the bytes that wait for a peer that never reads", () => {
+  it("bounds the queued bytes while the client is not reading", () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
     stream.isReading = false;
@@ -155,7 +155,7 @@ describe("Watch service", () => {
     assert.ok(stream.queuedBytes <= limits.watchQueueBytesMax + 1_000_100);
   });
 
-  it("leaves a flood of requests in the peer while answers are not taken, and drops none", () => {
+  it("stops reading requests while the client is not reading responses, and drops none", () => {
     const stream = api.open(PATH);
     stream.isReading = false;
     for (let i = 0; i < 1_000; i++) stream.receive(create(`k${i}`));
@@ -164,9 +164,9 @@ describe("Watch service", () => {
     assert.ok(stream.waiting > 800);
     stream.take();
     assert.equal(stream.isPaused, false);
-    assert.equal(answers(stream).length, 1_000);
+    assert.equal(responses(stream).length, 1_000);
     assert.deepEqual(
-      answers(stream).map((answer) => answer.watchId),
+      responses(stream).map((response) => response.watchId),
       Array.from({ length: 1_000 }, (_, i) => i),
     );
   });
@@ -181,10 +181,10 @@ describe("Watch service", () => {
     assert.ok(performance.now() - startedAt < 2_000);
   });
 
-  it("refuses a call that requires a leader when there is none, and ends one that loses it", () => {
+  it("rejects a call with the hasleader metadata if there is no leader, but accepts one without it", () => {
     node.leaderId = 0n;
-    const refused = api.open(PATH, { hasleader: "true" });
-    assert.ok(refused.ended instanceof RequestError && refused.ended.code === "noLeader");
+    const rejected = api.open(PATH, { hasleader: "true" });
+    assert.ok(rejected.ended instanceof RequestError && rejected.ended.code === "noLeader");
     assert.equal(node.watchHub.metrics().streams, 0);
     assert.equal(api.open(PATH).ended, undefined);
   });
