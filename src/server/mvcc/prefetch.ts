@@ -79,7 +79,7 @@ interface TxnReadSetOptions {
   readonly isAwaited?: boolean;
   /** Includes the key counts that KvWriter.isAffordable needs. */
   readonly isCounted?: boolean;
-  /** As for readSetOfRange. */
+  /** The revision to treat as current (see readSetOfRange). */
   readonly now?: number | undefined;
   /** True if the read set is for a view, which may omit values that are not needed. */
   readonly isView?: boolean;

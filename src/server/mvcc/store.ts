@@ -67,7 +67,7 @@ export interface StoreOptions {
   readonly txnKeysMax?: number;
   /** Pauses between the batches of a compaction (see CompactorOptions.pause). Default: `yieldControl`. */
   readonly pauseCompaction?: CompactorOptions["pause"];
-  /** CompactorOptions.batchRecordsMax. */
+  /** Lowers the number of records per compaction batch. */
   readonly compactionBatchRecordsMax?: number | undefined;
   /**
    * The observer of long-running work and the clock that times it. The clock affects nothing but the length

@@ -52,7 +52,7 @@ export class FileSnapshotStore {
     contentBytes = 0,
   ): Promise<number> {
     const { fs, directory, clusterId, memberId } = this.#options;
-    const target = { path: this.#path(metadata), draft: this.#tempPath(metadata), isOvertaken: false };
+    const target = { path: this.#path(metadata), tempPath: this.#tempPath(metadata), isSuperseded: false };
     for (const other of this.#inFlight) if (other.path === target.path) other.isSuperseded = true;
     this.#inFlight.add(target);
     try {
