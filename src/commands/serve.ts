@@ -20,7 +20,7 @@ const flags: Interfaces.FlagInput = Object.fromEntries(
     const common = {
       description: spec.default === "" ? spec.help : `${spec.help} Default: ${spec.default}.`,
       helpGroup: spec.group,
-      hidden: spec.support !== "served",
+      hidden: spec.support !== "supported",
     };
     return [
       spec.name,

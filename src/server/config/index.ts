@@ -4,7 +4,8 @@
 
 export { type Config, dataDirOf, loadConfig, storageOf } from "./config.ts";
 export type { FlagSpec } from "./flags/flag-spec.ts";
-export { defaultClusterToken, serveFlags } from "./flags/flags.ts";
+export { serveFlags } from "./flags/flags.ts";
+export { defaultClusterToken } from "./flags/member.ts";
 export {
   availableMemory,
   defaultQuotaBytes,

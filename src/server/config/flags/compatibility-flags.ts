@@ -1,119 +1,232 @@
-import type { FlagSpec, FlagSupport, FlagType } from "./flag-spec.ts";
+/**
+ * The etcd flags that MetaStore does not implement. They are listed so that a command line written for etcd
+ * either starts with a warning or fails with a reason.
+ */
 
-function flag(
-  support: FlagSupport,
-  group: FlagSpec["group"],
-  name: string,
-  type: FlagType,
-  fallback: string,
-  help: string,
-  reason: string,
-): FlagSpec {
-  return { name, family: "etcd", type, default: fallback, help, group, support, reason };
-}
+import type { FlagSpec } from "./flag-spec.ts";
 
-const ownPeerTimeouts = "connections of members have time-outs of their own here";
-const noSelfCall = "the JSON gateway calls the member without a connection";
-const noBolt = "the storage engine is not bbolt";
-
-const inert = (
-  group: FlagSpec["group"],
-  name: string,
-  type: FlagType,
-  fallback: string,
-  help: string,
-  reason: string,
-): FlagSpec => flag("inert", group, name, type, fallback, help, reason);
-
-const refused = (
-  group: FlagSpec["group"],
-  name: string,
-  type: FlagType,
-  fallback: string,
-  help: string,
-  reason: string,
-): FlagSpec => flag("refused", group, name, type, fallback, help, reason);
-
-const inertFlags: readonly FlagSpec[] = [
-  inert(
-    "STORAGE",
-    "max-wals",
-    "integer",
-    "5",
-    "Log files to keep.",
-    "log files go when a snapshot covers them",
-  ),
-  inert("STORAGE", "unsafe-no-fsync", "boolean", "false", "Do not sync.", "writes are always synced here"),
-  inert("STORAGE", "backend-bbolt-freelist-type", "string", "map", "Free list of bbolt.", noBolt),
-  inert("STORAGE", "backend-batch-interval", "duration", "0s", "Commit interval of bbolt.", noBolt),
-  inert("STORAGE", "backend-batch-limit", "integer", "0", "Commit batch of bbolt.", noBolt),
-  inert("CLUSTER", "raft-read-timeout", "duration", "5s", "Read time-out of peers.", ownPeerTimeouts),
-  inert("CLUSTER", "raft-write-timeout", "duration", "5s", "Write time-out of peers.", ownPeerTimeouts),
-  inert(
-    "CLUSTER",
-    "downgrade-check-time",
-    "duration",
-    "5s",
-    "Time between downgrade checks.",
-    "no earlier release reads the data: a backup goes there",
-  ),
-  inert("SECURITY", "client-cert-file", "string", "", "Certificate of the gateway.", noSelfCall),
-  inert("SECURITY", "client-key-file", "string", "", "Key of the gateway.", noSelfCall),
-  inert("LIMITS", "socket-reuse-port", "boolean", "false", "SO_REUSEPORT.", "Node 20 does not offer it"),
-  inert("LIMITS", "socket-reuse-address", "boolean", "false", "SO_REUSEADDR.", "Node always sets it"),
-  inert("LOGGING", "logger", "string", "zap", "Name of the logger.", "there is one logger"),
-  inert(
-    "LOGGING",
-    "enable-pprof",
-    "boolean",
-    "false",
-    "Serve /debug/pprof.",
-    "Go's profiles do not exist in Node",
-  ),
-  inert("LOGGING", "log-rotation-config-json", "string", "", "Log rotation.", "logs are not rotated here"),
-  inert("CLUSTER", "discovery-keepalive-time", "duration", "2s", "Discovery.", "connections to it are short"),
-  inert(
-    "CLUSTER",
-    "discovery-keepalive-timeout",
-    "duration",
-    "6s",
-    "Discovery.",
-    "connections to it are short",
-  ),
-  inert(
-    "CLUSTER",
-    "discovery-fallback",
-    "string",
-    "exit",
-    "When discovery fails.",
-    "there is no proxy to become",
-  ),
+/** Flags that are safe to ignore. */
+const ignoredFlags: readonly FlagSpec[] = [
+  {
+    name: "max-wals",
+    family: "etcd",
+    group: "STORAGE",
+    type: "integer",
+    default: "5",
+    support: "ignored",
+    help: "Maximum number of WAL files to retain.",
+    reason: "WAL files are deleted once a snapshot covers them",
+  },
+  {
+    name: "unsafe-no-fsync",
+    family: "etcd",
+    group: "STORAGE",
+    type: "boolean",
+    default: "false",
+    support: "ignored",
+    help: "Disable fsync.",
+    reason: "MetaStore always syncs writes to disk",
+  },
+  {
+    name: "backend-bbolt-freelist-type",
+    family: "etcd",
+    group: "STORAGE",
+    type: "string",
+    default: "map",
+    support: "ignored",
+    help: "Type of bbolt's free list.",
+    reason: "the storage engine is not bbolt",
+  },
+  {
+    name: "backend-batch-interval",
+    family: "etcd",
+    group: "STORAGE",
+    type: "duration",
+    default: "0s",
+    support: "ignored",
+    help: "Maximum time before bbolt commits a batch.",
+    reason: "the storage engine is not bbolt",
+  },
+  {
+    name: "backend-batch-limit",
+    family: "etcd",
+    group: "STORAGE",
+    type: "integer",
+    default: "0",
+    support: "ignored",
+    help: "Maximum number of operations before bbolt commits a batch.",
+    reason: "the storage engine is not bbolt",
+  },
+  {
+    name: "raft-read-timeout",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "duration",
+    default: "5s",
+    support: "ignored",
+    help: "Read timeout of peer connections.",
+    reason: "peer connections use built-in timeouts",
+  },
+  {
+    name: "raft-write-timeout",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "duration",
+    default: "5s",
+    support: "ignored",
+    help: "Write timeout of peer connections.",
+    reason: "peer connections use built-in timeouts",
+  },
+  {
+    name: "downgrade-check-time",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "duration",
+    default: "5s",
+    support: "ignored",
+    help: "Interval between downgrade status checks.",
+    reason: "in-place downgrades are not supported; restore a backup with the older release instead",
+  },
+  {
+    name: "client-cert-file",
+    family: "etcd",
+    group: "SECURITY",
+    type: "string",
+    default: "",
+    support: "ignored",
+    help: "Client certificate of the JSON gateway.",
+    reason: "the JSON gateway calls the API in-process, without a connection",
+  },
+  {
+    name: "client-key-file",
+    family: "etcd",
+    group: "SECURITY",
+    type: "string",
+    default: "",
+    support: "ignored",
+    help: "Private key for --client-cert-file.",
+    reason: "the JSON gateway calls the API in-process, without a connection",
+  },
+  {
+    name: "socket-reuse-port",
+    family: "etcd",
+    group: "LIMITS",
+    type: "boolean",
+    default: "false",
+    support: "ignored",
+    help: "Set SO_REUSEPORT on listeners.",
+    reason: "Node 20 does not support SO_REUSEPORT",
+  },
+  {
+    name: "socket-reuse-address",
+    family: "etcd",
+    group: "LIMITS",
+    type: "boolean",
+    default: "false",
+    support: "ignored",
+    help: "Set SO_REUSEADDR on listeners.",
+    reason: "Node always sets SO_REUSEADDR",
+  },
+  {
+    name: "logger",
+    family: "etcd",
+    group: "LOGGING",
+    type: "string",
+    default: "zap",
+    support: "ignored",
+    help: "Logging library.",
+    reason: "MetaStore has only one logger",
+  },
+  {
+    name: "enable-pprof",
+    family: "etcd",
+    group: "LOGGING",
+    type: "boolean",
+    default: "false",
+    support: "ignored",
+    help: "Serve profiles under /debug/pprof.",
+    reason: "Go's pprof profiles are not available in Node",
+  },
+  {
+    name: "log-rotation-config-json",
+    family: "etcd",
+    group: "LOGGING",
+    type: "string",
+    default: "",
+    support: "ignored",
+    help: "Log rotation settings.",
+    reason: "MetaStore does not rotate logs",
+  },
+  {
+    name: "discovery-keepalive-time",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "duration",
+    default: "2s",
+    support: "ignored",
+    help: "Keepalive interval for the discovery service.",
+    reason: "connections to the discovery service are short-lived",
+  },
+  {
+    name: "discovery-keepalive-timeout",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "duration",
+    default: "6s",
+    support: "ignored",
+    help: "Keepalive timeout for the discovery service.",
+    reason: "connections to the discovery service are short-lived",
+  },
+  {
+    name: "discovery-fallback",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "string",
+    default: "exit",
+    support: "ignored",
+    help: "What to do if discovery fails.",
+    reason: "MetaStore has no proxy mode to fall back to",
+  },
 ];
 
-const refusedFlags: readonly FlagSpec[] = [
-  refused("STORAGE", "wal-dir", "string", "", "Directory of the log.", "the log lives in the data directory"),
-  refused(
-    "STORAGE",
-    "memory-mlock",
-    "boolean",
-    "false",
-    "Lock memory.",
-    "Node cannot lock its memory; MemorySwapMax=0 in a unit of systemd keeps it out of swap",
-  ),
-  refused(
-    "LOGGING",
-    "enable-log-rotation",
-    "boolean",
-    "false",
-    "Rotate log files.",
-    "the file would grow until the disk is full; log to stderr, or use logrotate with copytruncate",
-  ),
+/** Flags that an operator may rely on, so that ignoring them would be unsafe. */
+const unsupportedFlags: readonly FlagSpec[] = [
+  {
+    name: "wal-dir",
+    family: "etcd",
+    group: "STORAGE",
+    type: "string",
+    default: "",
+    support: "unsupported",
+    help: "Separate directory for the WAL.",
+    reason: "the WAL is always stored in the data directory",
+  },
+  {
+    name: "memory-mlock",
+    family: "etcd",
+    group: "STORAGE",
+    type: "boolean",
+    default: "false",
+    support: "unsupported",
+    help: "Lock the data in memory.",
+    reason: "Node cannot lock its memory; to prevent swapping, set MemorySwapMax=0 in the systemd unit",
+  },
+  {
+    name: "enable-log-rotation",
+    family: "etcd",
+    group: "LOGGING",
+    type: "boolean",
+    default: "false",
+    support: "unsupported",
+    help: "Rotate log files.",
+    reason:
+      "MetaStore does not rotate logs, so the file would grow without limit; log to stderr, or use " +
+      "logrotate with copytruncate",
+  },
 ];
 
-const ignoredByEtcd = "is ignored: etcd ignores it too";
-
-/** Flags that etcd itself accepts and ignores (etcd flags.md section 1), and those that it gives up, in its words. */
-const legacyNames = [
+/** Flags of early etcd releases, which etcd itself accepts and ignores. */
+const legacyFlags: readonly FlagSpec[] = [
   "cluster-active-size",
   "cluster-remove-delay",
   "cluster-sync-interval",
@@ -127,40 +240,49 @@ const legacyNames = [
   "snapshot",
   "v",
   "vv",
-];
+].map((name) => ({
+  name,
+  family: "etcd",
+  group: "LIMITS",
+  type: "string",
+  default: "",
+  support: "legacy",
+  help: "Ignored, as in etcd.",
+  reason: "is ignored: etcd ignores it too",
+}));
 
-const legacyFlags: readonly FlagSpec[] = legacyNames.map((name) =>
-  flag("legacy", "LIMITS", name, "string", "", "Ignored, as etcd does.", ignoredByEtcd),
-);
-
+/** Flags that etcd has deprecated. The warnings start with etcd's own wording. */
 const deprecatedFlags: readonly FlagSpec[] = [
-  flag(
-    "legacy",
-    "STORAGE",
-    "max-snapshots",
-    "integer",
-    "5",
-    "Snapshot files to keep.",
-    "is deprecated in 3.6 and will be decommissioned in 3.8: snapshots go when a newer one is durable",
-  ),
   {
-    ...flag(
-      "legacy",
-      "STORAGE",
-      "v2-deprecation",
-      "choice",
-      "write-only",
-      "Phase of the v2 store's end.",
-      "is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input",
-    ),
+    name: "max-snapshots",
+    family: "etcd",
+    group: "STORAGE",
+    type: "integer",
+    default: "5",
+    support: "legacy",
+    help: "Maximum number of snapshot files to retain.",
+    reason:
+      "is deprecated in 3.6 and will be decommissioned in 3.8: old snapshots are deleted once a newer one " +
+      "is durable",
+  },
+  {
+    name: "v2-deprecation",
+    family: "etcd",
+    group: "STORAGE",
+    type: "choice",
     choices: ["write-only", "write-only-skip-check", "write-only-drop-data", "gone"],
+    default: "write-only",
+    support: "legacy",
+    help: "Deprecation stage of etcd's v2 store.",
+    reason:
+      "is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input",
   },
 ];
 
-/** etcd's flags that are known here and not served. */
-export const acceptedFlags: readonly FlagSpec[] = [
-  ...inertFlags,
-  ...refusedFlags,
+/** All etcd flags that MetaStore recognizes but does not implement. */
+export const compatibilityFlags: readonly FlagSpec[] = [
+  ...ignoredFlags,
+  ...unsupportedFlags,
   ...legacyFlags,
   ...deprecatedFlags,
 ];

@@ -1,31 +1,39 @@
-/** How the text of a flag is read. "duration" is Go's ("1h30m", "500ms"); "urls" and "list" are comma lists. */
+/** Describes a flag of `metastore serve`: its name, type, default and help, and whether MetaStore implements it. */
+
+/** How a flag's value is parsed. A duration uses Go's notation ("1h30m"); "urls" and "list" are comma-separated. */
 export type FlagType = "string" | "boolean" | "integer" | "duration" | "urls" | "list" | "choice";
 
 /**
- * What this version does with a flag. "served": all of it. "inert": nothing depends on it yet, so a value other than
- * the default is answered with a warning. "refused": to ignore it would be unsafe or a lie, so a value other than
- * the default stops the start. "legacy": etcd itself ignores it, whatever its value.
+ * How MetaStore treats a flag.
+ *
+ * - "supported": the flag is implemented.
+ * - "ignored": the flag has no effect. A non-default value produces a warning.
+ * - "unsupported": ignoring the flag would be unsafe. A non-default value is an error.
+ * - "legacy": etcd ignores or has deprecated the flag. Setting it produces a warning.
  */
-export type FlagSupport = "served" | "inert" | "refused" | "legacy";
+export type FlagSupport = "supported" | "ignored" | "unsupported" | "legacy";
 
 export interface FlagSpec {
-  /** Without dashes. Environment: METASTORE_NAME, and ETCD_NAME for etcd's flags (dashes as underscores). */
+  /** The flag's name without the leading dashes. */
   readonly name: string;
-  /** "metastore": the short flags, ours alone. "etcd": the flag exists in etcd, with this meaning. */
+  /** "etcd" if etcd has the same flag, and "metastore" if only MetaStore has it. */
   readonly family: "metastore" | "etcd";
   readonly type: FlagType;
   readonly choices?: readonly string[];
-  /** In the flag's own notation; "" = none. */
+  /** The default, written as on the command line. Empty if there is none. */
   readonly default: string;
-  /** One line for --help; units included. */
+  /** The description for `--help` and the flag reference, including any unit. */
   readonly help: string;
   readonly group: "MEMBER" | "CLUSTER" | "LIMITS" | "SECURITY" | "LOGGING" | "STORAGE";
   readonly support: FlagSupport;
-  /** For "inert" and "refused": why, as the end of a sentence. For "legacy": the sentence that the flag begins. */
+  /**
+   * Why the flag is not implemented. The text follows "--NAME has no effect:" for an ignored flag, "--NAME is
+   * not supported:" for an unsupported flag, and "--NAME" for a legacy flag.
+   */
   readonly reason?: string;
 }
 
-/** Environment variables of a flag, the first that is set wins. */
+/** Returns the environment variables that set a flag, in order of precedence. */
 export function environmentNames(flag: FlagSpec): readonly string[] {
   const suffix = flag.name.toUpperCase().replaceAll("-", "_");
   return flag.family === "etcd" ? [`METASTORE_${suffix}`, `ETCD_${suffix}`] : [`METASTORE_${suffix}`];

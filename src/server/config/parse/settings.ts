@@ -58,7 +58,7 @@ export class Settings {
     const loggedFlags = serveFlags.filter(
       // --discovery-user can contain a password (NAME:PASSWORD). The logger redacts other secrets by field
       // name.
-      ({ name, support }) => (support === "served" || support === "legacy") && name !== "discovery-user",
+      ({ name, support }) => (support === "supported" || support === "legacy") && name !== "discovery-user",
     );
     const toLogFields = loggedFlags.map((spec): [string, unknown] => {
       const value = spec.support === "legacy" ? { text: spec.default, source: "" } : this.raw(spec.name);

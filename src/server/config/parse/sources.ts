@@ -125,16 +125,16 @@ function withFile(
 
 function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void {
   switch (flag.support) {
-    case "served":
+    case "supported":
       return;
     case "legacy":
       assertValidChoice(flag, value);
       warnings.push(`${value.source} ${flag.reason ?? ""}`);
       return;
-    case "inert":
+    case "ignored":
       if (!isDefault(value, flag)) warnings.push(`${value.source} has no effect: ${flag.reason ?? ""}`);
       return;
-    case "refused":
+    case "unsupported":
       if (isDefault(value, flag)) return;
       throw new UsageError(
         `${value.source} is not supported: ${flag.reason ?? ""}`,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { acceptedFlags } from "../../../../../src/server/config/flags/compatibility-flags.ts";
+import { compatibilityFlags } from "../../../../../src/server/config/flags/compatibility-flags.ts";
 import type { FlagSpec } from "../../../../../src/server/config/flags/flag-spec.ts";
 import { load, saying } from "../config-fixture.ts";
 
@@ -20,13 +20,13 @@ function otherThanDefault(flag: FlagSpec): string {
 
 describe("Flags of etcd that are not served", () => {
   it("give their reason", () => {
-    for (const flag of acceptedFlags) assert.notEqual(flag.reason ?? "", "", flag.name);
+    for (const flag of compatibilityFlags) assert.notEqual(flag.reason ?? "", "", flag.name);
   });
 
   it("warn when they are harmless, and stop the start when ignoring them would be a lie", () => {
-    for (const flag of acceptedFlags) {
+    for (const flag of compatibilityFlags) {
       const flags = { [flag.name]: otherThanDefault(flag) };
-      if (flag.support === "refused") {
+      if (flag.support === "unsupported") {
         assert.throws(
           () => load({ flags }),
           saying(new RegExp(`^--${flag.name} is not supported`)),
@@ -44,7 +44,9 @@ describe("Flags of etcd that are not served", () => {
   });
 
   it("refuse what would keep data elsewhere than asked, or let a log fill the disk", () => {
-    const refused = acceptedFlags.filter(({ support }) => support === "refused").map(({ name }) => name);
+    const refused = compatibilityFlags
+      .filter(({ support }) => support === "unsupported")
+      .map(({ name }) => name);
     for (const name of ["wal-dir", "memory-mlock", "enable-log-rotation"])
       assert.ok(refused.includes(name), name);
   });

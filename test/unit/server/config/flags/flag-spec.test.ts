@@ -9,7 +9,7 @@ describe("A flag", () => {
     default: "",
     help: "x",
     group: "MEMBER",
-    support: "served",
+    support: "supported",
   });
 
   it("of ours has one variable, etcd's has two, ours first", () => {

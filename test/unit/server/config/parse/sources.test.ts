@@ -15,7 +15,7 @@ describe("Where a value comes from", () => {
       const expected =
         flag.family === "etcd" ? [`METASTORE_${suffix}`, `ETCD_${suffix}`] : [`METASTORE_${suffix}`];
       assert.deepEqual(environmentNames(flag), expected);
-      if (flag.name === "config-file" || flag.support === "refused") continue;
+      if (flag.name === "config-file" || flag.support === "unsupported") continue;
       const text = flag.choices?.[0] ?? "0";
       for (const name of expected) {
         const { values } = resolveValues({ flags: {}, env: { [name]: text }, readFile: noFiles });

@@ -76,7 +76,7 @@ describe("Values of flags", () => {
       default: fallback,
       help: "x",
       group: "LIMITS",
-      support: "inert",
+      support: "ignored",
     });
     assert.equal(isDefault(raw("F"), spec("boolean", "false")), true);
     assert.equal(isDefault(raw("60s"), spec("duration", "1m")), true);

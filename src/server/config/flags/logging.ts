@@ -1,0 +1,122 @@
+import type { FlagSpec } from "./flag-spec.ts";
+
+/** Flags for logs, metrics and tracing. */
+export const loggingFlags: readonly FlagSpec[] = [
+  {
+    name: "log-level",
+    family: "etcd",
+    group: "LOGGING",
+    type: "choice",
+    choices: ["debug", "info", "warn", "error", "panic", "fatal"],
+    default: "info",
+    support: "supported",
+    help: "Minimum severity of the messages to log.",
+  },
+  {
+    name: "audit-log",
+    family: "metastore",
+    group: "LOGGING",
+    type: "list",
+    default: "",
+    support: "supported",
+    help:
+      "Comma-separated files to write the audit log to. Each request produces a JSON line with the user, " +
+      "address, operation and result, but no values. Files have mode 0600 and are reopened on SIGHUP.",
+  },
+  {
+    name: "log-format",
+    family: "etcd",
+    group: "LOGGING",
+    type: "choice",
+    choices: ["json", "console"],
+    default: "json",
+    support: "supported",
+    help:
+      "Log format: json, or console for human-readable columns. Defaults to console when logging to a " +
+      "terminal.",
+  },
+  {
+    name: "log-outputs",
+    family: "etcd",
+    group: "LOGGING",
+    type: "list",
+    default: "default",
+    support: "supported",
+    help: "Comma-separated log destinations: stderr, stdout or file paths. The value default means stderr.",
+  },
+  {
+    name: "warning-apply-duration",
+    family: "etcd",
+    group: "LOGGING",
+    type: "duration",
+    default: "100ms",
+    support: "supported",
+    help: "Log a warning if applying a command takes longer than this.",
+  },
+  {
+    name: "warning-unary-request-duration",
+    family: "etcd",
+    group: "LOGGING",
+    type: "duration",
+    default: "300ms",
+    support: "supported",
+    help: "Log a warning if a unary (non-streaming) request takes longer than this.",
+  },
+  {
+    name: "metrics",
+    family: "etcd",
+    group: "LOGGING",
+    type: "choice",
+    choices: ["basic", "extensive"],
+    default: "basic",
+    support: "supported",
+    help: "Level of detail of the metrics: basic, or extensive to add histograms of gRPC request latency.",
+  },
+  {
+    name: "enable-distributed-tracing",
+    family: "etcd",
+    group: "LOGGING",
+    type: "boolean",
+    default: "false",
+    support: "supported",
+    help:
+      "Export request traces to an OpenTelemetry collector. Requires optional packages; if they are " +
+      "missing, the startup error shows how to install them.",
+  },
+  {
+    name: "distributed-tracing-address",
+    family: "etcd",
+    group: "LOGGING",
+    type: "string",
+    default: "localhost:4317",
+    support: "supported",
+    help: "HOST:PORT of the OpenTelemetry collector (OTLP over gRPC).",
+  },
+  {
+    name: "distributed-tracing-service-name",
+    family: "etcd",
+    group: "LOGGING",
+    type: "string",
+    default: "etcd",
+    support: "supported",
+    help: "Service name to report in traces.",
+  },
+  {
+    name: "distributed-tracing-instance-id",
+    family: "etcd",
+    group: "LOGGING",
+    type: "string",
+    default: "",
+    support: "supported",
+    help: "Instance id that identifies this member in traces.",
+  },
+  {
+    name: "distributed-tracing-sampling-rate",
+    family: "etcd",
+    group: "LOGGING",
+    type: "integer",
+    default: "0",
+    support: "supported",
+    help: "Number of requests per million to trace. Requests with a sampled parent span are always traced.",
+  },
+];

@@ -1,0 +1,75 @@
+import type { FlagSpec } from "./flag-spec.ts";
+
+/** Flags for authentication and for access to the HTTP endpoints. */
+export const securityFlags: readonly FlagSpec[] = [
+  {
+    name: "auth-token",
+    family: "etcd",
+    group: "SECURITY",
+    type: "string",
+    default: "simple",
+    support: "supported",
+    help:
+      "Type of authentication tokens: simple, or jwt with options, as in " +
+      "jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.",
+  },
+  {
+    name: "auth-token-ttl",
+    family: "etcd",
+    group: "SECURITY",
+    type: "integer",
+    default: "300",
+    support: "supported",
+    help: "Time after which an unused simple token expires, in seconds.",
+  },
+  {
+    name: "bcrypt-cost",
+    family: "etcd",
+    group: "SECURITY",
+    type: "integer",
+    default: "10",
+    support: "supported",
+    help: "bcrypt cost for hashing new passwords, from 4 to 16. Each increment doubles the hashing time.",
+  },
+  {
+    name: "password-min-length",
+    family: "metastore",
+    group: "SECURITY",
+    type: "integer",
+    default: "0",
+    support: "supported",
+    help: "Minimum number of characters in a new password, up to 72. Use the same value on all members.",
+  },
+  {
+    name: "enable-grpc-gateway",
+    family: "etcd",
+    group: "SECURITY",
+    type: "boolean",
+    default: "true",
+    support: "supported",
+    help: "Also serve the etcd API as JSON over HTTP, under /v3/ on the client URLs.",
+  },
+  {
+    name: "cors",
+    family: "etcd",
+    group: "SECURITY",
+    type: "list",
+    default: "*",
+    support: "supported",
+    help:
+      "Comma-separated origins that may call the HTTP endpoints from a browser (CORS). The key API on " +
+      "--port allows no origin unless this flag is set.",
+  },
+  {
+    name: "host-whitelist",
+    family: "etcd",
+    group: "SECURITY",
+    type: "list",
+    default: "*",
+    support: "supported",
+    help:
+      "Host names to accept in the Host header of HTTP requests without TLS. The key API on --port and the " +
+      "peer URLs also accept IP addresses and this member's own names. By default, the key API accepts only " +
+      "those.",
+  },
+];
