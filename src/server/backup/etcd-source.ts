@@ -53,7 +53,7 @@ async function sourceOf(
   const { name } = file;
   try {
     const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
-    const { header, meta } = reader.facts;
+    const { header, meta } = reader.metadata;
     return { header, meta, chunks: chunksOf(reader, name, backupDigest) };
   } catch (error) {
     throw asCorruptBackupError(name, error);
@@ -75,7 +75,7 @@ async function* chunksOf(
   } catch (error) {
     throw asCorruptBackupError(name, error);
   }
-  const { origin, storageVersion } = reader.facts;
+  const { origin, storageVersion } = reader.metadata;
   const note = origin && noteOf(origin, storageVersion);
   return { ...backupDigest, storageVersion, note };
 }

@@ -1,40 +1,44 @@
 import { DecodeError } from "../../../lib/errors.ts";
 
 /**
- * The pages of a bbolt file (DESIGN.md), little-endian:
- *   header   page id u64, kind u16, elements u16, further pages of the same run u32
- *   meta     magic u32, version u32, page size u32, flags u32, root page u64, sequence u64, free list u64, pages u64,
- *            transaction u64, FNV-1a of all before u64
- *   leaf     per element: kind u32, where its key begins, counted from the element, u32, key bytes u32, value bytes u32
- *   branch   per element: where its key begins u32, key bytes u32, page u64
+ * The page layout of a bbolt file (see DESIGN.md). All numbers are little-endian.
+ *
+ * - Page header: page id u64, kind u16, element count u16, number of overflow pages u32.
+ * - Meta page: magic u32, version u32, page size u32, flags u32, root page u64, sequence u64, free list page
+ *   u64, page count u64, transaction id u64, FNV-1a of the preceding fields u64.
+ * - Leaf element: flags u32, key offset relative to the element u32, key size u32, value size u32.
+ * - Branch element: key offset u32, key size u32, child page u64.
  */
 
 export const pageKind = { branch: 1, leaf: 2, meta: 4 } as const;
-/** Of an element of a leaf whose value is a bucket: its root page u64, sequence u64; for root 0 the page itself follows. */
+/**
+ * Flag of a leaf element whose value is a bucket header: root page u64, sequence u64. If the root is 0, the
+ * bucket's page follows inline.
+ */
 export const bucketElement = 1;
 
-/** Of the files that we write: what bbolt has on most computers. */
+/** Page size of the files that MetaStore writes, which is bbolt's default on most systems. */
 export const PAGE_BYTES = 4_096;
 export const pageHeaderBytes = 16;
 export const elementBytes = 16;
 export const bucketHeaderBytes = 16;
 export const metaPageBytes = pageHeaderBytes + 64;
 
-/** Magic and version as they are in each meta page, behind its header. */
+/** The magic number and format version that follow the header of each meta page. */
 const MAGIC = 0xed0c_daed;
 const VERSION = 2;
 const CHECKSUM_AT = 56;
-const SUM_START = 0xcbf2_9ce4_8422_2325n;
-const SUM_PRIME = 0x100_0000_01b3n;
+const FNV_OFFSET_BASIS = 0xcbf2_9ce4_8422_2325n;
+const FNV_PRIME = 0x100_0000_01b3n;
 const PAGE_BYTES_MIN = 512;
 const PAGE_BYTES_MAX = 65_536;
-/** In place of the page of the free list: there is none, and who opens the file finds free pages by looking. */
+/** Free list page id that means "not stored". bbolt then finds the free pages by scanning the tree. */
 const NO_FREE_LIST = 2n ** 64n - 1n;
 
 export interface BoltMeta {
   readonly pageBytes: number;
   readonly rootId: number;
-  /** All pages of the file have lower ids. */
+  /** Number of pages in the file. Every page id is less than this. */
   readonly pageCount: number;
   readonly transaction: number;
 }
@@ -43,14 +47,14 @@ export interface PageHeader {
   readonly id: number;
   readonly kind: number;
   readonly count: number;
-  readonly furtherPages: number;
+  readonly overflowPages: number;
 }
 
-export function writePageHeader(into: Buffer, { id, kind, count, furtherPages }: PageHeader): void {
+export function writePageHeader(into: Buffer, { id, kind, count, overflowPages }: PageHeader): void {
   into.writeBigUInt64LE(BigInt(id), 0);
   into.writeUInt16LE(kind, 8);
   into.writeUInt16LE(count, 10);
-  into.writeUInt32LE(furtherPages, 12);
+  into.writeUInt32LE(overflowPages, 12);
 }
 
 export function readPageHeader(page: Buffer): PageHeader {
@@ -58,19 +62,22 @@ export function readPageHeader(page: Buffer): PageHeader {
     id: readId(page, 0),
     kind: page.readUInt16LE(8),
     count: page.readUInt16LE(10),
-    furtherPages: page.readUInt32LE(12),
+    overflowPages: page.readUInt32LE(12),
   };
 }
 
-/** Beyond 2^53 it is rounded, and still no page of any file. */
+/**
+ * Reads a 64-bit page id. A value above 2^53 is rounded, which is harmless because it is out of range either
+ * way.
+ */
 export function readId(page: Buffer, at: number): number {
   return Number(page.readBigUInt64LE(at));
 }
 
-/** A whole page. bbolt goes by the one of two that has the later transaction. */
+/** Encodes one of the two meta pages. bbolt uses the one with the higher transaction id. */
 export function encodeMetaPage(id: 0 | 1, { pageBytes, rootId, pageCount, transaction }: BoltMeta): Buffer {
   const page = Buffer.alloc(pageBytes);
-  writePageHeader(page, { id, kind: pageKind.meta, count: 0, furtherPages: 0 });
+  writePageHeader(page, { id, kind: pageKind.meta, count: 0, overflowPages: 0 });
   const meta = page.subarray(pageHeaderBytes);
   meta.writeUInt32LE(MAGIC, 0);
   meta.writeUInt32LE(VERSION, 4);
@@ -83,25 +90,25 @@ export function encodeMetaPage(id: 0 | 1, { pageBytes, rootId, pageCount, transa
   return page;
 }
 
-/** Whether a file that begins so is bbolt's; what is in it may still be damaged. */
+/** Returns whether a file starts with bbolt's magic number. The rest of the file may still be corrupt. */
 export function isBolt(start: Buffer): boolean {
   return start.length >= metaPageBytes && start.readUInt32LE(pageHeaderBytes) === MAGIC;
 }
 
-/** Reads the beginning of a meta page. Throws DecodeError. */
+/** Decodes and validates the start of a meta page. Throws DecodeError. */
 export function decodeMetaPage(page: Buffer): BoltMeta {
-  if (!isBolt(page)) throw new DecodeError("it does not begin as a database of bbolt");
+  if (!isBolt(page)) throw new DecodeError("the file does not start with a bbolt meta page");
   const meta = page.subarray(pageHeaderBytes);
   const version = meta.readUInt32LE(4);
   if (version !== VERSION)
-    throw new DecodeError(`it has version ${version} of bbolt's format, not ${VERSION}`);
+    throw new DecodeError(`unsupported bbolt format version ${version} (expected ${VERSION})`);
   if (meta.readBigUInt64LE(CHECKSUM_AT) !== checksumOf(meta)) {
     throw new DecodeError("the checksum of its meta page does not match");
   }
   const pageBytes = meta.readUInt32LE(8);
   const isPowerOfTwo = (pageBytes & (pageBytes - 1)) === 0;
   if (!isPowerOfTwo || pageBytes < PAGE_BYTES_MIN || pageBytes > PAGE_BYTES_MAX) {
-    throw new DecodeError(`it claims pages of ${pageBytes} bytes`);
+    throw new DecodeError(`invalid page size of ${pageBytes} bytes`);
   }
   return {
     pageBytes,
@@ -111,11 +118,11 @@ export function decodeMetaPage(page: Buffer): BoltMeta {
   };
 }
 
-/** FNV-1a over 64 bits. */
+/** Returns the 64-bit FNV-1a hash of the meta fields. */
 function checksumOf(meta: Buffer): bigint {
-  let sum = SUM_START;
+  let sum = FNV_OFFSET_BASIS;
   for (let at = 0; at < CHECKSUM_AT; at++) {
-    sum = BigInt.asUintN(64, (sum ^ BigInt(meta[at] as number)) * SUM_PRIME);
+    sum = BigInt.asUintN(64, (sum ^ BigInt(meta[at] as number)) * FNV_PRIME);
   }
   return sum;
 }

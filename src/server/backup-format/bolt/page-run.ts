@@ -1,3 +1,8 @@
+/**
+ * Builds one node of a bbolt B+ tree. A node is stored as a run of consecutive pages: a first page and its
+ * overflow pages.
+ */
+
 import {
   type bucketElement,
   elementBytes,
@@ -7,39 +12,44 @@ import {
   writePageHeader,
 } from "./layout.ts";
 
-/** A key and its value on their way into a leaf. */
+/** A key and value to be written to a leaf. */
 export interface BoltEntry {
   readonly keyBytes: number;
-  /** Key and value take no more. */
+  /** Upper bound on the combined size of the key and the value. */
   readonly bytesMax: number;
   /** Writes the key, then the value; returns the offset after them. */
   write(into: Buffer, at: number): number;
 }
 
-/** A page of a tree that is written, as the branch above it names it. */
+/** A written node, as its parent branch refers to it. */
 export interface BoltChild {
   readonly id: number;
   readonly firstKey: Uint8Array;
 }
 
-/** Room for what the last entry of a run has beyond its size. */
+/** Extra buffer space for the last entry, which can take a run beyond its target size. */
 const SPARE_BYTES = 1 << 12;
 
 /**
- * A page of a tree that is being filled: as many pages of the file in a row as its elements take. Long ones waste little
- * at their ends, so that what a tree takes at most is known beforehand.
+ * A leaf or branch that is being filled. It occupies as many consecutive pages as its elements need. Long
+ * runs waste little space in their last page, which keeps the precomputed bound on the file size tight.
  */
 export class PageRun {
   readonly #bytesMin: number;
   #data: Buffer = Buffer.alloc(0);
   #filled = 0;
-  /** Of each element: where it ends, its key's length, and its page or kind. */
+  /**
+   * Parallel arrays with each element's end offset, key length, and child page id (branch) or flags (leaf).
+   */
   readonly #ends: number[] = [];
   readonly #keyLengths: number[] = [];
   readonly #tags: number[] = [];
   readonly #kind: typeof pageKind.leaf | typeof pageKind.branch;
 
-  /** Full with `bytesMin`: elements go in whole, the last one too. */
+  /**
+   * The run is full once it holds `bytesMin` bytes. Elements are never split, so the last one may go beyond
+   * that.
+   */
   constructor(kind: typeof pageKind.leaf | typeof pageKind.branch, bytesMin: number) {
     this.#kind = kind;
     this.#bytesMin = bytesMin;
@@ -54,28 +64,28 @@ export class PageRun {
   }
 
   get firstKey(): Uint8Array {
-    // A copy: the branch keeps it, and need not keep the data around it.
+    // Copy the key, so that the parent branch does not keep the whole buffer alive.
     return Uint8Array.from(this.#data.subarray(0, this.#keyLengths[0] ?? 0));
   }
 
   add(entry: BoltEntry, kind: 0 | typeof bucketElement = 0): void {
-    this.#makeRoom(entry.bytesMax);
+    this.#ensureCapacity(entry.bytesMax);
     this.#push(entry.write(this.#data, this.#filled), entry.keyBytes, kind);
   }
 
   addChild({ id, firstKey }: BoltChild): void {
-    this.#makeRoom(firstKey.length);
+    this.#ensureCapacity(firstKey.length);
     this.#data.set(firstKey, this.#filled);
     this.#push(this.#filled + firstKey.length, firstKey.length, id);
   }
 
-  /** The bytes of the run, which begins at the page `id`; to be called once. */
+  /** Encodes the run with `id` as its first page. Call once. */
   encode(id: number): { readonly pageCount: number; readonly pieces: readonly Uint8Array[] } {
     const { count } = this;
     const head = Buffer.alloc(pageHeaderBytes + count * elementBytes);
     const bytes = head.length + this.#filled;
     const pageCount = Math.ceil(bytes / PAGE_BYTES);
-    writePageHeader(head, { id, kind: this.#kind, count, furtherPages: pageCount - 1 });
+    writePageHeader(head, { id, kind: this.#kind, count, overflowPages: pageCount - 1 });
     let start = 0;
     for (let i = 0; i < count; i++) {
       const at = pageHeaderBytes + i * elementBytes;
@@ -113,7 +123,7 @@ export class PageRun {
     this.#filled = end;
   }
 
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     const needed = this.#filled + bytes;
     if (needed <= this.#data.length) return;
     const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytesMin + SPARE_BYTES));

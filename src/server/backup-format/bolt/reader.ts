@@ -1,3 +1,5 @@
+/** Reads the buckets of a bbolt file, which may be corrupt or malicious. */
+
 import { DecodeError } from "../../../lib/errors.ts";
 import type { FsFile } from "../../../lib/fs/fs.ts";
 import { type BoltPair, childrenOf, pairsOf } from "./elements.ts";
@@ -12,26 +14,26 @@ import {
   readPageHeader,
 } from "./layout.ts";
 
-/** More branches above each other than any file has that fits on a disk. */
+/** Maximum tree depth. No real file comes close to it. */
 const DEPTH_MAX = 32;
 
-/** Pages that follow each other in a bucket are mostly neighbours in the file: so much is read at once. */
+/** Size of the read-ahead window. Consecutive pages of a bucket are usually adjacent in the file. */
 const WINDOW_BYTES = 1 << 16;
 
-/** Where a bucket is: a page of the file, or within the page that names it. */
-type BucketPlace = number | Buffer;
+/** Location of a bucket's root: a page id, or the page itself for an inline bucket. */
+type PageLocation = number | Buffer;
 
 /**
- * Reads a file of bbolt and believes nothing: a page is looked at once, in its place, of its kind, and keys ascend. So what
- * damaged or hostile files cost is bounded by their size, and in memory by `runBytesMax`. All methods throw DecodeError,
- * and what the file throws.
+ * Reads a bbolt file as untrusted input. A traversal visits each page at most once and checks its id, its
+ * kind and the key order. The work is therefore bounded by the file size, and the memory by `runBytesMax`.
+ * All methods throw DecodeError for an invalid file, and I/O errors propagate.
  */
 export class BoltReader {
   readonly #file: Pick<FsFile, "read">;
   readonly #meta: BoltMeta;
-  /** Largest page with all that belongs to it. */
+  /** Maximum size of a page including its overflow pages. */
   readonly #runBytesMax: number;
-  readonly #buckets = new Map<string, BucketPlace>();
+  readonly #buckets = new Map<string, PageLocation>();
   #window = { position: 0, bytes: Buffer.alloc(0) };
 
   private constructor(file: Pick<FsFile, "read">, meta: BoltMeta, runBytesMax: number) {
@@ -40,56 +42,60 @@ export class BoltReader {
     this.#runBytesMax = runBytesMax;
   }
 
-  /** `sizeBytes`: of the database; the file may go on behind it. */
+  /** Opens a database that occupies the first `sizeBytes` of the file. */
   static async open(file: Pick<FsFile, "read">, sizeBytes: number, runBytesMax: number): Promise<BoltReader> {
     const first = decodeMetaPage(await readAt(file, 0, metaPageBytes));
     const second = await readMeta(file, first.pageBytes);
     const meta = second !== undefined && second.transaction > first.transaction ? second : first;
     if (meta.pageCount * meta.pageBytes > sizeBytes) {
       throw new DecodeError(
-        `it has ${sizeBytes} bytes, and claims ${meta.pageCount} pages of ${meta.pageBytes}`,
+        `the database has ${sizeBytes} bytes, but its meta page declares ${meta.pageCount} pages of ${meta.pageBytes} bytes`,
       );
     }
     const reader = new BoltReader(file, meta, runBytesMax);
     for await (const pairs of reader.#pairs(meta.rootId)) {
       for (const { key, value, isBucket } of pairs)
-        if (isBucket) reader.#buckets.set(key.toString("latin1"), placeOf(value));
+        if (isBucket) reader.#buckets.set(key.toString("latin1"), rootLocationOf(value));
     }
     return reader;
   }
 
-  /** All in the bucket, in ascending order of the keys, leaf by leaf; nothing when there is no such bucket. */
+  /**
+   * Yields a bucket's pairs in ascending key order, one leaf at a time. Yields nothing if the bucket does not
+   * exist.
+   */
   async *entries(bucket: string): AsyncGenerator<readonly BoltPair[], void> {
-    const place = this.#buckets.get(bucket);
-    if (place !== undefined) yield* this.#pairs(place);
+    const location = this.#buckets.get(bucket);
+    if (location !== undefined) yield* this.#pairs(location);
   }
 
-  /** The entry with the highest key. */
+  /** Returns the pair with the highest key, or undefined if the bucket is empty or does not exist. */
   async last(bucket: string): Promise<BoltPair | undefined> {
-    let place = this.#buckets.get(bucket);
-    for (let depth = 0; place !== undefined && depth < DEPTH_MAX; depth++) {
-      const page: Buffer = await this.#pageAt(place);
+    let location = this.#buckets.get(bucket);
+    for (let depth = 0; location !== undefined && depth < DEPTH_MAX; depth++) {
+      const page: Buffer = await this.#pageAt(location);
       if (readPageHeader(page).kind === pageKind.leaf) return pairsOf(page).at(-1);
-      place = childrenOf(page).at(-1);
+      location = childrenOf(page).at(-1);
     }
     return undefined;
   }
 
-  async *#pairs(root: BucketPlace): AsyncGenerator<readonly BoltPair[], void> {
+  async *#pairs(root: PageLocation): AsyncGenerator<readonly BoltPair[], void> {
     const seen = new Uint8Array(Math.ceil(this.#meta.pageCount / 8));
-    /** What is left of each branch on the way down, the next child last. */
-    const branches: BucketPlace[][] = [[root]];
+    /** The unvisited children of each branch on the current path, in reverse order. */
+    const branches: PageLocation[][] = [[root]];
     let lastKey: Buffer | undefined;
     while (branches.length > 0) {
-      const place = branches.at(-1)?.pop();
-      if (place === undefined) {
+      const location = branches.at(-1)?.pop();
+      if (location === undefined) {
         branches.pop();
         continue;
       }
-      if (typeof place === "number") visitOnce(seen, place);
-      const page = await this.#pageAt(place);
+      if (typeof location === "number") visitOnce(seen, location);
+      const page = await this.#pageAt(location);
       if (readPageHeader(page).kind === pageKind.branch) {
-        if (branches.length === DEPTH_MAX) throw new DecodeError(`page ${String(place)} lies too deep`);
+        if (branches.length === DEPTH_MAX)
+          throw new DecodeError(`page ${String(location)} exceeds the maximum tree depth`);
         branches.push(childrenOf(page).reverse());
         continue;
       }
@@ -104,21 +110,22 @@ export class BoltReader {
     }
   }
 
-  /** A leaf or branch, whole. */
-  async #pageAt(place: BucketPlace): Promise<Buffer> {
-    if (typeof place !== "number") return checkKind(place);
+  /** Reads a leaf or branch page with its overflow pages. */
+  async #pageAt(location: PageLocation): Promise<Buffer> {
+    if (typeof location !== "number") return checkKind(location);
     const { pageBytes, pageCount } = this.#meta;
-    // The first two are meta pages.
-    if (place < 2 || place >= pageCount) throw new DecodeError(`it names page ${place} of ${pageCount}`);
-    const first = await this.#readPage(place * pageBytes, pageBytes);
-    const { id, furtherPages } = readPageHeader(checkKind(first));
-    if (id !== place) throw new DecodeError(`page ${id} is in the place of page ${place}`);
-    if (furtherPages === 0) return first;
-    const bytes = (1 + furtherPages) * pageBytes;
-    if (place + furtherPages >= pageCount || bytes > this.#runBytesMax) {
-      throw new DecodeError(`page ${id} claims ${bytes} bytes`);
+    // Pages 0 and 1 are the meta pages.
+    if (location < 2 || location >= pageCount)
+      throw new DecodeError(`invalid reference to page ${location} in a file of ${pageCount} pages`);
+    const first = await this.#readPage(location * pageBytes, pageBytes);
+    const { id, overflowPages } = readPageHeader(checkKind(first));
+    if (id !== location) throw new DecodeError(`expected page ${location} but found page ${id}`);
+    if (overflowPages === 0) return first;
+    const bytes = (1 + overflowPages) * pageBytes;
+    if (location + overflowPages >= pageCount || bytes > this.#runBytesMax) {
+      throw new DecodeError(`page ${id} declares an invalid size of ${bytes} bytes`);
     }
-    return await readAt(this.#file, place * pageBytes, bytes);
+    return await readAt(this.#file, location * pageBytes, bytes);
   }
 
   async #readPage(position: number, pageBytes: number): Promise<Buffer> {
@@ -126,7 +133,7 @@ export class BoltReader {
     if (at < 0 || at + pageBytes > this.#window.bytes.length) {
       const target = Buffer.allocUnsafeSlow(WINDOW_BYTES);
       const read = await this.#file.read(target, position);
-      if (read < pageBytes) throw new DecodeError(`it ends at byte ${position + read}`);
+      if (read < pageBytes) throw new DecodeError(`unexpected end of file at byte ${position + read}`);
       this.#window = { position, bytes: target.subarray(0, read) };
       at = 0;
     }
@@ -139,7 +146,7 @@ async function readMeta(file: Pick<FsFile, "read">, at: number): Promise<BoltMet
   try {
     return decodeMetaPage(page);
   } catch (error) {
-    // A crash may have torn the later one: the other is as good.
+    // A crash may have torn this meta page. The other one is then used.
     if (error instanceof DecodeError) return undefined;
     throw error;
   }
@@ -148,17 +155,17 @@ async function readMeta(file: Pick<FsFile, "read">, at: number): Promise<BoltMet
 async function readAt(file: Pick<FsFile, "read">, position: number, bytes: number): Promise<Buffer> {
   const target = Buffer.allocUnsafeSlow(bytes);
   const read = await file.read(target, position);
-  if (read < bytes) throw new DecodeError(`it ends at byte ${position + read}`);
+  if (read < bytes) throw new DecodeError(`unexpected end of file at byte ${position + read}`);
   return target;
 }
 
 function checkKind(page: Buffer): Buffer {
   const { id, kind } = readPageHeader(page);
   if (kind === pageKind.leaf || kind === pageKind.branch) return page;
-  throw new DecodeError(`page ${id} is of kind ${kind}, neither leaf nor branch`);
+  throw new DecodeError(`page ${id} has kind ${kind}, which is neither leaf nor branch`);
 }
 
-function placeOf(bucket: Buffer): BucketPlace {
+function rootLocationOf(bucket: Buffer): PageLocation {
   if (bucket.length < bucketHeaderBytes) throw new DecodeError("a bucket has no header");
   const rootId = readId(bucket, 0);
   if (rootId !== 0) return rootId;
@@ -168,7 +175,7 @@ function placeOf(bucket: Buffer): BucketPlace {
 
 function visitOnce(seen: Uint8Array, id: number): void {
   const [at, bit] = [Math.floor(id / 8), 1 << (id % 8)];
-  if (((seen[at] ?? 0) & bit) !== 0) throw new DecodeError(`page ${id} is named twice`);
-  // What lies beyond the file is refused when it is read.
+  if (((seen[at] ?? 0) & bit) !== 0) throw new DecodeError(`page ${id} is referenced twice`);
+  // An id beyond the end of the file is rejected when the page is read.
   if (at < seen.length) seen[at] = (seen[at] ?? 0) | bit;
 }

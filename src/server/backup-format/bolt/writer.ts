@@ -1,3 +1,5 @@
+/** Writes a bbolt file in a single sequential pass, so that a backup can be streamed. See DESIGN.md. */
+
 import { assert } from "../../../lib/assert.ts";
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import {
@@ -11,40 +13,42 @@ import {
 } from "./layout.ts";
 import { type BoltChild, type BoltEntry, PageRun } from "./page-run.ts";
 
-/** Elements gather up to this size: what a reader of the file looks at once, and what is in memory of one that is written. */
+/** Target size of a leaf or branch. It is the unit that a reader loads and that the writer buffers. */
 const RUN_BYTES = 1 << 18;
 const zeros = Buffer.alloc(1 << 16);
 
 export interface BoltBucket {
   readonly name: string;
-  /** What the bucket holds at most. */
+  /** Upper bound on the bucket's contents. */
   readonly sizeMax: BucketSize;
-  /** In ascending order of the bytes of their keys, over all pages. */
+  /** The entries in batches, in ascending byte order of their keys across all batches. */
   readonly pages: MaybeAsyncIterable<Iterable<BoltEntry>>;
 }
 
 export interface BucketSize {
   readonly entries: number;
-  /** Keys and values. */
+  /** Total size of the keys and values. */
   readonly bytes: number;
   readonly keyBytes: number;
 }
 
-/** The bytes of a file, of which the size is known before the first. */
+/** A file as a stream of bytes whose total size is known in advance. */
 export interface BoltFile {
   readonly sizeBytes: number;
-  /** To be iterated once. Throws what the buckets throw. */
+  /** The file's bytes. Can be iterated once. Errors from the buckets propagate. */
   readonly pieces: AsyncGenerator<Uint8Array, void>;
 }
 
 /**
- * A database file of bbolt with these buckets, one after the other, written from its first byte to its last.
- * Its first pages must name the last one, the root; so the buckets say beforehand what they take at most, and what they leave
- * of it are free pages before the root. `runBytes` is for tests.
+ * Encodes `buckets` as a bbolt file, from the first byte to the last. The meta pages at the start must
+ * already point to the root page at the end. Each bucket therefore declares an upper bound on its size, and
+ * unused space becomes free pages before the root.
+ *
+ * @param runBytes - Overrides the leaf and branch size in tests.
  */
 export function encodeBolt(buckets: readonly BoltBucket[], runBytes = RUN_BYTES): BoltFile {
   const pagesMax = buckets.map(({ sizeMax }) => pagesMaxOf(sizeMax, runBytes));
-  // Two meta pages before them, the root behind them.
+  // Add the two meta pages and the root page.
   const pageCount = pagesMax.reduce((sum, pages) => sum + pages, 3);
   return { sizeBytes: pageCount * PAGE_BYTES, pieces: writeFile(buckets, pageCount, runBytes) };
 }
@@ -65,21 +69,21 @@ async function* writeFile(
     nextId = tree.nextId;
     trees.push({ name, rootId: tree.rootId });
   }
-  assert(nextId <= rootId, "buckets are no larger than they said");
+  assert(nextId <= rootId, "a bucket exceeded its declared maximum size");
   for (let left = (rootId - nextId) * PAGE_BYTES; left > 0; left -= zeros.length)
     yield zeros.subarray(0, left);
   const root = new PageRun(pageKind.leaf, PAGE_BYTES);
   trees.sort((left, right) => (left.name < right.name ? -1 : 1));
   for (const tree of trees) root.add(bucketEntry(tree.name, tree.rootId), bucketElement);
   const encoded = root.encode(rootId);
-  assert(encoded.pageCount === 1, "the names of the buckets fit in one page");
+  assert(encoded.pageCount === 1, "the bucket names do not fit in one page");
   yield* encoded.pieces;
 }
 
-/** One bucket: its leaves as the entries come, then the branches above them, level by level. */
+/** Writes one bucket's B+ tree: the leaves as entries arrive, then the branches level by level. */
 class TreeWriter {
   nextId: number;
-  /** Known when all is written. */
+  /** Id of the root page. Valid after write() has finished. */
   rootId = 0;
   readonly #runBytes: number;
 
@@ -124,11 +128,11 @@ class TreeWriter {
   }
 }
 
-/** How many pages TreeWriter makes of so much at most. */
+/** Returns the maximum number of pages that TreeWriter needs for a bucket of this size. */
 function pagesMaxOf({ entries, bytes, keyBytes }: BucketSize, runBytes: number): number {
   let pages = 0;
   for (let levelBytes = bytes + entries * elementBytes; ; ) {
-    // Each but the last holds runBytes at least, and wastes less than a page.
+    // Every run but the last holds at least `runBytes`, and each run wastes less than one page.
     const runs = Math.floor(levelBytes / runBytes) + 1;
     pages += Math.floor((levelBytes + runs * pageHeaderBytes) / PAGE_BYTES) + runs;
     if (runs === 1) return pages;
@@ -142,7 +146,7 @@ function bucketEntry(name: string, rootId: number): BoltEntry {
   return bytesEntry(Buffer.from(name, "latin1"), value);
 }
 
-/** An entry whose bytes are at hand. */
+/** Returns an entry for a key and value that are already encoded. */
 export function bytesEntry(key: Uint8Array, value: Uint8Array): BoltEntry {
   return {
     keyBytes: key.length,

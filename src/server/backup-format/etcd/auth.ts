@@ -1,3 +1,5 @@
+/** Converts users and roles to and from etcd's `auth`, `authUsers` and `authRoles` buckets. */
+
 import {
   decoder,
   encoder,
@@ -15,7 +17,10 @@ import { encodeUint64 } from "./schema.ts";
 const enabledKey = "authEnabled";
 const revisionKey = "authRevision";
 
-/** Users and roles as etcd stores them. What tokens are signed with stays behind: etcd has no such key. */
+/**
+ * Encodes the users and roles as etcd's buckets. The token signing key is omitted because etcd has no such
+ * key.
+ */
 export function authBuckets(encoded: ByteString): AuthBuckets {
   if (encoded === EMPTY) return { auth: [], authRoles: [], authUsers: [] };
   const { isEnabled, revision, users, roles } = decodeAuthRecords(encoded);
@@ -35,7 +40,7 @@ function byName<T extends { readonly name: string }>(all: readonly T[], encode: 
     .sort(([left], [right]) => Buffer.compare(left, right));
 }
 
-/** The opposite. Throws DecodeError. */
+/** Decodes etcd's auth buckets into MetaStore's encoded auth records. Throws DecodeError. */
 export function authRecordsOf({ auth, authRoles, authUsers }: AuthBuckets): ByteString {
   const found = new Map(
     auth.map(([key, value]) => [Buffer.from(key).toString("latin1"), Buffer.from(value)]),
@@ -47,7 +52,7 @@ export function authRecordsOf({ auth, authRoles, authUsers }: AuthBuckets): Byte
     isEnabled: found.get(enabledKey)?.[0] === 1,
     revision,
     tokenKey: EMPTY,
-    // Whoever signed in before the backup has to do so again.
+    // Tokens issued before the backup become invalid, so users must authenticate again.
     users: authUsers.map(([, value]) => ({ ...decodeUser(value), since: revision })),
     roles: authRoles.map(([, value]) => decodeRole(value)),
   });

@@ -1,4 +1,7 @@
-/** Backups in the form of etcd 3.7: its buckets in a database file of bbolt, and the SHA-256 behind them. */
+/**
+ * Converts between a member's state and etcd 3.7's backup format: etcd's buckets in a bbolt file, followed by
+ * its SHA-256.
+ */
 export { EtcdReader } from "./reader.ts";
 export { decodeRestoredLog, type RestoredLog } from "./restored-log.ts";
 export type { Pair } from "./schema.ts";

@@ -1,3 +1,5 @@
+/** Decodes the buckets of an etcd database into MetaStore's state metadata, leases and records. */
+
 import { type AlarmMember, decodeAlarmMember, decodeKeyValue, type Member } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import type { FsFile } from "../../../lib/fs/fs.ts";
@@ -20,48 +22,57 @@ import {
   metaKey,
   type Pair,
   revisionBytes,
-  tombstoneMark,
+  tombstoneSuffix,
 } from "./schema.ts";
 import { decodeLease, decodeMember, decodeOrigin, idOf, type Origin, toLeaseRecord } from "./values.ts";
 
-/** What a backup says beside leases and records. */
-export interface EtcdFacts {
-  /** Of a real etcd's the cluster and its member are not known: 0. */
+/** Everything in a backup except its leases and records. */
+export interface EtcdMetadata {
+  /** The cluster and member ids are 0 if etcd wrote the backup, because etcd does not record them. */
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
-  /** "" when it has none: etcd before 3.6. */
+  /** etcd's storage version. Empty for backups from before etcd 3.6. */
   readonly storageVersion: string;
-  /** Undefined unless MetaStore has written the file. */
+  /** MetaStore's additional metadata. Undefined unless MetaStore wrote the file. */
   readonly origin: Origin | undefined;
 }
 
-/** Reads what etcd 3.5 to 3.7, or we, have saved. All methods throw DecodeError, and what the file throws. */
+/**
+ * Reads a backup saved by MetaStore or by etcd 3.5 to 3.7. All methods throw DecodeError for an invalid file,
+ * and I/O errors propagate.
+ */
 export class EtcdReader {
-  readonly facts: EtcdFacts;
+  readonly metadata: EtcdMetadata;
   readonly #bolt: BoltReader;
 
-  private constructor(bolt: BoltReader, facts: EtcdFacts) {
+  private constructor(bolt: BoltReader, metadata: EtcdMetadata) {
     this.#bolt = bolt;
-    this.facts = facts;
+    this.metadata = metadata;
   }
 
-  /** `sizeBytes`: without the digest. `pageBytesMax`: the largest record, and some more. */
+  /**
+   * Opens a database and reads its metadata.
+   *
+   * @param sizeBytes - Size of the database, excluding the trailing SHA-256.
+   * @param pageBytesMax - Maximum size of a page with its overflow. It must exceed the size of the largest
+   *   record.
+   */
   static async open(
     file: Pick<FsFile, "read">,
     sizeBytes: number,
     pageBytesMax: number,
   ): Promise<EtcdReader> {
     const bolt = await BoltReader.open(file, sizeBytes, pageBytesMax);
-    return new EtcdReader(bolt, await readFacts(bolt));
+    return new EtcdReader(bolt, await readMetadata(bolt));
   }
 
   async *leases(): AsyncGenerator<LeaseRecord[], void> {
-    const { meta, origin } = this.facts;
+    const { meta, origin } = this.metadata;
     for await (const pairs of this.#bolt.entries(bucketName.lease)) {
       yield pairs.map(({ key, value }) => {
         const lease = decodeLease(value, origin !== undefined);
         if (leaseKey(lease.id) !== key.toString("latin1"))
-          throw new DecodeError("a lease stands under another one's id");
+          throw new DecodeError("a lease is stored under the id of another lease");
         return toLeaseRecord(lease, meta.leaseTimeMs);
       });
     }
@@ -69,13 +80,13 @@ export class EtcdReader {
 
   async *records(): AsyncGenerator<VersionedRecord[], void> {
     for await (const pairs of this.#bolt.entries(bucketName.key)) {
-      // `etcdutl snapshot restore --bump-revision` leaves a revision without a record.
+      // Skip the entry without a value that `etcdutl snapshot restore --bump-revision` writes.
       yield pairs.filter(({ value }) => value.length > 0).map(decodeRecord);
     }
   }
 }
 
-async function readFacts(bolt: BoltReader): Promise<EtcdFacts> {
+async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
   const found = new Map((await pairsIn(bolt, bucketName.meta)).map(([key, value]) => [textOf(key), value]));
   const revisionAt = (name: string): number => {
     const bytes = found.get(name);
@@ -95,7 +106,7 @@ async function readFacts(bolt: BoltReader): Promise<EtcdFacts> {
     header: {
       clusterId: origin?.clusterId ?? 0n,
       memberId: origin?.memberId ?? 0n,
-      // A log begins with entry 1 of term 1, and what a restore makes goes on behind this one.
+      // The restored log continues after this position, and a Raft log starts at index 1 and term 1.
       metadata: {
         index: Math.max(1, index),
         term: Math.max(1, numberAt(metaKey.term)),
@@ -123,7 +134,10 @@ async function readFacts(bolt: BoltReader): Promise<EtcdFacts> {
   };
 }
 
-/** Undefined where etcd has gone on from our backup: what it says is of another time. */
+/**
+ * Decodes the origin. Returns undefined if it is missing, or stale because etcd has written to the restored
+ * database since.
+ */
 function originOf(bytes: Buffer | undefined, index: number, revision: number): Origin | undefined {
   const origin = bytes === undefined ? undefined : decodeOrigin(bytes);
   return origin?.index === index && origin.revision === revision ? origin : undefined;
@@ -152,7 +166,7 @@ async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   return isNewer ? clusterVersionKnown + 1 : clusterVersionBaseline;
 }
 
-/** Of a bucket that is small. */
+/** Reads a whole bucket into memory. Use it only for small buckets. */
 async function pairsIn(bolt: BoltReader, bucket: string): Promise<(readonly [Buffer, Buffer])[]> {
   const found: (readonly [Buffer, Buffer])[] = [];
   for await (const pairs of bolt.entries(bucket))
@@ -165,22 +179,24 @@ function decodeRecord({ key: storageKey, value }: BoltPair): VersionedRecord {
   const found = decodeKeyValue(value);
   if (isTombstone) return tombstoneRecord(found.key, modRevision, sub);
   const { createRevision, version } = found;
-  const isSound =
+  const isConsistent =
     createRevision > 0 && createRevision <= modRevision && version > 0 && version <= modRevision;
-  if (!isSound || found.modRevision !== modRevision) {
-    throw new DecodeError(`record ${modRevision}/${sub} says that it is of revision ${found.modRevision}`);
+  if (!isConsistent || found.modRevision !== modRevision) {
+    throw new DecodeError(
+      `record ${modRevision}/${sub} has inconsistent revisions or version (its mod revision is ${found.modRevision})`,
+    );
   }
   return putRecord({ ...found, sub });
 }
 
 function decodeRevision(key: Buffer): { modRevision: number; sub: number; isTombstone: boolean } {
-  const isTombstone = key.length === revisionBytes + 1 && key[revisionBytes] === tombstoneMark;
-  if (key.length !== revisionBytes && !isTombstone) throw new DecodeError("a revision is none");
+  const isTombstone = key.length === revisionBytes + 1 && key[revisionBytes] === tombstoneSuffix;
+  if (key.length !== revisionBytes && !isTombstone) throw new DecodeError("a revision key is malformed");
   return { modRevision: numberOf(key, 0), sub: numberOf(key, 9), isTombstone };
 }
 
 function numberOf(bytes: Buffer, at: number): number {
-  if (bytes.length < at + 8) throw new DecodeError("a number is cut off");
+  if (bytes.length < at + 8) throw new DecodeError("a 64-bit number is truncated");
   const value = Number(bytes.readBigUInt64BE(at));
   if (!Number.isSafeInteger(value)) throw new DecodeError(`the number ${value} is out of range`);
   return value;

@@ -1,14 +1,16 @@
+/** Decodes the WAL that `etcdutl snapshot restore` writes. It is not a general reader for etcd's WAL. */
+
 import { decoder, type Member, type Reader } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import { crc32c } from "../../../lib/hash/crc32c.ts";
 import { decodeMember } from "./values.ts";
 
-/** The cluster that `etcdutl snapshot restore` was told of, with etcd's ids. */
+/** The cluster that `etcdutl snapshot restore` created, with etcd's ids. */
 export interface RestoredLog {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
-  /** Where the last record ends. */
+  /** Offset of the end of the last record. */
   readonly sizeBytes: number;
 }
 
@@ -17,9 +19,11 @@ const CONF_CHANGE_ENTRY = 1n;
 const LENGTH_BYTES = 8;
 
 /**
- * Reads the beginning of a log of etcd's, as far as a restore writes it: whose it is, an entry of term 1 for each member, that
- * these are committed, and a snapshot at the last of them. An etcd that begins a cluster by itself writes no such snapshot, and
- * whatever an etcd promises later, a vote or an entry, stands behind it. Throws DecodeError for any other beginning.
+ * Decodes the records that a restore writes at the start of an etcd WAL: the ids, one entry of term 1 per
+ * member, a hard state that commits them, and a snapshot record at the last entry. An etcd that bootstraps a
+ * cluster writes no such snapshot record, and any later vote or entry comes after it.
+ *
+ * @throws DecodeError if the WAL starts in any other way.
  */
 export function decodeRestoredLog(bytes: Buffer): RestoredLog {
   const records = new Records(bytes);
@@ -44,11 +48,14 @@ export function decodeRestoredLog(bytes: Buffer): RestoredLog {
   return { clusterId, memberId, members, sizeBytes: records.position };
 }
 
-function expect(isSo: boolean): void {
-  if (!isSo) throw new DecodeError("its log is not one that a restore has written");
+function expect(condition: boolean): void {
+  if (!condition) throw new DecodeError("its WAL was not written by a restore");
 }
 
-/** Each record stands behind its length, is filled up to eight bytes, and has a checksum of all data so far. */
+/**
+ * Iterates over etcd's WAL records. Each has a length prefix, padding to 8 bytes, and a running checksum of
+ * all data so far.
+ */
 class Records {
   position = 0;
   readonly #bytes: Buffer;
@@ -62,7 +69,10 @@ class Records {
     return this.#next().record.numbers[1] === BigInt(type);
   }
 
-  /** The message in the next record, which must be of that type. */
+  /**
+   * Consumes the next record and returns its decoded message. Throws DecodeError if its type or checksum is
+   * wrong.
+   */
   take(type: number): Fields {
     const { record, end } = this.#next();
     this.#checksum = crc32c(record.data, this.#checksum);
@@ -74,7 +84,7 @@ class Records {
   #next(): { readonly record: Fields; readonly end: number } {
     const start = this.position + LENGTH_BYTES;
     expect(start <= this.#bytes.length);
-    // The highest byte tells of the filling.
+    // The highest byte describes the padding and is not part of the length.
     const length = Number(BigInt.asUintN(56, this.#bytes.readBigUInt64LE(this.position)));
     const end = start + Math.ceil(length / LENGTH_BYTES) * LENGTH_BYTES;
     expect(end <= this.#bytes.length);
@@ -82,9 +92,12 @@ class Records {
   }
 }
 
-/** All messages here are numbers in the first three fields, and one field of bytes at most. */
+/**
+ * A decoded protobuf message. All messages in these records have integers in fields 1 to 3 and at most one
+ * bytes field.
+ */
 interface Fields {
-  /** By the number of the field. */
+  /** The integer fields, indexed by field number. */
   readonly numbers: readonly (bigint | undefined)[];
   readonly data: Buffer;
 }

@@ -1,6 +1,11 @@
+/**
+ * The bucket names, keys and key encodings of etcd's database, as defined in etcd's `server/storage/schema`
+ * package.
+ */
+
 import type { ByteString } from "../../../lib/bytes.ts";
 
-/** The buckets of etcd 3.7, in the order of their names' bytes. */
+/** The buckets of etcd 3.7, in byte order of their names. */
 export const bucketName = {
   alarm: "alarm",
   auth: "auth",
@@ -17,30 +22,36 @@ export const bucketName = {
 /** Keys in the bucket "meta". */
 export const metaKey = {
   confState: "confState",
-  /** Log index and term: 8 bytes each, the highest first, as all numbers that are not in protobuf or JSON. */
+  /**
+   * Keys of the applied log index and term. Like all raw numbers in the database, the values are 8 bytes,
+   * big-endian.
+   */
   index: "consistent_index",
   term: "term",
-  /** Revisions in the form of record keys. */
+  /** Keys of the compaction revisions. The values are encoded like record keys. */
   finishedCompaction: "finishedCompactRev",
   scheduledCompaction: "scheduledCompactRev",
   storageVersion: "storageVersion",
-  /** Ours: etcd keeps it and looks at it never. */
+  /** MetaStore's own key, which etcd preserves and ignores. */
   origin: "metastore",
 } as const;
 
-/** In the bucket "cluster". */
+/** Key of the cluster version in the bucket "cluster". */
 export const clusterVersionKey = "clusterVersion";
-/** What stands under the id of a member in the bucket of those that were removed. */
-export const removedMark = "removed";
+/** Value stored under each member id in the bucket "members_removed". */
+export const removedValue = "removed";
 
-/** A revision as it stands in front of a record's key, and of its "t" if that is a tombstone. */
+/** Size of an encoded revision, which is the key of a record. A tombstone's key has an additional "t". */
 export const revisionBytes = 17;
-export const tombstoneMark = 0x74;
+export const tombstoneSuffix = 0x74;
 
 /** Key and value of an entry. */
 export type Pair = readonly [key: Uint8Array, value: Uint8Array];
 
-/** Users and roles as etcd stores them: authpb messages under their names; "auth" has authEnabled and authRevision. */
+/**
+ * etcd's auth buckets. Users and roles are `authpb` messages keyed by name; "auth" holds authEnabled and
+ * authRevision.
+ */
 export interface AuthBuckets {
   readonly auth: readonly Pair[];
   readonly authRoles: readonly Pair[];

@@ -1,9 +1,17 @@
+/**
+ * Encodes and decodes the values in etcd's buckets: members, the Raft configuration, leases, and MetaStore's
+ * own metadata.
+ */
+
 import { decoder, encoder, type Member, type Reader, type Writer } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
 
-/** What a backup of ours says that etcd's buckets have no place for. Etcd hands it on for as long as its data lives. */
+/**
+ * Metadata that MetaStore adds to its backups because etcd's buckets have no place for it. etcd preserves it
+ * after a restore.
+ */
 export interface Origin {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -11,7 +19,10 @@ export interface Origin {
   readonly productVersion: string;
   readonly takenAtMs: number;
   readonly leaseTimeMs: number;
-  /** Of the state that it was written with: where etcd has written since, it is out of date. */
+  /**
+   * Log index and revision at the time of the backup. If the database has moved on from them, this metadata
+   * is stale.
+   */
   readonly index: number;
   readonly revision: number;
 }
@@ -23,7 +34,7 @@ export function encodeOrigin(origin: Origin): Buffer {
   );
 }
 
-/** Throws DecodeError. */
+/** Decodes the JSON that encodeOrigin writes. Throws DecodeError. */
 export function decodeOrigin(bytes: Buffer): Origin {
   const found = objectOf(bytes);
   return {
@@ -31,14 +42,17 @@ export function decodeOrigin(bytes: Buffer): Origin {
     memberId: idOf(found["memberId"]),
     memberName: textOf(found["memberName"]),
     productVersion: textOf(found["productVersion"]),
-    takenAtMs: wholeOf(found["takenAtMs"]),
-    leaseTimeMs: wholeOf(found["leaseTimeMs"]),
-    index: wholeOf(found["index"]),
-    revision: wholeOf(found["revision"]),
+    takenAtMs: integerOf(found["takenAtMs"]),
+    leaseTimeMs: integerOf(found["leaseTimeMs"]),
+    index: integerOf(found["index"]),
+    revision: integerOf(found["revision"]),
   };
 }
 
-/** Ids beyond 2^53 are numbers in etcd's JSON, which JSON.stringify cannot write. */
+/**
+ * Encodes a member as etcd's JSON. The id is inserted by hand because JSON.stringify cannot write a 64-bit
+ * number.
+ */
 export function encodeMember({ id, peerUrls, isLearner, name, clientUrls }: Member): Buffer {
   const rest = {
     peerURLs: peerUrls,
@@ -49,7 +63,10 @@ export function encodeMember({ id, peerUrls, isLearner, name, clientUrls }: Memb
   return Buffer.from(`{"id":${id},${JSON.stringify(rest).slice(1)}`);
 }
 
-/** `id`: from its key, for the number in its JSON is read inexactly. Throws DecodeError. */
+/**
+ * Decodes a member from etcd's JSON. The caller passes `id` from the key, because JSON.parse would round it.
+ * Throws DecodeError.
+ */
 export function decodeMember(id: bigint, bytes: Buffer): Member {
   const found = objectOf(bytes);
   return {
@@ -66,7 +83,9 @@ export function encodeConfState({ voters, learners }: ConfState): Buffer {
   return Buffer.from(`{"voters":[${voters.join(",")}],${learning}"auto_leave":false}`);
 }
 
-/** A lease with the time that it has left; undefined: all, as long as nothing else is known of it. */
+/**
+ * A lease as stored in a backup. `leftMs` is its remaining time, or undefined if the lease gets its full TTL.
+ */
 export interface StoredLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
@@ -74,8 +93,9 @@ export interface StoredLease {
 }
 
 /**
- * leasepb.Lease, and the time that is left in a field of our own. Its remainingTTL stays empty: an etcd that does not write
- * checkpoints, as by default, never takes it away again, and each renewal would give that little time.
+ * Encodes a `leasepb.Lease`, with the remaining time in an additional field. etcd's own RemainingTTL is left
+ * empty: without lease checkpoints (the default), etcd never clears it, so every renewal would grant only
+ * that much time.
  */
 export const encodeLease = encoder((writer: Writer, { id, ttlSeconds, leftMs }: StoredLease) => {
   if (leftMs !== undefined) writer.presentInt64(leftTag, leftMs);
@@ -83,12 +103,15 @@ export const encodeLease = encoder((writer: Writer, { id, ttlSeconds, leftMs }: 
   writer.bigInt64(0x08, id);
 });
 
-/** Field 1000. */
+/** Protobuf tag of the additional field: number 1000, varint. */
 const leftTag = 8_000;
-/** What a lease takes at most. */
+/** Maximum size of an encoded lease. */
 export const leaseBytesMax = 34;
 
-/** `isOurs`: our own field is up to date. Throws DecodeError. */
+/**
+ * Decodes a lease. If `isOurs`, the remaining time comes from MetaStore's field, otherwise from etcd's.
+ * Throws DecodeError.
+ */
 export function decodeLease(bytes: Buffer, isOurs: boolean): StoredLease {
   const { id, ttlSeconds, remainingSeconds, leftMs } = decodeStoredLease(bytes);
   if (isOurs) return { id, ttlSeconds, leftMs };
@@ -117,9 +140,10 @@ export function toLeaseRecord({ id, ttlSeconds, leftMs }: StoredLease, leaseTime
   return { id, ttlSeconds, deadlineMs: leftMs === undefined ? undefined : leaseTimeMs + leftMs };
 }
 
-/** Throws DecodeError unless it is an id in hexadecimal digits. */
+/** Parses a hexadecimal member or cluster id. Throws DecodeError. */
 export function idOf(value: unknown): bigint {
-  if (typeof value !== "string" || !/^[0-9a-f]{1,16}$/.test(value)) throw new DecodeError("an id is none");
+  if (typeof value !== "string" || !/^[0-9a-f]{1,16}$/.test(value))
+    throw new DecodeError("an id is not a 64-bit hexadecimal number");
   return BigInt(`0x${value}`);
 }
 
@@ -130,22 +154,23 @@ function objectOf(bytes: Buffer): Record<string, unknown> {
   } catch {
     value = undefined;
   }
-  if (typeof value !== "object" || value === null) throw new DecodeError("what should be JSON is none");
+  if (typeof value !== "object" || value === null) throw new DecodeError("a value is not a JSON object");
   return value as Record<string, unknown>;
 }
 
 function textOf(value: unknown): string {
-  if (typeof value !== "string") throw new DecodeError("a text is none");
+  if (typeof value !== "string") throw new DecodeError("a JSON field is not a string");
   return value;
 }
 
 function textsOf(value: unknown): string[] {
   if (value === undefined || value === null) return [];
-  if (!Array.isArray(value)) throw new DecodeError("a list is none");
+  if (!Array.isArray(value)) throw new DecodeError("a JSON field is not an array");
   return value.map(textOf);
 }
 
-function wholeOf(value: unknown): number {
-  if (typeof value !== "number" || !Number.isSafeInteger(value)) throw new DecodeError("a number is none");
+function integerOf(value: unknown): number {
+  if (typeof value !== "number" || !Number.isSafeInteger(value))
+    throw new DecodeError("a JSON field is not an integer");
   return value;
 }

@@ -1,3 +1,7 @@
+/**
+ * Encodes a member's state as etcd's buckets, streaming the result and yielding to the event loop as it goes.
+ */
+
 import { encodeAlarmMember } from "../../../codec/index.ts";
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";
@@ -21,7 +25,7 @@ import {
   leaseKey,
   metaKey,
   type Pair,
-  removedMark,
+  removedValue,
   revisionBytes,
 } from "./schema.ts";
 import {
@@ -34,10 +38,10 @@ import {
   toStoredLease,
 } from "./values.ts";
 
-/** To put one in order takes a microsecond. */
-const LEASES_PER_TURN = 1_000;
-/** Of the file, between two turns. */
-const TURN_BYTES = 1 << 18;
+/** Number of leases processed before yielding to the event loop. Sorting one takes about a microsecond. */
+const LEASES_PER_BATCH = 1_000;
+/** Number of bytes produced before yielding to the event loop. */
+const BATCH_BYTES = 1 << 18;
 const leaseKeyBytes = 8;
 
 export interface BackupContent {
@@ -47,8 +51,8 @@ export interface BackupContent {
 }
 
 /**
- * The state as `etcdctl snapshot save` has it from etcd 3.7: its database file, and the SHA-256 of that behind it. Read once,
- * as the bytes are taken.
+ * Encodes the state in the format that `etcdctl snapshot save` receives from etcd 3.7: a database file
+ * followed by its SHA-256. The state is read once, as the consumer pulls the bytes.
  */
 export function encodeBackup(content: BackupContent, yieldControl: () => Promise<void>): BoltFile {
   const { header, state } = content;
@@ -72,7 +76,7 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
     ),
     bucketOf(
       bucketName.membersRemoved,
-      meta.removed.map((id) => [memberKey(id), Buffer.from(removedMark)]),
+      meta.removed.map((id) => [memberKey(id), Buffer.from(removedValue)]),
     ),
     bucketOf(bucketName.meta, metaPairs(header, meta, content.note)),
     keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }),
@@ -82,19 +86,22 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
 
 const noBytes = Buffer.alloc(0);
 
-/** Who takes the bytes may have room for many of them at once: a turn has a few milliseconds of work all the same. */
+/**
+ * Appends the SHA-256 to `pieces`. Yields to the event loop regularly, because a fast consumer would
+ * otherwise keep it busy.
+ */
 async function* withDigest(
   pieces: AsyncIterable<Uint8Array>,
   yieldControl: () => Promise<void>,
 ): AsyncGenerator<Uint8Array, void> {
   const digest = createDigest();
-  let turnBytes = 0;
+  let batchBytes = 0;
   for await (const piece of pieces) {
     digest.update(piece);
     yield piece;
-    turnBytes += piece.length;
-    if (turnBytes < TURN_BYTES) continue;
-    turnBytes = 0;
+    batchBytes += piece.length;
+    if (batchBytes < BATCH_BYTES) continue;
+    batchBytes = 0;
     await yieldControl();
   }
   yield digest.finish();
@@ -130,7 +137,7 @@ function metaPairs(
   return pairs.map(([key, value]) => [Buffer.from(key), value]);
 }
 
-/** A few entries, in any order. */
+/** Returns a bucket with a small number of pairs, which may be unsorted. */
 function bucketOf(name: string, pairs: readonly Pair[]): BoltBucket {
   const sorted = [...pairs].sort(([left], [right]) => Buffer.compare(left, right));
   const bytes = pairs.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
@@ -151,7 +158,10 @@ function leaseBucket(leases: LeaseView, leaseTimeMs: number, yieldControl: () =>
   };
 }
 
-/** There may be a million, and they come in the order in which they were granted. */
+/**
+ * Yields the leases sorted by id. They arrive in grant order and there may be a million, so they are sorted
+ * incrementally.
+ */
 async function* leasePages(
   leases: LeaseView,
   leaseTimeMs: number,
@@ -160,12 +170,12 @@ async function* leasePages(
   const sorted = new SortedMap<StoredLease>();
   for (const lease of leases.leases) {
     sorted.set(leaseKey(lease.id), toStoredLease(lease, leaseTimeMs));
-    if (sorted.size % LEASES_PER_TURN === 0) await yieldControl();
+    if (sorted.size % LEASES_PER_BATCH === 0) await yieldControl();
   }
   let page: BoltEntry[] = [];
   for (const cursor = sorted.seek(leaseKey(0n)); !cursor.isDone; cursor.advance()) {
     page.push(bytesEntry(Buffer.from(cursor.key, "latin1"), encodeLease(cursor.value)));
-    if (page.length < LEASES_PER_TURN) continue;
+    if (page.length < LEASES_PER_BATCH) continue;
     yield page;
     page = [];
     await yieldControl();
@@ -184,7 +194,8 @@ function keyBucket(
   { records, contentBytes }: RecordTotals,
 ): BoltBucket {
   const keyBytes = revisionBytes + 1;
-  // Six tags, three numbers up to the revision, a lease, and the first byte of two lengths, whose others are below a 128th.
+  // Per record: six tags, three varints up to the revision, a lease id, and the first byte of two lengths.
+  // The other length bytes add less than 1/128 of the content.
   const fieldsMax = 6 + 3 * varintBytes(currentRevision) + 10 + 2;
   const bytes = records * (keyBytes + fieldsMax) + Math.ceil((contentBytes * 129) / 128);
   return {

@@ -118,7 +118,7 @@ describe("A database file of bbolt that is read", function () {
   it("is refused a page that claims more than the file has, or than anybody may keep in memory", async () => {
     const claiming = (furtherPages: number): Buffer => {
       const page = leaf(2, "a");
-      writePageHeader(page, { id: 2, kind: pageKind.leaf, count: 1, furtherPages });
+      writePageHeader(page, { id: 2, kind: pageKind.leaf, count: 1, overflowPages: furtherPages });
       return fileWith(page, ...Array.from({ length: 100 }, () => Buffer.alloc(PAGE_BYTES)));
     };
     await assert.rejects(readAll(claiming(2 ** 32 - 1)), /claims 17592186044416 bytes/);

@@ -44,10 +44,13 @@ async function recordsOf(reader: EtcdReader): Promise<number[]> {
 
 describe("A backup of etcd that is read", () => {
   it("may be of a cluster that has nothing yet", async () => {
-    const { facts } = await open({});
-    assert.deepEqual([facts.meta.currentRevision, facts.meta.compactRevision], [1, -1]);
-    assert.deepEqual([facts.header.metadata.index, facts.header.metadata.term], [1, 1]);
-    assert.deepEqual([facts.storageVersion, facts.header.clusterId, facts.origin], ["", 0n, undefined]);
+    const { metadata } = await open({});
+    assert.deepEqual([metadata.meta.currentRevision, metadata.meta.compactRevision], [1, -1]);
+    assert.deepEqual([metadata.header.metadata.index, metadata.header.metadata.term], [1, 1]);
+    assert.deepEqual(
+      [metadata.storageVersion, metadata.header.clusterId, metadata.origin],
+      ["", 0n, undefined],
+    );
   });
 
   it("has the revision that --bump-revision has left, and no record of it", async () => {
@@ -56,7 +59,7 @@ describe("A backup of etcd that is read", () => {
       meta: [["scheduledCompactRev", encodeRevision(1_005)]],
     });
     assert.deepEqual(await recordsOf(reader), [5]);
-    const { currentRevision, compactRevision, finishedCompactRevision } = reader.facts.meta;
+    const { currentRevision, compactRevision, finishedCompactRevision } = reader.metadata.meta;
     assert.deepEqual([currentRevision, compactRevision, finishedCompactRevision], [1_005, 1_005, -1]);
   });
 
@@ -74,7 +77,7 @@ describe("A backup of etcd that is read", () => {
             ["metastore", encodeOrigin(origin)],
           ],
         })
-      ).facts;
+      ).metadata;
     assert.deepEqual((await of(7n, 8)).origin, origin);
     for (const facts of [await of(9n, 8), await of(7n, 9)])
       assert.deepEqual([facts.origin, facts.header.clusterId, facts.meta.leaseTimeMs], [undefined, 0n, 0]);
@@ -82,7 +85,7 @@ describe("A backup of etcd that is read", () => {
 
   it("is of a cluster version that we know, of one before, or of one that we refuse", async () => {
     const versionOf = async (text: string) =>
-      (await open({ cluster: [["clusterVersion", text]] })).facts.meta.clusterVersion;
+      (await open({ cluster: [["clusterVersion", text]] })).metadata.meta.clusterVersion;
     assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [
       clusterVersionBaseline,
       clusterVersionBaseline,
