@@ -1,2 +1,7 @@
-/** The package's library entry: a client for MetaStore and for every server that speaks the etcd v3 API. */
+/**
+ * A Node.js client for MetaStore and any other server that implements the etcd v3 API. Start with
+ * {@link connect}.
+ *
+ * @packageDocumentation
+ */
 export * from "./client/index.ts";

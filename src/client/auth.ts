@@ -1,3 +1,5 @@
+/** The client for etcd's Auth service. */
+
 import {
   decodeAuthRoleGetResponse,
   decodeAuthRoleListResponse,
@@ -28,16 +30,48 @@ import type { UnaryMethod } from "./transport/methods.ts";
 import type { UnaryCaller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, checkText, oneOf } from "./validate.ts";
 
+/**
+ * The access that a permission grants.
+ *
+ * @useDeclaredType
+ */
 export type PermissionType = keyof typeof permissionType;
 
-/** The keys from `key` to `rangeEnd`: `key` alone where that is empty, all that follow where it is a single zero byte. */
+/** A permission of a role, for one key or a range of keys. */
 export interface GrantedPermission {
+  /** The access that is granted. */
   readonly type: PermissionType;
+  /** The key, or the first key of the range. */
   readonly key: Buffer;
+  /**
+   * The exclusive end of the range. It is empty for a single key, and a single zero byte for a range without
+   * an end.
+   */
   readonly rangeEnd: Buffer;
 }
 
-/** Users, roles and permissions. Every method throws MetaStoreError. */
+/** The result of {@link AuthClient.status}. */
+export interface AuthStatus {
+  /** True if authentication is enabled. */
+  readonly isEnabled: boolean;
+  /** The auth revision, which increases with every change to users, roles and permissions. */
+  readonly revision: number;
+}
+
+/**
+ * Manages authentication, users, roles and permissions. Available as {@link MetaStoreClient.auth}.
+ *
+ * While authentication is enabled, changes require a user with the role `root`. Every method rejects with a
+ * `TypeError` if an argument has the wrong type or an option is unknown.
+ *
+ * @example Create a user that can read and write one prefix
+ * ```ts
+ * await client.auth.roleAdd("app");
+ * await client.auth.roleGrantPermission("app", "readWrite", prefix("app/"));
+ * await client.auth.userAdd("alice", "secret");
+ * await client.auth.userGrantRole("alice", "app");
+ * ```
+ */
 export class AuthClient {
   readonly #caller: UnaryCaller;
 
@@ -46,11 +80,15 @@ export class AuthClient {
     this.#caller = caller;
   }
 
-  /** `revision` goes up with each change of users, roles and permissions. */
-  async status(
-    options: CallOptions = {},
-  ): Promise<{ readonly isEnabled: boolean; readonly revision: number }> {
-    const { enabled, authRevision } = await this.#ask(
+  /**
+   * Reports whether authentication is enabled.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The state of authentication.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
+  async status(options: CallOptions = {}): Promise<AuthStatus> {
+    const { enabled, authRevision } = await this.#read(
       "AuthStatus",
       encodeEmptyMessage,
       decodeAuthStatusResponse,
@@ -60,16 +98,39 @@ export class AuthClient {
     return { isEnabled: enabled, revision: authRevision };
   }
 
-  /** From now on every call needs a user. There has to be a user root with the role root. */
+  /**
+   * Enables authentication. Afterwards, clients must authenticate with a password or a certificate.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} with `etcdCode` `"rootUserMissing"` or `"rootRoleMissing"` unless a user
+   *   `root` with the role `root` exists.
+   */
   enable(options: CallOptions = {}): Promise<Header> {
     return this.#change("AuthEnable", encodeEmptyMessage, {}, options);
   }
 
+  /**
+   * Disables authentication. Users and roles are kept.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
   disable(options: CallOptions = {}): Promise<Header> {
     return this.#change("AuthDisable", encodeEmptyMessage, {}, options);
   }
 
-  /** @param password undefined: the user signs in by a certificate that has the name as its common name */
+  /**
+   * Creates a user without any roles.
+   *
+   * @param name - The user's name.
+   * @param password - The password, or undefined for a user that authenticates only with a client certificate
+   *   whose common name is `name`.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userExists"`.
+   */
   userAdd(name: string, password: string | undefined, options: CallOptions = {}): Promise<Header> {
     const request = {
       name,
@@ -80,12 +141,28 @@ export class AuthClient {
     return this.#change("UserAdd", encodeAuthUserAddRequest, request, options);
   }
 
-  userRemove(name: string, options: CallOptions = {}): Promise<Header> {
+  /**
+   * Deletes a user.
+   *
+   * @param name - The user's name.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
+   */
+  userDelete(name: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("UserDelete", encodeAuthUserDeleteRequest, { name }, options);
   }
 
-  /** Who signed in with the old one has to sign in again. */
-  userPassword(name: string, password: string, options: CallOptions = {}): Promise<Header> {
+  /**
+   * Changes a user's password. Clients that authenticated with the old password must authenticate again.
+   *
+   * @param name - The user's name.
+   * @param password - The new password.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
+   */
+  userChangePassword(name: string, password: string, options: CallOptions = {}): Promise<Header> {
     return this.#change(
       "UserChangePassword",
       encodeAuthUserChangePasswordRequest,
@@ -94,41 +171,99 @@ export class AuthClient {
     );
   }
 
-  userGrant(name: string, role: string, options: CallOptions = {}): Promise<Header> {
+  /**
+   * Grants a role to a user.
+   *
+   * @param name - The user's name.
+   * @param role - The role's name.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"` or
+   *   `"roleNotFound"`.
+   */
+  userGrantRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("UserGrantRole", encodeAuthUserGrantRoleRequest, { user: name, role }, options);
   }
 
-  userRevoke(name: string, role: string, options: CallOptions = {}): Promise<Header> {
+  /**
+   * Revokes a role from a user.
+   *
+   * @param name - The user's name.
+   * @param role - The role's name.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotGranted"`.
+   */
+  userRevokeRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("UserRevokeRole", encodeAuthUserRevokeRoleRequest, { name, role }, options);
   }
 
-  /** The user's roles. */
-  async user(name: string, options: CallOptions = {}): Promise<string[]> {
+  /**
+   * Lists the roles of a user.
+   *
+   * @param name - The user's name.
+   * @param options - Timeout and cancellation.
+   * @returns The names of the roles.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
+   */
+  async userGet(name: string, options: CallOptions = {}): Promise<string[]> {
     return (
-      await this.#ask("UserGet", encodeAuthUserGetRequest, decodeAuthUserGetResponse, { name }, options)
+      await this.#read("UserGet", encodeAuthUserGetRequest, decodeAuthUserGetResponse, { name }, options)
     ).roles;
   }
 
-  async users(options: CallOptions = {}): Promise<string[]> {
-    return (await this.#ask("UserList", encodeEmptyMessage, decodeAuthUserListResponse, {}, options)).users;
+  /**
+   * Lists all users.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The names of the users.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
+  async userList(options: CallOptions = {}): Promise<string[]> {
+    return (await this.#read("UserList", encodeEmptyMessage, decodeAuthUserListResponse, {}, options)).users;
   }
 
+  /**
+   * Creates a role without any permissions.
+   *
+   * @param role - The role's name.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleExists"`.
+   */
   roleAdd(role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("RoleAdd", encodeAuthRoleAddRequest, { name: role }, options);
   }
 
-  /** Users who have it lose it. */
-  roleRemove(role: string, options: CallOptions = {}): Promise<Header> {
+  /**
+   * Deletes a role and revokes it from all users.
+   *
+   * @param role - The role's name.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
+   */
+  roleDelete(role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("RoleDelete", encodeAuthRoleDeleteRequest, { role }, options);
   }
 
-  async roleGrant(
+  /**
+   * Grants a role access to a key or a range of keys.
+   *
+   * @param role - The role's name.
+   * @param type - The access to grant.
+   * @param target - A key, or a range such as `prefix("app/")`.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
+   */
+  async roleGrantPermission(
     role: string,
     type: PermissionType,
     target: KeyTarget,
     options: CallOptions = {},
   ): Promise<Header> {
-    checkArgument("auth.roleGrant", "the type", type, oneOf(...Object.keys(permissionType)));
+    checkArgument("auth.roleGrantPermission", "the type", type, oneOf(...Object.keys(permissionType)));
     const { key, rangeEnd } = toInterval(target);
     const perm = { permType: permissionType[type], key, rangeEnd };
     return this.#change(
@@ -139,8 +274,16 @@ export class AuthClient {
     );
   }
 
-  /** @param target just as it was granted */
-  roleRevoke(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
+  /**
+   * Revokes a permission from a role.
+   *
+   * @param role - The role's name.
+   * @param target - The key or range, exactly as it was granted.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"permissionNotGranted"`.
+   */
+  roleRevokePermission(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
     const { key, rangeEnd } = toInterval(target);
     return this.#change(
       "RoleRevokePermission",
@@ -150,9 +293,16 @@ export class AuthClient {
     );
   }
 
-  /** The role's permissions. */
+  /**
+   * Lists the permissions of a role.
+   *
+   * @param role - The role's name.
+   * @param options - Timeout and cancellation.
+   * @returns The permissions.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
+   */
   async role(role: string, options: CallOptions = {}): Promise<GrantedPermission[]> {
-    const { perm } = await this.#ask(
+    const { perm } = await this.#read(
       "RoleGet",
       encodeAuthRoleGetRequest,
       decodeAuthRoleGetResponse,
@@ -167,8 +317,15 @@ export class AuthClient {
     }));
   }
 
-  async roles(options: CallOptions = {}): Promise<string[]> {
-    return (await this.#ask("RoleList", encodeEmptyMessage, decodeAuthRoleListResponse, {}, options)).roles;
+  /**
+   * Lists all roles.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The names of the roles.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
+  async roleList(options: CallOptions = {}): Promise<string[]> {
+    return (await this.#read("RoleList", encodeEmptyMessage, decodeAuthRoleListResponse, {}, options)).roles;
   }
 
   async #change<T extends object>(
@@ -188,7 +345,7 @@ export class AuthClient {
     return toHeader(response.header);
   }
 
-  #ask<T extends object, R>(
+  #read<T extends object, R>(
     name: string,
     encode: (request: T) => Buffer,
     decode: (bytes: Buffer) => R,

@@ -1,12 +1,14 @@
 import { EventEmitter } from "node:events";
 
-/** An EventEmitter whose listeners harm nobody else. */
+/** An EventEmitter in which a listener that throws does not affect other listeners or the code that emits. */
 export class Emitter<Events extends Record<keyof Events, unknown[]>> extends EventEmitter<Events> {
   /**
-   * As emit(), but what a listener throws reaches the process, as an uncaught exception a turn later, and not who tells:
-   * the other listeners and all that share the stream go on.
+   * Like `emit()`, but rethrows a listener's exception as an uncaught exception on the next tick. The
+   * remaining listeners, and the other watches or leases on the same stream, continue.
+   *
+   * @internal
    */
-  protected tell<Name extends string & keyof Events>(name: Name, ...args: Events[Name]): void {
+  protected emitSafely<Name extends string & keyof Events>(name: Name, ...args: Events[Name]): void {
     const listeners = (this as unknown as EventEmitter).rawListeners(name);
     if (listeners.length === 0 && name === "error") throwLater(args[0]);
     for (const listener of listeners) {

@@ -1,6 +1,11 @@
+/**
+ * The client's error classes, and the rules that decide whether a failed request may have been applied and
+ * whether it can be retried.
+ */
+
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
 
-/** The gRPC status names, as grpc.io writes them. */
+/** The canonical names of the gRPC status codes. */
 const statusNames = {
   [grpcCode.ok]: "OK",
   [grpcCode.canceled]: "CANCELLED",
@@ -20,37 +25,82 @@ const statusNames = {
   [grpcCode.dataLoss]: "DATA_LOSS",
   [grpcCode.unauthenticated]: "UNAUTHENTICATED",
 } as const satisfies Record<GrpcCode, string>;
+/**
+ * The name of a gRPC status code, such as `"UNAVAILABLE"`.
+ *
+ * @useDeclaredType
+ */
 export type StatusName = (typeof statusNames)[GrpcCode];
 
 /**
- * What a failed call left behind. "not-applied": the store did not change. "unknown": the request may have been
- * applied, or may be applied still; read before you write again.
+ * The effect of a failed call on the store.
+ *
+ * - `"not-applied"`: the call changed nothing.
+ * - `"unknown"`: the request may have been applied, or may still be applied. Read the current state before
+ *   writing again.
  */
 export type Outcome = "not-applied" | "unknown";
 
+/** The arguments of the {@link MetaStoreError} constructor. */
 export interface MetaStoreErrorFields {
+  /** The numeric gRPC status code. */
   readonly grpc: number;
-  /** The server's text, or what the transport said. */
+  /** The error text from the server or the transport. */
   readonly message: string;
+  /** The server's address as `host:port`. */
   readonly endpoint: string;
-  /** Default "not-applied". */
+  /**
+   * The effect of the call on the store.
+   *
+   * @defaultValue `"not-applied"`
+   */
   readonly outcome?: Outcome;
+  /** The underlying error, if any. */
   readonly cause?: unknown;
 }
 
-/** Every failure of a call, a watch or a lease. Tell them apart by `etcdCode` where it is set, else by `code`. */
+/**
+ * The error for any failed call, watch or keep-alive. Identify it by `etcdCode` if that is set, and otherwise
+ * by `code`.
+ *
+ * @example
+ * ```ts
+ * try {
+ *   await client.kv.put("services/api", "10.0.0.1:80", { lease: 12345n });
+ * } catch (error) {
+ *   if (!(error instanceof MetaStoreError)) throw error;
+ *   console.log(error.code, error.etcdCode, error.outcome); // NOT_FOUND leaseNotFound not-applied
+ * }
+ * ```
+ */
 export class MetaStoreError extends Error {
+  /** The name of the error class. */
   override readonly name: string = "MetaStoreError";
-  /** The gRPC status name. */
+  /** The gRPC status of the failure. */
   readonly code: StatusName;
-  /** The row of the error table that the server's text names; undefined for transport failures and texts of its own. */
+  /**
+   * The name of the server's error, such as `"leaseNotFound"`. Undefined for transport failures and
+   * unrecognized error texts.
+   */
   readonly etcdCode: ErrorName | undefined;
-  /** host:port of the server that answered or could not be reached. */
+  /**
+   * The address (`host:port`) of the server that responded or could not be reached. It is empty if no server
+   * was involved.
+   */
   readonly endpoint: string;
+  /** Whether the failed call may have changed the store. */
   readonly outcome: Outcome;
-  /** Whether the same call may succeed a moment later, and surely changed nothing so far. */
+  /**
+   * True if the call certainly changed nothing and the failure is temporary, so that it is safe and useful to
+   * repeat the call.
+   */
   readonly retryable: boolean;
 
+  /**
+   * Creates an error. Applications need this only to simulate failures in tests.
+   *
+   * @param fields - The status, text and origin of the error.
+   */
   constructor(fields: MetaStoreErrorFields) {
     super(fields.message, fields.cause === undefined ? undefined : { cause: fields.cause });
     this.code = statusNames[fields.grpc as GrpcCode] ?? "UNKNOWN";
@@ -63,12 +113,23 @@ export class MetaStoreError extends Error {
 
 export const closedText = "the client is closed";
 
-/** A watch asked for revisions that compaction has removed: list the range again and watch from there. */
+/**
+ * Ends a watch that needs revisions that have been compacted. Read the range again and start a new watch
+ * after the revision of that read. Other calls report a compacted revision as a plain {@link MetaStoreError}
+ * with `etcdCode` `"compacted"`.
+ */
 export class CompactedError extends MetaStoreError {
+  /** Always `"CompactedError"`. */
   override readonly name = "CompactedError";
   /** The oldest revision that can still be watched. */
   readonly compactRevision: number;
 
+  /**
+   * Creates an error. Applications need this only to simulate failures in tests.
+   *
+   * @param compactRevision - The oldest revision that can still be watched.
+   * @param endpoint - The server's address as `host:port`.
+   */
   constructor(compactRevision: number, endpoint: string) {
     super({
       grpc: errorTable.compacted.grpc,
@@ -83,7 +144,9 @@ const namesByText = new Map<string, ErrorName>(
   (Object.keys(errorTable) as ErrorName[]).map((name) => [errorTable[name].text, name]),
 );
 
-/** The row whose text `message` is; etcd's clients tell errors apart by the text (errors.md section 1). */
+/**
+ * Returns the name of the server error with this text. As in etcd's clients, the text identifies the error.
+ */
 export function errorNameOf(message: string): ErrorName | undefined {
   return namesByText.get(message);
 }
@@ -94,36 +157,47 @@ const tokenTexts = new Set([
   "etcdserver: user name is empty",
 ]);
 
-/** Another member may serve what a learner refuses. */
-export function isLearnerRefusal(message: string): boolean {
+/** Returns true if a learner rejected the request, so that another member may serve it. */
+export function isLearnerRejection(message: string): boolean {
   return message === errorTable.learner.text;
 }
 
-/** Whether the member behind a failed call may be cut off: the next call does better to begin with another one. */
-export function isMemberTrouble(grpc: number): boolean {
+/**
+ * Returns true if the status suggests that the member is down or partitioned, so that the next call should
+ * try another one.
+ */
+export function isMemberUnavailable(grpc: number): boolean {
   return grpc === grpcCode.unavailable || grpc === grpcCode.deadlineExceeded;
 }
 
-/** The token is missing, old or forgotten by the server: authenticating again helps (errors.md section 5). */
-export function isTokenRefusal(message: string): boolean {
+/**
+ * Returns true if the token is missing, expired or unknown to the server, so that authenticating again can
+ * help.
+ */
+export function isTokenRejection(message: string): boolean {
   return tokenTexts.has(message);
 }
 
 /**
- * The server refused before it proposed anything, although its code alone would not say so. noSpace is not one of them: etcd
- * answers it also to writes that it applied, those that were under way when the quota was reached; MetaStore, which does not,
- * says so beside it (outcomeTrailer).
+ * Errors that the server returns before it proposes anything, although their status code does not imply that.
+ * noSpace is not listed, because etcd also returns it for writes that were in flight when the quota was
+ * reached and were applied. MetaStore does not apply such writes, and reports that in `outcomeTrailer`.
  */
-const refusedByName = new Set<ErrorName>([
+const rejectedBeforeProposal = new Set<ErrorName>([
   "tooManyRequests",
   "notLeader",
   "memberNotEnoughStarted",
   "unhealthy",
 ]);
-/** The server's transport refuses a request above its size limit before any service sees it. */
+/**
+ * Matches the error for a request above the gRPC size limit, which is rejected before any service sees it.
+ */
 const oversizedRequest = /received message larger than max/i;
-/** Codes that mean "looked at and refused"; the rest (timeouts, lost connections, surprises) leave a doubt. */
-const refusalCodes = new Set<number>([
+/**
+ * Status codes that mean that the server examined the request and rejected it. After any other code, such as
+ * a timeout or a lost connection, the outcome is unknown.
+ */
+const rejectionCodes = new Set<number>([
   grpcCode.invalidArgument,
   grpcCode.notFound,
   grpcCode.alreadyExists,
@@ -134,22 +208,22 @@ const refusalCodes = new Set<number>([
   grpcCode.unauthenticated,
 ]);
 
-/** What an error with this code and text says about a write that was sent. */
+/** Returns the outcome of a write that was sent and then failed with this status code and text. */
 export function outcomeOfWrite(grpc: number, message: string): Outcome {
   const name = errorNameOf(message);
-  if (name !== undefined && refusedByName.has(name)) return "not-applied";
+  if (name !== undefined && rejectedBeforeProposal.has(name)) return "not-applied";
   if (grpc === grpcCode.resourceExhausted && oversizedRequest.test(message)) return "not-applied";
-  return refusalCodes.has(grpc) ? "not-applied" : "unknown";
+  return rejectionCodes.has(grpc) ? "not-applied" : "unknown";
 }
 
-const refusalNames = new Set<StatusName>([...refusalCodes].map((code) => statusNames[code as GrpcCode]));
+const rejectionNames = new Set<StatusName>([...rejectionCodes].map((code) => statusNames[code as GrpcCode]));
 
-/** Whether a server has looked at the request and will not have it, however often it is asked. */
-export function isRefusal({ code }: MetaStoreError): boolean {
-  return refusalNames.has(code);
+/** Returns true if the server rejected the request permanently, so that retrying cannot help. */
+export function isRejection({ code }: MetaStoreError): boolean {
+  return rejectionNames.has(code);
 }
 
-/** Whether trying again may help without any change. */
+/** Returns true if the failure is temporary, so that the same request may succeed later. */
 function isRetryable(grpc: number, message: string): boolean {
   if (errorNameOf(message) === "tooManyRequests") return true;
   return grpc === grpcCode.unavailable || grpc === grpcCode.deadlineExceeded || grpc === grpcCode.aborted;

@@ -1,4 +1,7 @@
-/** The client library: connect() and everything that its answers and options are made of. */
+/**
+ * The public API of the client library. Everything exported here appears in docs/reference/client-api and
+ * needs a doc comment.
+ */
 export type { Compare, Member, RequestOp, StatusResponse, TxnRequest, TxnResponse } from "../codec/index.ts";
 export type { AuthClient, GrantedPermission, PermissionType } from "./auth.ts";
 export { connect, MetaStoreClient } from "./client.ts";

@@ -1,3 +1,5 @@
+/** The client for etcd's Maintenance service, and the status and health checks of all endpoints. */
+
 import { alarmAction, alarmType, type HashKvResponse, type StatusResponse } from "../codec/index.ts";
 import { assert } from "../lib/assert.ts";
 import { errorTable } from "../lib/errors.ts";
@@ -13,36 +15,113 @@ import { methods } from "./transport/methods.ts";
 import type { CallTarget, UnaryCaller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds, type OptionKinds, oneOf } from "./validate.ts";
 
+/** An alarm that is active in the cluster. */
 export interface Alarm {
+  /** The id of the member that the alarm is about. */
   readonly memberId: bigint;
-  readonly type: keyof typeof alarmType | "unknown";
+  /**
+   * `"noSpace"` if the storage quota is exhausted, `"corrupt"` if a member's data is inconsistent, and
+   * `"unknown"` for a type that this client does not know.
+   */
+  readonly type: "none" | "noSpace" | "corrupt" | "unknown";
 }
 
-/** Calls about one member name its endpoint, written as it was given to connect(). */
+/** An alarm that {@link MaintenanceClient.disarm} can clear. */
+export interface KnownAlarm extends Alarm {
+  /** The type of the alarm. */
+  readonly type: "noSpace" | "corrupt";
+}
+
+/** The status of one member. */
+export interface StatusResponse {
+  /** The response header, which contains the member's id and revision. */
+  readonly header: Header | undefined;
+  /** The etcd version that the server reports. */
+  readonly version: string;
+  /** The size of the member's database, in bytes. */
+  readonly dbSize: number;
+  /** The part of `dbSize` that is in use, in bytes. */
+  readonly dbSizeInUse: number;
+  /** The member's storage quota, in bytes. */
+  readonly dbSizeQuota: number;
+  /** The id of the leader, or `0n` if the member knows no leader. */
+  readonly leader: bigint;
+  /** The member's Raft commit index. */
+  readonly raftIndex: number;
+  /** The member's Raft term. */
+  readonly raftTerm: number;
+  /** The index of the last log entry that the member has applied. */
+  readonly raftAppliedIndex: number;
+  /** Descriptions of current problems, such as active alarms or a missing leader. */
+  readonly errors: string[];
+  /** True if the member is a learner. */
+  readonly isLearner: boolean;
+  /** The etcd storage version that the server reports. */
+  readonly storageVersion: string;
+  /** The state of a cluster downgrade, if the server reports it. */
+  readonly downgradeInfo: DowngradeInfo | undefined;
+}
+
+/** The state of a cluster downgrade. */
+export interface DowngradeInfo {
+  /** True if a downgrade is in progress. */
+  readonly enabled: boolean;
+  /** The version that the cluster is being downgraded to. */
+  readonly targetVersion: string;
+}
+
+/** The result of {@link MaintenanceClient.hashKv}. */
+export interface HashKvResponse {
+  /** The response header. */
+  readonly header: Header | undefined;
+  /** The hash, as an unsigned 32-bit integer. */
+  readonly hash: number;
+  /** The member's compaction revision when it computed the hash. */
+  readonly compactRevision: number;
+  /** The last revision that the hash includes. */
+  readonly hashRevision: number;
+}
+
+/** Options of a call that is served by one specific member. */
 export interface MemberCallOptions extends CallOptions {
-  /** Position in the list of endpoints; absent: the one in use. */
+  /**
+   * The member to call, as an index into {@link MetaStoreClient.endpoints}. An index beyond the end throws an
+   * {@link AssertionError}.
+   *
+   * @defaultValue The endpoint that the client currently uses
+   */
   readonly endpointIndex?: number;
 }
 
-/** What one endpoint answered: `status`, or else the `error`. */
+/** The status of one endpoint. Exactly one of `status` and `error` is set. */
 export interface EndpointStatus {
-  /** host:port */
+  /** The endpoint as `host:port`. */
   readonly endpoint: string;
+  /** The endpoint's index in {@link MetaStoreClient.endpoints}. */
   readonly endpointIndex: number;
+  /** The member's status, or undefined if the call failed. */
   readonly status: StatusResponse | undefined;
+  /** The reason why the call failed, or undefined if it succeeded. */
   readonly error: MetaStoreError | undefined;
 }
 
-/** Whether the member behind an endpoint can take part in serving the cluster. */
+/** The result of the health check of one endpoint. */
 export interface EndpointHealth {
-  /** host:port */
+  /** The endpoint as `host:port`. */
   readonly endpoint: string;
+  /**
+   * True if the member served a linearizable read and no alarm is active. A learner is healthy if it knows a
+   * leader.
+   */
   readonly isHealthy: boolean;
-  /** Duration of the read that was tried. */
+  /** The duration of the test read, in milliseconds. */
   readonly tookMs: number;
-  /** Why the read failed; undefined when it was answered. Learners refuse it, healthy or not. */
+  /**
+   * The reason why the check failed, if it did. It is also set for a healthy learner, because learners reject
+   * linearizable reads.
+   */
   readonly error: MetaStoreError | undefined;
-  /** Raised alarms, of any member. */
+  /** The active alarms of all members. */
   readonly alarms: readonly Alarm[];
 }
 
@@ -54,7 +133,11 @@ const memberCallOptionKinds: OptionKinds<MemberCallOptions> = {
 /** The key that etcd's own health checks read. It need not exist. */
 const healthKey = "health";
 
-/** Looking after members. Every method throws MetaStoreError. */
+/**
+ * Inspects and maintains individual members. Available as {@link MetaStoreClient.maintenance}.
+ *
+ * Every method fails with a `TypeError` if an argument has the wrong type or an option is unknown.
+ */
 export class MaintenanceClient {
   readonly #caller: UnaryCaller;
   readonly #pool: EndpointPool;
@@ -74,35 +157,60 @@ export class MaintenanceClient {
     this.#resolved = resolved;
   }
 
-  /** How one member is: sizes in bytes, leader 0n when it knows none. */
+  /**
+   * Reads the status of one member.
+   *
+   * @param options - The member to call, timeout and cancellation.
+   * @returns The member's version, sizes and Raft state.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
   status(options: MemberCallOptions = {}): Promise<StatusResponse> {
     return this.#status(this.#at(options));
   }
 
   async #status(options: CallOptions & CallTarget): Promise<StatusResponse> {
-    return toAnswer(await this.#caller.call(methods.status, undefined, options));
+    return toJsonable(await this.#caller.call(methods.status, undefined, options));
   }
 
-  /** How all members behind the client's endpoints are, asked at the same time. Throws nothing. */
-  statuses(options: CallOptions = {}): Promise<EndpointStatus[]> {
+  /**
+   * Reads the status of all endpoints in parallel, like `etcdctl endpoint status`. Failed calls are not
+   * retried.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns One result per endpoint, in the order of {@link MetaStoreClient.endpoints}. A failed call is
+   *   reported in the result's `error` and does not reject the promise.
+   */
+  endpointStatus(options: CallOptions = {}): Promise<EndpointStatus[]> {
     return this.#atEach(options, async (at, endpoint, endpointIndex) => {
-      const answer = await settled(this.#status(at));
-      return answer instanceof MetaStoreError
-        ? { endpoint, endpointIndex, status: undefined, error: answer }
-        : { endpoint, endpointIndex, status: answer, error: undefined };
+      const result = await settled(this.#status(at));
+      return result instanceof MetaStoreError
+        ? { endpoint, endpointIndex, status: undefined, error: result }
+        : { endpoint, endpointIndex, status: result, error: undefined };
     });
   }
 
   /**
-   * Whether the members behind the client's endpoints can serve linearizable reads and no alarm is raised, as
-   * `etcdctl endpoint health` asks. Throws nothing.
+   * Checks the health of all endpoints in parallel, like `etcdctl endpoint health`. Failed calls are not
+   * retried.
+   *
+   * @param options - The timeout of each call that the check makes, and cancellation.
+   * @returns One result per endpoint, in the order of {@link MetaStoreClient.endpoints}. A failed call is
+   *   reported in the result's `error` and does not reject the promise.
+   *
+   * @example
+   * ```ts
+   * for (const { endpoint, isHealthy, error } of await client.maintenance.endpointHealth()) {
+   *   console.log(endpoint, isHealthy ? "healthy" : `unhealthy: ${error?.message ?? "alarm"}`);
+   * }
+   * ```
    */
-  healths(options: CallOptions = {}): Promise<EndpointHealth[]> {
+  endpointHealth(options: CallOptions = {}): Promise<EndpointHealth[]> {
     return this.#atEach(options, (at, endpoint) => this.#healthOf(at, endpoint));
   }
 
   async #healthOf(at: CallOptions & CallTarget, endpoint: string): Promise<EndpointHealth> {
-    // Connects: the time that counts is that of the read alone, and if this fails the read says why.
+    // This call opens the connection, so that `tookMs` measures only the read. If it fails, the read reports
+    // the cause.
     const status = await settled(this.#caller.call(methods.status, undefined, at));
     const startedMs = performance.now();
     const read = await settled(this.#caller.call(methods.range, toRangeRequest(healthKey, { limit: 1 }), at));
@@ -112,10 +220,10 @@ export class MaintenanceClient {
       read.etcdCode === "learner" &&
       !(status instanceof MetaStoreError)
     ) {
-      // It does what learners are for as long as it follows a leader.
+      // A learner is healthy as long as it follows a leader.
       return { endpoint, isHealthy: status.leader !== 0n, tookMs, error: read, alarms: [] };
     }
-    // A user who may not read the key has been told so by a member that serves.
+    // A permission error still proves that the member is serving requests.
     if (read instanceof MetaStoreError && read.code !== "PERMISSION_DENIED") {
       return { endpoint, isHealthy: false, tookMs, error: read, alarms: [] };
     }
@@ -126,8 +234,13 @@ export class MaintenanceClient {
   }
 
   /**
-   * Hands leadership to the voter `target`. Only the leader can: it is found among the endpoints unless one is named.
-   * Throws MetaStoreError notLeader when it is behind none of them.
+   * Transfers leadership to another voting member. The request must reach the current leader, which is looked
+   * up among the endpoints unless `endpointIndex` is given.
+   *
+   * @param target - The id of the new leader.
+   * @param options - The leader's endpoint, timeout and cancellation.
+   * @throws {@link MetaStoreError} if the call fails. `etcdCode` is `"notLeader"` if the leader is not among
+   *   the endpoints, and `"badLeaderTransferee"` if the target is not a voting member.
    */
   async moveLeader(target: bigint, options: MemberCallOptions = {}): Promise<void> {
     checkArgument("maintenance.moveLeader", "the target", target, kinds.memberId);
@@ -136,15 +249,16 @@ export class MaintenanceClient {
   }
 
   async #atLeader(options: CallOptions): Promise<CallOptions & CallTarget> {
-    // Taken before they answer: setEndpoints() may name others meanwhile.
+    // Copy the connections first, because `setEndpoints()` may replace them while the status calls are in
+    // flight.
     const connections = this.#pool.endpoints.map((_, index) => this.#pool.at(index));
-    const statuses = await this.statuses(options);
-    const found = statuses.find(
+    const endpointStatus = await this.endpointStatus(options);
+    const found = endpointStatus.find(
       ({ status }) => status !== undefined && status.leader === status.header?.memberId,
     );
     if (found !== undefined) return { ...options, connection: connections[found.endpointIndex]! };
     throw (
-      statuses.find(({ error }) => error !== undefined)?.error ??
+      endpointStatus.find(({ error }) => error !== undefined)?.error ??
       new MetaStoreError({
         grpc: errorTable.notLeader.grpc,
         message: errorTable.notLeader.text,
@@ -153,6 +267,13 @@ export class MaintenanceClient {
     );
   }
 
+  /**
+   * Lists the active alarms of all members.
+   *
+   * @param options - The member to call, timeout and cancellation.
+   * @returns The alarms.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
   alarms(options: MemberCallOptions = {}): Promise<Alarm[]> {
     return this.#alarms(this.#at(options));
   }
@@ -163,11 +284,16 @@ export class MaintenanceClient {
     return response.alarms.map(toAlarm);
   }
 
-  /** Clears one alarm and answers those that were cleared. */
-  async disarm(
-    alarm: { readonly memberId: bigint; readonly type: "noSpace" | "corrupt" },
-    options: CallOptions = {},
-  ): Promise<Alarm[]> {
+  /**
+   * Clears an alarm. Remove its cause first, or it will be raised again.
+   *
+   * @param alarm - The alarm, with `memberId` and `type` as listed by
+   *   {@link MaintenanceClient.alarms | alarms}.
+   * @param options - Timeout and cancellation.
+   * @returns The alarms that were cleared.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
+  async disarm(alarm: KnownAlarm, options: CallOptions = {}): Promise<Alarm[]> {
     checkArgument("maintenance.disarm", "the alarm's memberId", alarm.memberId, kinds.memberId);
     checkArgument("maintenance.disarm", "the alarm's type", alarm.type, oneOf("noSpace", "corrupt"));
     const request = {
@@ -180,18 +306,35 @@ export class MaintenanceClient {
   }
 
   /**
-   * The hash of one member's key space, equal on all members for the same revision and compaction.
+   * Computes a hash of one member's key-value history. Consistent members return the same hash for the same
+   * revision and compaction revision.
    *
-   * @param revision 0: the latest
+   * @param revision - The last revision to include, or 0 for the current revision.
+   * @param options - The member to call, timeout and cancellation.
+   * @returns The hash and the revisions that it covers.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"compacted"` or
+   *   `"futureRevision"`.
    */
   async hashKv(revision: number, options: MemberCallOptions = {}): Promise<HashKvResponse> {
     checkArgument("maintenance.hashKv", "the revision", revision, kinds.whole);
-    return toAnswer(await this.#caller.call(methods.hashKv, { revision }, this.#at(options)));
+    return toJsonable(await this.#caller.call(methods.hashKv, { revision }, this.#at(options)));
   }
 
   /**
-   * A backup of all that one member holds, while it goes on serving; dialled when it is iterated. `timeoutMs` is the
-   * longest wait for the next bytes, not for all. Throws nothing; iterating throws MetaStoreError.
+   * Downloads a backup of one member's data while the member continues to serve requests. Nothing is sent
+   * until the result is iterated.
+   *
+   * @param options - The member to call, and cancellation. Here `timeoutMs` limits the wait for each chunk,
+   *   not the whole download.
+   * @returns The download, whose iteration throws a {@link MetaStoreError} if it fails.
+   *
+   * @example
+   * ```ts
+   * import { createWriteStream } from "node:fs";
+   * import { pipeline } from "node:stream/promises";
+   *
+   * await pipeline(client.maintenance.snapshot(), createWriteStream("backup.db"));
+   * ```
    */
   snapshot(options: MemberCallOptions = {}): SnapshotDownload {
     return new SnapshotDownload({
@@ -199,26 +342,32 @@ export class MaintenanceClient {
       authenticator: this.#authenticator,
       resolved: this.#resolved,
       connection: this.#connectionOf(options),
-      silenceMsMax: timeoutMsOf(options, this.#resolved),
+      idleTimeoutMs: timeoutMsOf(options, this.#resolved),
       signal: options.signal,
     });
   }
 
-  /** Gives the space that compaction freed back to the file system, on one member. */
+  /**
+   * Returns the space that compaction has freed to the file system, on one member.
+   *
+   * @param options - The member to call, timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
   async defragment(options: MemberCallOptions = {}): Promise<Header> {
     const response = await this.#caller.call(methods.defragment, undefined, this.#at(options));
     return toHeader(response.header);
   }
 
-  /** Makes calls at each endpoint, which are not repeated. */
+  /** Runs `query` for every endpoint in parallel, without retries. */
   async #atEach<T>(
     options: CallOptions,
-    ask: (at: CallOptions & CallTarget, endpoint: string, endpointIndex: number) => Promise<T>,
+    query: (at: CallOptions & CallTarget, endpoint: string, endpointIndex: number) => Promise<T>,
   ): Promise<T[]> {
-    const answers = this.#pool.endpoints.map(({ name }, endpointIndex) =>
-      ask({ ...this.#at({ ...options, endpointIndex }), isTriedOnce: true }, name, endpointIndex),
+    const results = this.#pool.endpoints.map(({ name }, endpointIndex) =>
+      query({ ...this.#at({ ...options, endpointIndex }), isTriedOnce: true }, name, endpointIndex),
     );
-    return Promise.all(answers);
+    return Promise.all(results);
   }
 
   #at(options: MemberCallOptions): CallOptions & CallTarget {
@@ -230,12 +379,15 @@ export class MaintenanceClient {
     checkOptions("maintenance", options, memberCallOptionKinds);
     const { endpointIndex } = options;
     if (endpointIndex === undefined) return undefined;
-    assert(endpointIndex < this.#pool.size, "endpointIndex names one of the client's endpoints");
+    assert(
+      endpointIndex < this.#pool.size,
+      "endpointIndex must be less than the number of the client's endpoints",
+    );
     return this.#pool.at(endpointIndex);
   }
 }
 
-/** The value, or the MetaStoreError as a value. */
+/** Resolves with the result of `call`, or with its MetaStoreError instead of rejecting. */
 function settled<T>(call: Promise<T>): Promise<T | MetaStoreError> {
   return call.catch((error: unknown) => {
     if (error instanceof MetaStoreError) return error;
@@ -243,8 +395,8 @@ function settled<T>(call: Promise<T>): Promise<T | MetaStoreError> {
   });
 }
 
-/** One of the API's own messages, which JSON.stringify() can write. */
-function toAnswer<Message extends { readonly header: Header | undefined }>(message: Message): Message {
+/** Makes a response message and its header serializable with `JSON.stringify()`. */
+function toJsonable<Message extends { readonly header: Header | undefined }>(message: Message): Message {
   if (message.header) jsonable(message.header);
   return jsonable(message);
 }

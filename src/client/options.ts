@@ -1,43 +1,92 @@
+/** The options of `connect()` and of individual calls, with their validation and defaults. */
+
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
+/** TLS settings of a client. */
 export interface TlsOptions {
-  /** PEM of the authorities to trust; the system's when absent. */
+  /**
+   * The CA certificates to trust, in PEM.
+   *
+   * @defaultValue Node's default root certificates
+   */
   readonly ca?: Buffer;
-  /** PEM of the client's certificate and its key, for servers that ask for one. */
+  /** The client certificate in PEM, for servers that require one. It must be given together with `key`. */
   readonly cert?: Buffer;
+  /** The private key of the client certificate, in PEM. */
   readonly key?: Buffer;
-  /** Accepts any certificate. For tests: it gives away what TLS protects. */
+  /**
+   * Accepts any server certificate. Use this only in tests, because it allows an attacker to impersonate the
+   * server.
+   *
+   * @defaultValue `false`
+   */
   readonly insecureSkipVerify?: boolean;
 }
 
+/** The credentials for password authentication. */
 export interface User {
+  /** The user's name. */
   readonly name: string;
+  /** The user's password. */
   readonly password: string;
 }
 
+/** Options of {@link connect}. */
 export interface ConnectOptions {
-  /** host:port, several separated by commas, or a list. Default 127.0.0.1:2379. */
+  /**
+   * The addresses of the members, as an array or a comma-separated string. Each has the form `host`,
+   * `host:port`, `[ipv6]:port`, `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`. The
+   * default port is 2379.
+   *
+   * @defaultValue `"127.0.0.1:2379"`
+   */
   readonly endpoints?: string | readonly string[];
-  /** Present: TLS to every endpoint that is not marked http://. */
+  /**
+   * Enables TLS for all endpoints except those that start with `http://` or `unix://`. Endpoints that start
+   * with `https://` or `unixs://` use TLS even without this option.
+   */
   readonly tls?: TlsOptions;
+  /**
+   * Authenticates as this user. The client obtains and renews its token automatically, and continues without
+   * one if the cluster has authentication disabled.
+   */
   readonly user?: User;
-  /** Longest duration of one call, retries included, in milliseconds. Default 5000. */
+  /**
+   * Maximum duration of a call, including retries, in milliseconds. It does not limit the lifetime of watches
+   * and keep-alives.
+   *
+   * @defaultValue `5000`
+   */
   readonly timeoutMs?: number;
-  /** How long one endpoint may take to accept a connection before the next is tried. Default 2000. */
+  /**
+   * Maximum time that a call waits for a connection to one endpoint before it tries the next, in
+   * milliseconds.
+   *
+   * @defaultValue `2000`
+   */
   readonly connectTimeoutMs?: number;
   /**
-   * How often a call goes around all endpoints before it fails. Only calls that are safe to repeat go around:
-   * reads, and writes that were surely not sent. Default: as often as timeoutMs allows.
+   * Maximum number of times that a call tries each endpoint. Only reads, and writes that were certainly not
+   * applied, are retried.
+   *
+   * @defaultValue No limit other than `timeoutMs`
    */
   readonly retryRoundsMax?: number;
 }
 
-/** Options of one call. */
+/** Options that every call accepts. */
 export interface CallOptions {
-  /** In place of the client's timeoutMs. */
+  /**
+   * Maximum duration of this call, including retries, in milliseconds.
+   *
+   * @defaultValue The client's {@link ConnectOptions.timeoutMs}
+   */
   readonly timeoutMs?: number;
-  /** Aborting it cancels the call; a write that was sent may still be applied. */
+  /**
+   * Cancels the call when it is aborted. The call then rejects with the code `"CANCELLED"`. A write that was
+   * already sent may still be applied.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -67,7 +116,11 @@ export interface ResolvedOptions {
   readonly user: User | undefined;
 }
 
-/** @throws TypeError when an option is unknown or its value of the wrong kind */
+/**
+ * Validates the options of `connect()` and fills in the defaults.
+ *
+ * @throws TypeError if an option is unknown or has the wrong type.
+ */
 export function resolveOptions(options: ConnectOptions): ResolvedOptions {
   checkOptions("connect", options, connectOptionKinds);
   if (options.tls) checkOptions("connect: tls", options.tls, tlsOptionKinds);
@@ -85,7 +138,7 @@ export function resolveOptions(options: ConnectOptions): ResolvedOptions {
   };
 }
 
-/** How long one call may take, in milliseconds. */
+/** Returns the timeout of one call, in milliseconds. */
 export function timeoutMsOf(call: { readonly timeoutMs?: number }, client: ResolvedOptions): number {
   return Math.min(call.timeoutMs ?? client.timeoutMs, TIMER_MS_MAX);
 }

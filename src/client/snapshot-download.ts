@@ -1,7 +1,9 @@
+/** Streams a backup from a member with Maintenance.Snapshot. */
+
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { decodeSnapshotResponse } from "../codec/index.ts";
 import { DecodeError, grpcCode } from "../lib/errors.ts";
-import { isMemberTrouble, MetaStoreError } from "./errors.ts";
+import { isMemberUnavailable, MetaStoreError } from "./errors.ts";
 import type { ResolvedOptions } from "./options.ts";
 import { abortedFailure, onAbort, unlessAborted } from "./transport/abort.ts";
 import type { Authenticator } from "./transport/authenticator.ts";
@@ -14,26 +16,31 @@ interface SnapshotDownloadOptions {
   readonly pool: EndpointPool;
   readonly authenticator: Authenticator;
   readonly resolved: ResolvedOptions;
-  /** The member to ask; undefined: the first endpoint that answers. */
+  /** The member to download from. If undefined, the first endpoint that responds is used. */
   readonly connection: Connection | undefined;
-  /** Longest wait for the next bytes. */
-  readonly silenceMsMax: number;
+  /** Maximum time to wait for the next chunk, in milliseconds. */
+  readonly idleTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
 const noBytes = Buffer.alloc(0);
 
 /**
- * A copy of all that one member holds, on its way: `for await (const bytes of download)`. The server waits while the
- * reader is slow, and goes on serving. The bytes end with the SHA-256 of all before; they are a snapshot only when the
- * iteration has ended without an error. To be iterated once. Throws MetaStoreError.
+ * A backup that is being downloaded from one member. Create it with {@link MaintenanceClient.snapshot}, and
+ * iterate over it only once.
+ *
+ * The server sends data only as fast as it is consumed. The last 32 bytes are the SHA-256 of all preceding
+ * bytes. The backup is complete only if the iteration ends without an error.
  */
 export class SnapshotDownload implements AsyncIterable<Buffer> {
-  /** Bytes that have come. */
+  /** The number of bytes received so far. */
   receivedBytes = 0;
-  /** About how many are still to come, as the server says; undefined before the first. */
+  /** The server's estimate of the number of remaining bytes, or undefined before the first chunk. */
   remainingBytes: number | undefined;
-  /** The level of the data's meaning, as etcd counts it; "" before the first bytes, and from old servers. */
+  /**
+   * The etcd storage version of the data. It is empty before the first chunk, and if the server is too old to
+   * report it.
+   */
   version = "";
   readonly #options: SnapshotDownloadOptions;
   #endpoint: string;
@@ -45,11 +52,17 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
     this.#endpoint = (options.connection ?? options.pool.current()).endpoint.name;
   }
 
-  /** host:port of the member that sends it. */
+  /** The address (`host:port`) of the member that sends the backup. */
   get endpoint(): string {
     return this.#endpoint;
   }
 
+  /**
+   * Starts the download. It fails over to another endpoint only before the first byte has arrived.
+   *
+   * @returns The chunks of the backup, in order.
+   * @throws {@link MetaStoreError} if the download fails, times out or is cancelled.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer, void> {
     const { pool, authenticator, connection: chosen } = this.#options;
     let isTokenRenewed = false;
@@ -61,27 +74,30 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
         return;
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
-        const isUntouched = this.receivedBytes === 0;
-        if (isUntouched && !isTokenRenewed && authenticator.forgetIfStale(this.#metadata, error)) {
+        const isEmpty = this.receivedBytes === 0;
+        if (isEmpty && !isTokenRenewed && authenticator.forgetIfStale(this.#metadata, error)) {
           isTokenRenewed = true;
           continue;
         }
-        const isTrouble = isMemberTrouble(error.grpc);
-        if (chosen === undefined && isTrouble) pool.failOver(connection);
+        const isUnavailable = isMemberUnavailable(error.grpc);
+        if (chosen === undefined && isUnavailable) pool.failOver(connection);
         triesLeft--;
-        if (!isUntouched || triesLeft === 0 || !isTrouble) throw this.#toError(error);
+        if (!isEmpty || triesLeft === 0 || !isUnavailable) throw this.#toError(error);
       }
     }
   }
 
   async *#download(connection: Connection): AsyncGenerator<Buffer, void> {
-    const { authenticator, resolved, silenceMsMax, signal } = this.#options;
+    const { authenticator, resolved, idleTimeoutMs, signal } = this.#options;
     if (signal?.aborted) throw abortedFailure(false);
-    await unlessAborted(connection.waitForConnect(Math.min(silenceMsMax, resolved.connectTimeoutMs)), signal);
+    await unlessAborted(
+      connection.waitForConnect(Math.min(idleTimeoutMs, resolved.connectTimeoutMs)),
+      signal,
+    );
     const tokenDeadlineMs = performance.now() + resolved.timeoutMs;
     this.#metadata = await unlessAborted(authenticator.metadata(connection, tokenDeadlineMs), signal);
     const call = connection.read(snapshotPath, noBytes, this.#metadata);
-    // Cancelling makes an error that nobody waits for any more.
+    // Cancelling the call emits an error, which would be uncaught without a listener.
     call.on("error", () => {});
     const stopListening = onAbort(signal, () => call.cancel());
     const messages: AsyncIterator<Buffer> = call[Symbol.asyncIterator]();
@@ -97,33 +113,29 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
       }
     } catch (error) {
       if (error instanceof DecodeError) {
-        throw new CallFailure(
-          grpcCode.internal,
-          `the answer of the server does not decode: ${error.message}`,
-          true,
-        );
+        throw new CallFailure(grpcCode.internal, `cannot decode a snapshot response: ${error.message}`, true);
       }
       throw error instanceof CallFailure ? error : toCallFailure(error as ServiceError);
     } finally {
       stopListening();
       call.cancel();
-      // What was not read would keep the call, and with it the connection.
+      // Unread data would keep the call open, and with it the connection.
       call.destroy();
     }
   }
 
   async #next(messages: AsyncIterator<Buffer>, call: ReadCall): Promise<IteratorResult<Buffer>> {
-    const { silenceMsMax } = this.#options;
-    let isSilent = false;
+    const { idleTimeoutMs } = this.#options;
+    let isTimedOut = false;
     const timer = setTimeout(() => {
-      isSilent = true;
+      isTimedOut = true;
       call.cancel();
-    }, silenceMsMax);
+    }, idleTimeoutMs);
     try {
       return await messages.next();
     } catch (error) {
-      if (!isSilent) throw error;
-      throw new CallFailure(grpcCode.deadlineExceeded, `nothing came for ${silenceMsMax} ms`, true);
+      if (!isTimedOut) throw error;
+      throw new CallFailure(grpcCode.deadlineExceeded, `no data received for ${idleTimeoutMs} ms`, true);
     } finally {
       clearTimeout(timer);
     }

@@ -5,6 +5,7 @@
  * state.
  */
 export class AssertionError extends Error {
+  /** Always `"AssertionError"`. */
   override readonly name = "AssertionError";
 }
 

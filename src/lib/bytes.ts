@@ -4,7 +4,13 @@
  * copied to and from buffers in one native call. A type brand distinguishes them from ordinary text.
  */
 declare const byteString: unique symbol;
-export type ByteString = string & { readonly [byteString]: true };
+/**
+ * Bytes stored in a string, one byte per character. `Buffer.from(bytes, "latin1")` converts it to a Buffer.
+ */
+export type ByteString = string & {
+  /** A type brand that does not exist at run time. */
+  readonly [byteString]: true;
+};
 
 export const EMPTY = "" as ByteString;
 /** The range end that selects every key from the start key onwards (`range_end = "\0"` in etcd's API). */

@@ -178,6 +178,7 @@ export const errorTable = {
     "etcdserver: request timed out, waiting for the applied index took too long",
   ),
   // Specific to MetaStore: etcd lets a second membership change wait until it times out.
+  // The key cannot be renamed, because members send it to each other.
   memberChangeUnderWay: unavailable(
     grpcCode.unavailable,
     "etcdserver: another membership change is in progress, try again",
@@ -185,7 +186,11 @@ export const errorTable = {
   notPrimaryLessor: unavailable(grpcCode.unknown, "not a primary lessor"),
 } as const satisfies Record<string, ErrorRow>;
 
-/** The name of an error that the server can return, such as `"leaseNotFound"` or `"compacted"`. */
+/**
+ * The name of an error that the server can return, such as `"leaseNotFound"` or `"compacted"`.
+ *
+ * @useDeclaredType
+ */
 export type ErrorName = keyof typeof errorTable;
 
 /** An error from `errorTable`. Its message is the text in the table. */
@@ -222,6 +227,7 @@ export class StatusError extends Error {
 
 /** Thrown if external input cannot be decoded. The request or record that contained it is rejected. */
 export class DecodeError extends Error {
+  /** Always `"DecodeError"`. */
   override readonly name = "DecodeError";
 }
 

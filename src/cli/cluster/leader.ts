@@ -18,7 +18,7 @@ export interface FoundLeader {
  * @throws MetaStoreError if no endpoint responds.
  */
 export async function findLeader({ client }: Connected): Promise<FoundLeader> {
-  const statuses = await client.maintenance.statuses();
+  const statuses = await client.maintenance.endpointStatus();
   const newest = statuses.filter(knowsLeader).sort((a, b) => b.status.raftTerm - a.status.raftTerm)[0];
   if (newest === undefined) {
     const failure = statuses.find(({ status }) => status === undefined)?.error;

@@ -1,11 +1,22 @@
+/** The key-value pair and the response header that calls return. */
+
 import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
 import type { KeyValue as KeyValueMessage, ResponseHeader } from "../../codec/index.ts";
 import { toBytes, toUtf8 } from "../../lib/bytes.ts";
 
-/** A key with its value and history numbers (etcd mvccpb.KeyValue). Bytes are decoded when asked for. */
+/**
+ * A key with its value and revision metadata (`mvccpb.KeyValue` in etcd's API).
+ *
+ * @example
+ * ```ts
+ * await client.kv.put("config/limits", JSON.stringify({ connections: 100 }));
+ * const pair = await client.kv.get("config/limits");
+ * console.log(pair?.keyString(), pair?.json(), pair?.modRevision);
+ * ```
+ */
 export class KeyValue {
-  /** The wire form: byte strings, one byte per character. */
+  /** @internal The protobuf message, whose key and value are byte strings. */
   readonly message: KeyValueMessage;
 
   /** @internal */
@@ -13,66 +24,94 @@ export class KeyValue {
     this.message = message;
   }
 
+  /** The key as bytes. Each access returns a new Buffer. */
   get key(): Buffer {
     return toBytes(this.message.key);
   }
 
+  /** The value as bytes. Each access returns a new Buffer. */
   get value(): Buffer {
     return toBytes(this.message.value);
   }
 
-  /** The key as UTF-8 text. */
+  /**
+   * Decodes the key as UTF-8.
+   *
+   * @returns The key, with invalid sequences replaced by U+FFFD.
+   */
   keyString(): string {
     return toUtf8(this.message.key);
   }
 
-  /** The value as UTF-8 text. */
+  /**
+   * Decodes the value as UTF-8.
+   *
+   * @returns The value, with invalid sequences replaced by U+FFFD.
+   */
   string(): string {
     return toUtf8(this.message.value);
   }
 
-  /** The value parsed as JSON; throws SyntaxError when it is not. */
+  /**
+   * Parses the value as JSON.
+   *
+   * @returns The parsed value.
+   * @throws SyntaxError if the value is not valid JSON.
+   */
   json(): unknown {
     return JSON.parse(this.string());
   }
 
-  /** The revision that created this key, 0 in a deletion. */
+  /** The revision at which the key was created. It is 0 in a delete event. */
   get createRevision(): number {
     return this.message.createRevision;
   }
 
+  /** The revision of the latest change to the key. */
   get modRevision(): number {
     return this.message.modRevision;
   }
 
-  /** Writes since the key was created; 0 in a deletion. */
+  /** The number of writes to the key since it was created, starting at 1. It is 0 in a delete event. */
   get version(): number {
     return this.message.version;
   }
 
-  /** 0n when no lease is attached. */
+  /** The id of the lease that the key is attached to, or `0n` if there is none. */
   get lease(): bigint {
     return this.message.lease;
   }
 
-  /** For JSON.stringify(): the lease as decimal text, and bytes that are not UTF-8 as Node writes a Buffer. */
+  /**
+   * Converts the pair for `JSON.stringify()`.
+   *
+   * @returns A plain object. The lease id is a decimal string. The key and value are strings if they are
+   *   valid UTF-8, and Buffers otherwise.
+   */
   toJSON(): Record<string, unknown> {
-    return { ...this.#shown(), lease: String(this.lease) };
+    return { ...this.#toDisplay(), lease: String(this.lease) };
   }
 
-  /** For console.log(). */
+  /** @internal Formats the pair for `console.log()`. */
   [inspect.custom](_depth: number, options: InspectOptions): string {
-    return `KeyValue ${inspect(this.#shown(), options)}`;
+    return `KeyValue ${inspect(this.#toDisplay(), options)}`;
   }
 
-  #shown(): Record<string, unknown> {
+  #toDisplay(): Record<string, unknown> {
     const { key, value, createRevision, modRevision, version, lease } = this;
-    return { key: toShown(key), value: toShown(value), createRevision, modRevision, version, lease };
+    return {
+      key: toTextIfUtf8(key),
+      value: toTextIfUtf8(value),
+      createRevision,
+      modRevision,
+      version,
+      lease,
+    };
   }
 }
 
-/** Text where the bytes are some. */
-function toShown(bytes: Buffer): string | Buffer {
+/** Returns the bytes as a string if they are valid UTF-8, and unchanged otherwise. */
+function toTextIfUtf8(bytes: Buffer): string | Buffer {
   return isUtf8(bytes) ? bytes.toString() : bytes;
 }
 
@@ -80,19 +119,31 @@ export function toKeyValue(message: KeyValueMessage | undefined): KeyValue | und
   return message === undefined ? undefined : new KeyValue(message);
 }
 
-/** Who answered, and at which revision of the store. */
-export type Header = Readonly<ResponseHeader>;
+/** Identifies the member that responded, and the revision of the store at that time. */
+export interface Header {
+  /** The id of the cluster. */
+  readonly clusterId: bigint;
+  /** The id of the member that responded. */
+  readonly memberId: bigint;
+  /** The revision of the store when the request was served. For a write, it is the revision of that write. */
+  readonly revision: number;
+  /** The member's current Raft term. */
+  readonly raftTerm: number;
+}
 
 const absentHeader: Header = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
 
-/** Servers always send a header; a proxy that drops it shows as zeros. */
+/** Converts a response header. Servers always send a header; if a proxy drops it, all fields are zero. */
 export function toHeader(header: ResponseHeader | undefined): Header {
   return jsonable(header ?? { ...absentHeader });
 }
 
-/** The same object, which JSON.stringify() now writes, with its ids as decimal text: it refuses bigints. */
-export function jsonable<Answer extends object>(answer: Answer): Answer {
-  return Object.defineProperty(answer, "toJSON", { value: withTextIds });
+/**
+ * Adds a `toJSON` method that writes bigint fields as decimal strings, because `JSON.stringify()` throws on
+ * bigints. Returns the same object.
+ */
+export function jsonable<Result extends object>(result: Result): Result {
+  return Object.defineProperty(result, "toJSON", { value: withTextIds });
 }
 
 function withTextIds(this: object): Record<string, unknown> {

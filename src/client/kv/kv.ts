@@ -1,3 +1,5 @@
+/** The client for etcd's KV service. */
+
 import type { TxnRequest, TxnResponse } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
@@ -26,7 +28,12 @@ import {
 } from "./results.ts";
 import { isReadOnlyTxn, TxnBuilder } from "./txn.ts";
 
-/** Keys and values. Every method throws MetaStoreError. */
+/**
+ * Reads and writes keys. Available as {@link MetaStoreClient.kv}.
+ *
+ * Reads are linearizable by default. Writes resolve once they are durable on a majority of the members. The
+ * client retries a write only if it is certain that the write was not applied.
+ */
 export class KvClient {
   readonly #caller: UnaryCaller;
 
@@ -35,59 +42,172 @@ export class KvClient {
     this.#caller = caller;
   }
 
-  /** The pair at `key`, or undefined when there is none. */
+  /**
+   * Reads one key.
+   *
+   * @param key - The key. Use {@link KvClient.range | range} to read several keys.
+   * @param options - The revision and consistency of the read, timeout and cancellation.
+   * @returns The key-value pair, or undefined if the key does not exist.
+   * @throws {@link MetaStoreError} if the call fails. Common values of `etcdCode` are `"compacted"`,
+   *   `"futureRevision"` and `"permissionDenied"`.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example
+   * ```ts
+   * const pair = await client.kv.get("config/colour");
+   * console.log(pair?.string() ?? "not set");
+   * ```
+   */
   async get(key: Bytes, options: RangeOptions & CallOptions = {}): Promise<KeyValue | undefined> {
     if ((key as KeyTarget) instanceof KeyRange) {
-      throw new TypeError("get: a range may have many keys: range() answers them");
+      throw new TypeError("get: expected a single key; use range() to read a range");
     }
     const result = await this.range(key, options);
     return result.kvs[0];
   }
 
+  /**
+   * Reads a range of keys at one revision.
+   *
+   * @param target - A key, or a range such as `prefix("services/")`.
+   * @param options - The limit, order, filters, revision and consistency of the read, timeout and
+   *   cancellation.
+   * @returns The key-value pairs, in ascending key order unless `sort` is given.
+   * @throws {@link MetaStoreError} if the call fails. Common values of `etcdCode` are `"compacted"`,
+   *   `"futureRevision"` and `"permissionDenied"`.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example Read the ten most recently changed keys under a prefix
+   * ```ts
+   * const { kvs, count } = await client.kv.range(prefix("jobs/"), {
+   *   limit: 10,
+   *   sort: { by: "mod", order: "descend" },
+   * });
+   * console.log(`${kvs.length} of ${count} keys`);
+   * ```
+   */
   async range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
     return toRangeResult(await this.#caller.call(methods.range, toRangeRequest(target, options), options));
   }
 
-  /** @internal The store's revision, as a majority knows it, for who may read `key` and perhaps nothing else. */
+  /**
+   * @internal Returns the store's revision by a linearizable read of `key`, for users that may be allowed to
+   *   read nothing else.
+   */
   async revisionAt(key: ByteString): Promise<number> {
     const request = toRangeRequest(new KeyRange(key, EMPTY), { limit: 1, keysOnly: true });
     return toHeader((await this.#caller.call(methods.range, request)).header).revision;
   }
 
+  /**
+   * Stores a value under a key, creating the key or replacing its value.
+   *
+   * @param key - The key; must not be empty.
+   * @param value - The value. The whole request must fit in the server's `--max-request-bytes` (default 1.5
+   *   MiB).
+   * @param options - The lease to attach, whether to return the replaced pair, timeout and cancellation.
+   * @returns The revision of the write in `header.revision`, and the replaced pair if it was requested.
+   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the write may have
+   *   been applied: read the key before retrying. Common values of `etcdCode` are `"leaseNotFound"`,
+   *   `"requestTooLarge"`, `"noSpace"` and `"permissionDenied"`.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example Register a service for as long as its lease lives
+   * ```ts
+   * const { id } = await client.lease.grant(10); // seconds
+   * const { header } = await client.kv.put("services/api", "10.0.0.1:80", { lease: id });
+   * console.log(header.revision);
+   * ```
+   */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
     return toPutResult(await this.#caller.call(methods.put, toPutRequest(key, value, options), options));
   }
 
+  /**
+   * Deletes a key or a range of keys atomically. Deleting a key that does not exist is not an error.
+   *
+   * @param target - A key, or a range such as `prefix("jobs/")`.
+   * @param options - Whether to return the deleted pairs, timeout and cancellation.
+   * @returns The number of deleted keys, and the deleted pairs if they were requested.
+   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the keys may have been
+   *   deleted.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example
+   * ```ts
+   * const { deleted } = await client.kv.delete(prefix("jobs/"));
+   * console.log(`deleted ${deleted} keys`);
+   * ```
+   */
   async delete(target: KeyTarget, options: DeleteOptions & CallOptions = {}): Promise<DeleteResult> {
     const request = toDeleteRangeRequest(target, options);
     return toDeleteResult(await this.#caller.call(methods.deleteRange, request, options));
   }
 
+  /**
+   * Starts building a transaction. Nothing is sent until {@link TxnBuilder.commit} is called.
+   *
+   * @param options - Timeout and cancellation of the commit.
+   * @returns An empty transaction.
+   * @throws TypeError if an option is unknown or has the wrong type.
+   *
+   * @example Create a key only if it does not exist
+   * ```ts
+   * const { succeeded } = await client.kv
+   *   .txn()
+   *   .if(compare.version("owner").equals(0))
+   *   .do(op.put("owner", "worker-1"))
+   *   .commit();
+   * console.log(succeeded ? "created" : "already exists");
+   * ```
+   */
   txn(options: CallOptions = {}): TxnBuilder {
     checkOptions("txn", options, callOptionKinds);
     return new TxnBuilder((request) => this.commit(request, options));
   }
 
-  /** A transaction whose request is at hand, made by TxnBuilder.request() or by its own means. */
+  /**
+   * Commits a transaction that has already been built. Most code uses {@link KvClient.txn | txn} instead.
+   *
+   * @param request - The transaction, from {@link TxnBuilder.request} or assembled from {@link compare} and
+   *   {@link op}.
+   * @param options - Timeout and cancellation.
+   * @returns Which branch ran, and the results of its operations.
+   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
+   *   have been applied.
+   * @throws TypeError if an option is unknown or has the wrong type.
+   */
   async commit(request: TxnRequest, options: CallOptions = {}): Promise<TxnResult> {
     return toTxnResult(await this.rawTxn(request, options));
   }
 
-  /** A transaction with the API's own messages as request and answer. */
+  /**
+   * Like {@link KvClient.commit | commit}, but returns the protobuf response without converting it.
+   *
+   * @param request - The transaction.
+   * @param options - Timeout and cancellation.
+   * @returns The response message.
+   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
+   *   have been applied.
+   * @throws TypeError if an option is unknown or has the wrong type.
+   */
   async rawTxn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
     checkOptions("txn", options, callOptionKinds);
     return this.#caller.call(methods.txn, request, options, isReadOnlyTxn(request));
   }
 
   /**
-   * Forgets the history before `revision`.
+   * Discards the history before a revision. Current values are kept, but earlier revisions can no longer be
+   * read or watched.
    *
-   * @param options.physical answer only once the space is given back on the answering member
+   * @param revision - The oldest revision that stays readable.
+   * @param options - Whether to wait until the history has been removed, timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails. `etcdCode` is `"compacted"` if the store is already
+   *   compacted to this revision or a later one, and `"futureRevision"` if the revision does not exist yet.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async compact(
-    revision: number,
-    options: CallOptions & { readonly physical?: boolean } = {},
-  ): Promise<Header> {
+  async compact(revision: number, options: CompactOptions = {}): Promise<Header> {
     checkArgument("compact", "the revision", revision, kinds.whole);
     checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag });
     const request = { revision, physical: options.physical ?? false };

@@ -1,3 +1,5 @@
+/** The options of KV calls, and their validation and conversion to request messages. */
+
 import {
   type DeleteRangeRequest,
   type PutRequest,
@@ -10,42 +12,131 @@ import { type CallOptions, callOptionKinds } from "../options.ts";
 import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
 
-/** KV.Range: what to read and how. */
+/** Options for reading keys. */
 export interface RangeOptions {
-  /** Keys at most; 0 or absent is all. */
+  /**
+   * Maximum number of keys to return.
+   *
+   * @defaultValue `0` (no limit)
+   */
   readonly limit?: number;
-  /** Read the store as it was at this revision; absent is now. */
+  /**
+   * Reads the keys as they were at this revision, which must not have been compacted.
+   *
+   * @defaultValue The current revision
+   */
   readonly revision?: number;
-  readonly sort?: { readonly by: keyof typeof sortTarget; readonly order: "ascend" | "descend" };
-  /** Answers from the asked member's own state, which may be behind the cluster's. */
+  /**
+   * The order of the results, which is applied before `limit`.
+   *
+   * @defaultValue Ascending key order
+   */
+  readonly sort?: SortOptions;
+  /**
+   * Reads the contacted member's local state instead of making a linearizable read. This works without a
+   * quorum, but the result may be stale.
+   *
+   * @defaultValue `false`
+   */
   readonly serializable?: boolean;
+  /**
+   * Returns the keys with empty values.
+   *
+   * @defaultValue `false`
+   */
   readonly keysOnly?: boolean;
+  /**
+   * Returns only the number of keys, in {@link RangeResult.count}.
+   *
+   * @defaultValue `false`
+   */
   readonly countOnly?: boolean;
+  /**
+   * Returns only keys that were last changed at or after this revision.
+   *
+   * @defaultValue `0` (no bound)
+   */
   readonly minModRevision?: number;
+  /**
+   * Returns only keys that were last changed at or before this revision.
+   *
+   * @defaultValue `0` (no bound)
+   */
   readonly maxModRevision?: number;
+  /**
+   * Returns only keys that were created at or after this revision.
+   *
+   * @defaultValue `0` (no bound)
+   */
   readonly minCreateRevision?: number;
+  /**
+   * Returns only keys that were created at or before this revision.
+   *
+   * @defaultValue `0` (no bound)
+   */
   readonly maxCreateRevision?: number;
 }
 
-/** KV.Put. */
+/** The order of the keys that a read returns. */
+export interface SortOptions {
+  /** The field to sort by. `"create"` is the create revision and `"mod"` is the revision of the latest change. */
+  readonly by: "key" | "version" | "create" | "mod" | "value";
+  /** The direction. */
+  readonly order: "ascend" | "descend";
+}
+
+/** Options of {@link KvClient.compact}. */
+export interface CompactOptions extends CallOptions {
+  /**
+   * Waits until the contacted member has removed the compacted history, which it otherwise does in the background.
+   *
+   * @defaultValue `false`
+   */
+  readonly physical?: boolean;
+}
+
+/** Options for writing a key. */
 export interface PutOptions {
-  /** 0n or absent detaches the key from any lease. */
+  /**
+   * The id of the lease to attach the key to. The key is deleted when the lease expires or is revoked.
+   *
+   * @defaultValue `0n`, which detaches the key from any lease
+   */
   readonly lease?: bigint;
-  /** Answer the pair that was there before. */
+  /**
+   * Also returns the replaced pair, in {@link PutResult.previous}.
+   *
+   * @defaultValue `false`
+   */
   readonly previous?: boolean;
-  /** Keep the value and change the rest; the key must exist. */
+  /**
+   * Keeps the current value and ignores the given one, for example to change only the lease. The key must
+   * exist.
+   *
+   * @defaultValue `false`
+   */
   readonly ignoreValue?: boolean;
-  /** Keep the lease and change the value; the key must exist. */
+  /**
+   * Keeps the current lease. The key must exist, and `lease` must not be set.
+   *
+   * @defaultValue `false`
+   */
   readonly ignoreLease?: boolean;
 }
 
-/** KV.DeleteRange. */
+/** Options for deleting keys. */
 export interface DeleteOptions {
-  /** Answer the pairs that were removed. */
+  /**
+   * Also returns the deleted pairs, in {@link DeleteResult.previous}.
+   *
+   * @defaultValue `false`
+   */
   readonly previous?: boolean;
 }
 
-/** Operations of a transaction take the options of the calls. */
+/**
+ * These tables include the call options, because the KV calls and the operations of a transaction share them.
+ */
 const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
   ...callOptionKinds,
   limit: kinds.whole,
@@ -70,12 +161,15 @@ const deleteOptionKinds: OptionKinds<DeleteOptions & CallOptions> = {
   ...callOptionKinds,
   previous: kinds.flag,
 };
-const sortKinds: OptionKinds<NonNullable<RangeOptions["sort"]>> = {
+const sortKinds: OptionKinds<SortOptions> = {
   by: oneOf(...Object.keys(sortTarget)),
   order: oneOf("ascend", "descend"),
 };
 
-/** @throws TypeError when an argument is of the wrong kind or an option unknown; so do the two below */
+/**
+ * Builds a Range request. Like the other builders in this file, it throws a TypeError for an invalid argument
+ * or an unknown option.
+ */
 export function toRangeRequest(target: KeyTarget, options: RangeOptions = {}): RangeRequest {
   checkOptions("range", options, rangeOptionKinds);
   if (options.sort) checkOptions("range: sort", options.sort, sortKinds);

@@ -1,3 +1,5 @@
+/** The results of KV calls, and their conversion from response messages. */
+
 import type {
   DeleteRangeResponse,
   PutResponse,
@@ -7,38 +9,52 @@ import type {
 } from "../../codec/index.ts";
 import { type Header, KeyValue, toHeader, toKeyValue } from "./key-value.ts";
 
-/** Every answer names the revision of the store when it was given: `header.revision`. */
+/** The result of reading a range. */
 export interface RangeResult {
+  /**
+   * The response header. `header.revision` is the store's current revision, even if an earlier one was read.
+   */
   readonly header: Header;
+  /** The key-value pairs. */
   readonly kvs: readonly KeyValue[];
-  /** Whether the limit cut the answer short. */
+  /** True if `limit` left out further keys. */
   readonly more: boolean;
-  /** Keys in the whole range, whatever the limit. */
+  /** The number of keys in the whole range, regardless of `limit`. */
   readonly count: number;
 }
 
+/** The result of writing a key. */
 export interface PutResult {
+  /** The response header. `header.revision` is the revision of the write. */
   readonly header: Header;
-  /** Only with the option `previous`, and only when the key existed. */
+  /** The replaced pair. Undefined unless the option `previous` was set and the key existed. */
   readonly previous: KeyValue | undefined;
 }
 
+/** The result of deleting keys. */
 export interface DeleteResult {
+  /** The response header. */
   readonly header: Header;
-  /** Keys removed. */
+  /** The number of deleted keys. */
   readonly deleted: number;
-  /** Only with the option `previous`. */
+  /** The deleted pairs. Empty unless the option `previous` was set. */
   readonly previous: readonly KeyValue[];
 }
 
+/** The result of a transaction. */
 export interface TxnResult {
+  /**
+   * The response header. If the transaction changed anything, `header.revision` is the revision of its
+   * changes.
+   */
   readonly header: Header;
-  /** Whether all comparisons held, so that the `do` branch ran. */
+  /** True if all conditions held and the `do` branch ran; false if the `else` branch ran. */
   readonly succeeded: boolean;
-  /** One per operation of the branch that ran, in order. */
+  /** The result of each operation of the branch that ran, in order. */
   readonly responses: readonly OperationResult[];
 }
 
+/** The result of one operation of a transaction. Check `kind` to narrow the type. */
 export type OperationResult =
   | ({ readonly kind: "range" } & RangeResult)
   | ({ readonly kind: "put" } & PutResult)

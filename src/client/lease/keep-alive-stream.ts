@@ -108,7 +108,7 @@ export class KeepAliveStream {
     lease.expiresMs = sentMs + lease.ttlMs;
     if (!this.#active.has(id)) this.#remember(lease);
     for (const keepAlive of [...lease.keepAlives]) {
-      if (keepAlive.vouchesSinceMs < sentMs) keepAlive.loseEnded();
+      if (keepAlive.confirmedSinceMs < sentMs) keepAlive.loseNotFound();
       else keepAlive.granted(lease.expiresMs);
     }
     // Renew immediately for keep-alives that were started while the grant was in flight.
@@ -121,7 +121,7 @@ export class KeepAliveStream {
     if (lease === undefined) return;
     lease.outdated = lease.pending;
     lease.expiresMs = performance.now();
-    for (const keepAlive of [...lease.keepAlives]) keepAlive.loseEnded();
+    for (const keepAlive of [...lease.keepAlives]) keepAlive.loseNotFound();
   }
 
   /**
@@ -140,7 +140,7 @@ export class KeepAliveStream {
         lease.keepAlives.add(keepAlive);
         return keepAlive.vouchesSinceMs < lease.grantedMs ? lease.grantedMs : lease.expiresMs;
       },
-      isAsked: () => lease.isRenewalPending,
+      isRenewalPending: () => lease.isRenewalPending,
       endpoint: () => this.#stream?.endpoint ?? "",
     });
     if (lease.ttlMs !== undefined) keepAlive.vouchesSinceMs = performance.now();

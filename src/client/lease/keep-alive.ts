@@ -1,42 +1,58 @@
+/** The object that `lease.keepAlive()` returns. keep-alive-stream.ts sends its renewals. */
+
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError, type Outcome } from "../errors.ts";
 import { checkOnRead } from "../transport/abort.ts";
 
-interface LeaseKeeperEvents {
-  /** The server renewed the lease for so many seconds. */
+/** The events of a {@link LeaseKeepAlive}, with the arguments of their listeners. */
+export interface LeaseKeepAliveEvents {
+  /** The server renewed the lease for `ttl` seconds. */
   renewed: [ttl: number];
-  /** The connection broke; renewals go on over another one while the TTL lasts. */
+  /** The connection was lost. Renewals continue on another connection until the TTL runs out. */
   disconnected: [error: MetaStoreError];
-  /** The lease is gone, or can no longer be vouched for. */
+  /**
+   * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or the server rejected
+   * its renewal.
+   */
   lost: [error: MetaStoreError];
-  /** Renewals are over: by stop(), with the client, or because the lease is lost. */
+  /** Renewals have ended, because of `stop()`, `client.close()` or the loss of the lease. */
   end: [];
 }
 
-/** What a keeper asks of the stream it shares. */
-export interface LeaseKeeperFeed {
+/** The operations of the shared stream that a keep-alive uses. */
+export interface LeaseKeepAliveFeed {
   stopped(): void;
-  /** The signal is asked for: when the lease may end, by performance.now(); undefined when that is not known. */
+  /**
+   * Registers that the signal is in use. Returns the earliest `performance.now()` time at which the lease may
+   * expire, or undefined if that is unknown.
+   */
   held(): number | undefined;
-  /** Whether a server was asked for a renewal that it has yet to answer. */
-  isAsked(): boolean;
+  /** Returns true if a renewal has been sent and its response has not arrived. */
+  isRenewalPending(): boolean;
   endpoint(): string;
 }
 
 /**
- * Keeps one lease alive by renewing it every third of its TTL until stop(). `signal` is aborted, with a MetaStoreError as
- * reason, when the lease is gone or its TTL has passed on our clock without a renewal: stop doing what the lease protects.
+ * Keeps one lease alive by renewing it every third of its TTL, until {@link LeaseKeepAlive.stop | stop} is
+ * called. Create it with {@link LeaseClient.keepAlive}.
+ *
+ * Use {@link LeaseKeepAlive.signal | signal} to stop the work that the lease protects. The object is an
+ * `EventEmitter` with the events in {@link LeaseKeepAliveEvents}.
  */
-export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
+export class LeaseKeeper extends Emitter<LeaseKeepAliveEvents> {
+  /** The id of the lease. */
   readonly id: bigint;
-  /** @internal Since when it knows that its lease is there, by performance.now(): a grant asked for after that is of another. */
-  vouchesSinceMs = Number.POSITIVE_INFINITY;
-  readonly #feed: LeaseKeeperFeed;
+  /**
+   * @internal The `performance.now()` time since which the lease is known to exist. A grant sent later
+   *   creates a different lease with the same id.
+   */
+  confirmedSinceMs = Number.POSITIVE_INFINITY;
+  readonly #feed: LeaseKeepAliveFeed;
   readonly #abort = new AbortController();
   #signal: AbortSignal | undefined;
-  /** When the lease may end at the server, by performance.now(). */
+  /** The earliest `performance.now()` time at which the server may expire the lease. */
   #expiresMs: number;
   #expiryTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
@@ -44,7 +60,7 @@ export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
   #lastDisconnect: MetaStoreError | undefined;
 
   /** @internal */
-  constructor(id: bigint, expiresMs: number, feed: LeaseKeeperFeed) {
+  constructor(id: bigint, expiresMs: number, feed: LeaseKeepAliveFeed) {
     super();
     this.id = id;
     this.#feed = feed;
@@ -53,51 +69,59 @@ export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
   }
 
   /**
-   * Aborted no later than the lease may have ended, also after stop() and client.close(), and also for who blocks the event
-   * loop and asks `aborted` in between.
+   * A signal that is aborted when the lease is lost, and no later than the earliest time at which the server
+   * could expire it. Its `reason` is a {@link MetaStoreError}.
+   *
+   * The signal keeps working after `stop()` and `client.close()`. `aborted` and `throwIfAborted()` check the
+   * clock, so they are accurate even while the event loop is blocked.
    */
   get signal(): AbortSignal {
     if (this.#signal === undefined) {
-      this.#signal = checkOnRead(this.#abort.signal, () => this.#look());
-      // It may have been stopped before, and not have heard of its lease since.
+      this.#signal = checkOnRead(this.#abort.signal, () => this.#checkExpiry());
+      // A keep-alive that was stopped earlier has received no updates, so fetch the current expiry time.
       if (!this.#isLost) this.#expiresMs = this.#feed.held() ?? this.#expiresMs;
       this.#arm();
     }
     return this.#signal;
   }
 
-  /** @internal Whether it wants renewals. */
+  /** @internal True until the keep-alive is stopped. */
   get isActive(): boolean {
     return !this.#isStopped;
   }
 
-  /** @internal Whether somebody wants to know when the lease ends, stopped or not. */
+  /**
+   * @internal True if the lease's expiry must be tracked, because the keep-alive is active or its signal is
+   *   in use.
+   */
   get isHeld(): boolean {
     return !this.#isLost && (this.isActive || this.#signal !== undefined);
   }
 
-  /** Ends the renewals; the lease lives on until its TTL passes or it is revoked. */
+  /**
+   * Stops renewing the lease. The lease and its keys remain until the TTL runs out or the lease is revoked.
+   */
   stop(): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#arm();
     this.#feed.stopped();
-    if (!this.#isLost) this.tell("end");
+    if (!this.#isLost) this.emitSafely("end");
   }
 
-  /** @internal Called by the stream: the server renewed the lease for `ttl` seconds. */
+  /** @internal Called by the stream when the server has renewed the lease for `ttl` seconds. */
   renewed(ttl: number, expiresMs: number): void {
     this.#lastDisconnect = undefined;
-    this.vouchesSinceMs = Math.min(this.vouchesSinceMs, performance.now());
+    this.confirmedSinceMs = Math.min(this.confirmedSinceMs, performance.now());
     this.#expiresMs = expiresMs;
     this.#arm();
-    if (this.isActive) this.tell("renewed", ttl);
+    if (this.isActive) this.emitSafely("renewed", ttl);
   }
 
-  /** @internal Called by the stream: the lease was granted after this keeper was begun. */
+  /** @internal Called by the stream if the lease is granted after this keep-alive was started. */
   granted(expiresMs: number): void {
-    this.vouchesSinceMs = performance.now();
-    // Who waits for one renewal has a time-out of its own.
+    this.confirmedSinceMs = performance.now();
+    // `keepAliveOnce` sets an infinite expiry time, because it has its own timeout.
     if (Number.isFinite(this.#expiresMs)) this.#expiresMs = expiresMs;
     this.#arm();
   }
@@ -106,44 +130,47 @@ export class LeaseKeeper extends Emitter<LeaseKeeperEvents> {
   interrupted(error: MetaStoreError): void {
     if (this.#isStopped) return;
     this.#lastDisconnect = error;
-    this.tell("disconnected", error);
+    this.emitSafely("disconnected", error);
   }
 
-  /** @internal The lease is over, or nobody can say that it is not. */
+  /** @internal Reports that the lease has ended or can no longer be assumed to exist. */
   lose(error: MetaStoreError): void {
     if (this.#isLost) return;
     this.#isLost = true;
-    const wasKept = !this.#isStopped;
+    const wasActive = !this.#isStopped;
     this.stop();
     this.#abort.abort(error);
-    if (!wasKept) return;
-    this.tell("lost", error);
-    this.tell("end");
+    if (!wasActive) return;
+    this.emitSafely("lost", error);
+    this.emitSafely("end");
   }
 
-  /** @internal The server has no such lease. */
-  loseEnded(): void {
+  /** @internal Reports that the server has no such lease. */
+  loseNotFound(): void {
     this.lose(this.#error(errorTable.leaseNotFound.grpc, errorTable.leaseNotFound.text));
   }
 
-  /** @internal Gives up on the lease: no renewal came in time. */
+  /** @internal Reports the lease as lost because no renewal succeeded in time. */
   expire(text = "the lease could not be renewed within its TTL"): void {
-    const outcome = this.#feed.isAsked() ? "unknown" : "not-applied";
+    const outcome = this.#feed.isRenewalPending() ? "unknown" : "not-applied";
     this.lose(this.#lastDisconnect ?? this.#error(grpcCode.deadlineExceeded, text, outcome));
   }
 
-  #look(): void {
+  #checkExpiry(): void {
     if (!this.#isLost && performance.now() >= this.#expiresMs) this.expire();
   }
 
-  /** Leases last up to 285 years, timers 25 days. Once it is stopped the process need not wait for the end. */
+  /**
+   * Sets the expiry timer. A TTL can be 285 years but a timer only 25 days, so the timer re-arms itself.
+   * After `stop()`, it no longer keeps the process alive.
+   */
   #arm(): void {
     clearTimeout(this.#expiryTimer);
     if (!this.isHeld) return;
     const leftMs = Math.max(this.#expiresMs - performance.now(), 0);
     this.#expiryTimer = setTimeout(
       () => {
-        this.#look();
+        this.#checkExpiry();
         this.#arm();
       },
       Math.min(Math.ceil(leftMs), TIMER_MS_MAX),

@@ -1,3 +1,5 @@
+/** The client for etcd's Lease service. */
+
 import { toBytes } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedText, MetaStoreError } from "../errors.ts";
@@ -10,18 +12,57 @@ import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import type { LeaseKeeper } from "./keep-alive.ts";
 import type { KeepAliveStream } from "./keep-alive-stream.ts";
 
+/** The result of {@link LeaseClient.timeToLive}. */
 export interface LeaseStatus {
+  /** The response header. */
   readonly header: Header;
+  /** The id of the lease. */
   readonly id: bigint;
-  /** Seconds left. */
+  /** The remaining time, in seconds. */
   readonly ttl: number;
-  /** Seconds it was granted for. */
+  /** The TTL that the lease was granted with, in seconds. */
   readonly grantedTtl: number;
-  /** Only with the option `keys`. */
+  /** The keys attached to the lease. Empty unless the option `keys` was set. */
   readonly keys: readonly Buffer[];
 }
 
-/** Leases: keys put with one are deleted when it ends. Every method throws MetaStoreError. */
+/** Options of {@link LeaseClient.timeToLive}. */
+export interface TimeToLiveOptions extends CallOptions {
+  /**
+   * Also returns the keys that are attached to the lease.
+   *
+   * @defaultValue `false`
+   */
+  readonly keys?: boolean;
+}
+
+/** Options of {@link LeaseClient.grant}. */
+export interface LeaseGrantOptions extends CallOptions {
+  /**
+   * The id for the new lease, as a signed 64-bit integer.
+   *
+   * @defaultValue `0n`, which lets the server choose the id
+   */
+  readonly id?: bigint;
+}
+
+/** The result of {@link LeaseClient.grant}. */
+export interface LeaseGrantResult {
+  /** The response header. */
+  readonly header: Header;
+  /** The id of the lease. */
+  readonly id: bigint;
+  /** The granted TTL in seconds, which can be longer than the requested one. */
+  readonly ttl: number;
+}
+
+/**
+ * Manages leases. Available as {@link MetaStoreClient.lease}.
+ *
+ * A lease expires unless it is renewed within its time to live (TTL). Keys that are attached to it are
+ * deleted when it expires or is revoked. Every method fails with a `TypeError` if an argument has the wrong
+ * type or an option is unknown.
+ */
 export class LeaseClient {
   readonly #caller: UnaryCaller;
   readonly #keepAliveStream: KeepAliveStream;
@@ -42,15 +83,23 @@ export class LeaseClient {
   }
 
   /**
-   * Grants a lease. The client counts the TTL from when it sends the request; time spent connecting does not count.
+   * Grants a lease. It is not renewed until {@link LeaseClient.keepAlive | keepAlive} is called. The client
+   * counts the TTL from when it sends the request; time spent connecting does not count.
    *
-   * @param ttl seconds; the server raises it to its smallest (2 by default) and answers what it granted
-   * @param options.id in place of an id that the server chooses
+   * @param ttl - The time to live in whole seconds. The server raises it to its minimum, which is 2 by
+   *   default.
+   * @param options - A specific lease id, timeout and cancellation.
+   * @returns The id of the lease and the TTL that was granted.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"leaseExists"` or
+   *   `"leaseTtlTooLarge"`.
+   *
+   * @example Write a key that expires after a minute
+   * ```ts
+   * const { id } = await client.lease.grant(60);
+   * await client.kv.put("sessions/alice", "active", { lease: id });
+   * ```
    */
-  async grant(
-    ttl: number,
-    options: CallOptions & { readonly id?: bigint } = {},
-  ): Promise<{ readonly header: Header; readonly id: bigint; readonly ttl: number }> {
+  async grant(ttl: number, options: LeaseGrantOptions = {}): Promise<LeaseGrantResult> {
     checkArgument("lease.grant", "the TTL", ttl, kinds.whole);
     checkOptions("lease.grant", options, { ...callOptionKinds, id: kinds.id });
     // A write is repeated only if it was not applied, so the lease cannot have begun before the last attempt was sent.
@@ -64,7 +113,14 @@ export class LeaseClient {
     return jsonable({ header: toHeader(response.header), id: response.id, ttl: response.ttl });
   }
 
-  /** Ends the lease and deletes its keys; the signals of its keepers are aborted. */
+  /**
+   * Revokes a lease and deletes its keys. This client's keep-alives for the lease report it as lost.
+   *
+   * @param id - The id of the lease.
+   * @param options - Timeout and cancellation.
+   * @returns The response header.
+   * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"leaseNotFound"`.
+   */
   async revoke(id: bigint, options: CallOptions = {}): Promise<Header> {
     checkArgument("lease.revoke", "the id", id, kinds.id);
     checkOptions("lease.revoke", options, callOptionKinds);
@@ -73,11 +129,15 @@ export class LeaseClient {
     return toHeader(response.header);
   }
 
-  /** What the lease has left; undefined when there is no such lease. */
-  async timeToLive(
-    id: bigint,
-    options: CallOptions & { readonly keys?: boolean } = {},
-  ): Promise<LeaseStatus | undefined> {
+  /**
+   * Reads the remaining time of a lease without renewing it.
+   *
+   * @param id - The id of the lease.
+   * @param options - Whether to list the attached keys, timeout and cancellation.
+   * @returns The state of the lease, or undefined if it does not exist.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
+  async timeToLive(id: bigint, options: TimeToLiveOptions = {}): Promise<LeaseStatus | undefined> {
     checkArgument("lease.timeToLive", "the id", id, kinds.id);
     checkOptions("lease.timeToLive", options, { ...callOptionKinds, keys: kinds.flag });
     const request = { id, keys: options.keys ?? false };
@@ -92,6 +152,13 @@ export class LeaseClient {
     });
   }
 
+  /**
+   * Lists all leases in the cluster.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The ids of the leases.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
   async list(options: CallOptions = {}): Promise<bigint[]> {
     checkOptions("lease.list", options, callOptionKinds);
     const response = await this.#caller.call(methods.leaseLeases, undefined, options);
@@ -99,8 +166,25 @@ export class LeaseClient {
   }
 
   /**
-   * Renews the lease now and every third of its TTL. Where its time is over for all that this client knows, a `signal` that is asked for
-   * before the first "renewed" is aborted.
+   * Renews a lease now and then every third of its TTL, across lost connections and leader changes.
+   *
+   * If this client last saw the lease so long ago that it may have expired, a `signal` that is read before
+   * the first `renewed` event is aborted. Wait for that event first in such a case.
+   *
+   * @param id - The id of the lease.
+   * @returns The keep-alive, which reports a lost lease through its `signal` and its `lost` event.
+   *
+   * @example
+   * ```ts
+   * const { id } = await client.lease.grant(10);
+   * const keepAlive = client.lease.keepAlive(id);
+   * keepAlive.on("lost", (error) => console.error("lease lost:", error.message));
+   * await client.kv.put("services/api", "10.0.0.1:80", { lease: id });
+   *
+   * // On shutdown:
+   * keepAlive.stop();
+   * await client.lease.revoke(id);
+   * ```
    */
   keepAlive(id: bigint): LeaseKeeper {
     checkArgument("lease.keepAlive", "the id", id, kinds.id);
@@ -108,35 +192,40 @@ export class LeaseClient {
   }
 
   /**
-   * Renews the lease once and answers its TTL in seconds.
+   * Renews a lease once.
    *
-   * @throws MetaStoreError with etcdCode "leaseNotFound" when there is no such lease
+   * @param id - The id of the lease.
+   * @param options - The timeout.
+   * @returns The new TTL, in seconds.
+   * @throws {@link MetaStoreError} if the renewal fails. `etcdCode` is `"leaseNotFound"` if the lease does
+   *   not exist.
    */
-  async keepAliveOnce(id: bigint, options: { readonly timeoutMs?: number } = {}): Promise<number> {
+  async keepAliveOnce(id: bigint, options: Pick<CallOptions, "timeoutMs"> = {}): Promise<number> {
     checkArgument("lease.keepAliveOnce", "the id", id, kinds.id);
     checkOptions("lease.keepAliveOnce", options, { timeoutMs: kinds.above0 });
     const timeoutMs = timeoutMsOf(options, this.#options);
-    // The time-out alone counts.
-    const keeper = this.#keepAliveStream.keep(id, Number.POSITIVE_INFINITY);
+    // Only the call's timeout applies, not the lease's expiry time.
+    const keepAlive = this.#keepAliveStream.keep(id, Number.POSITIVE_INFINITY);
     const endpoint = this.#pool.current().endpoint.name;
     const closed = new MetaStoreError({ grpc: grpcCode.canceled, message: closedText, endpoint });
     let disconnects = 0;
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise<number>((resolve, reject) => {
-        keeper.once("renewed", resolve);
-        keeper.once("lost", reject);
-        // Only after close(): the others come before it.
-        keeper.once("end", () => reject(closed));
-        keeper.on("disconnected", (error) => {
+        keepAlive.once("renewed", resolve);
+        keepAlive.once("lost", reject);
+        // This has an effect only after `close()`. In all other cases an earlier event has settled the
+        // promise.
+        keepAlive.once("end", () => reject(closed));
+        keepAlive.on("disconnected", (error) => {
           disconnects += 1;
           if (disconnects >= this.#options.retryRoundsMax * this.#pool.size) reject(error);
         });
-        timer = setTimeout(() => keeper.expire("the lease was not renewed in time"), timeoutMs);
+        timer = setTimeout(() => keepAlive.expire("the lease was not renewed in time"), timeoutMs);
       });
     } finally {
       clearTimeout(timer);
-      keeper.stop();
+      keepAlive.stop();
     }
   }
 }

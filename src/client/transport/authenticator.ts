@@ -2,7 +2,7 @@
 
 import { Metadata } from "@grpc/grpc-js";
 import { decoder, encoder } from "../../codec/index.ts";
-import { isTokenRefusal } from "../errors.ts";
+import { isTokenRejection } from "../errors.ts";
 import { CallFailure } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
 
@@ -77,7 +77,7 @@ export class Authenticator {
    * discarded so that the next call authenticates again, unless it has already been replaced.
    */
   forgetIfStale(metadata: Metadata, failure: { readonly message: string }): boolean {
-    if (this.#user === undefined || !isTokenRefusal(failure.message)) return false;
+    if (this.#user === undefined || !isTokenRejection(failure.message)) return false;
     if (this.#metadata === metadata) this.#metadata = undefined;
     return true;
   }

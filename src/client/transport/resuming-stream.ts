@@ -1,7 +1,7 @@
 /** The reconnecting gRPC stream under watches and lease keep-alives. */
 
 import type { Metadata } from "@grpc/grpc-js";
-import { isLearnerRefusal, isRefusal, MetaStoreError, outcomeOfWrite } from "../errors.ts";
+import { isLearnerRejection, isRejection, MetaStoreError, outcomeOfWrite } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
@@ -185,7 +185,7 @@ export class ResumingStream {
     this.#failures += 1;
     const isStale =
       this.#metadata !== undefined && this.#authenticator.forgetIfStale(this.#metadata, failure);
-    const canTryAnother = this.#pool.size > 1 && isLearnerRefusal(failure.message);
+    const canTryAnother = this.#pool.size > 1 && isLearnerRejection(failure.message);
     const mayBeApplied = this.#handlers.isWriting === true && failure.isSent;
     const error = new MetaStoreError({
       grpc: failure.grpc,
@@ -193,7 +193,7 @@ export class ResumingStream {
       outcome: mayBeApplied ? outcomeOfWrite(failure.grpc, failure.message) : "not-applied",
       endpoint: this.endpoint,
     });
-    const isRejected = isRefusal(error) && !isStale && !canTryAnother;
+    const isRejected = isRejection(error) && !isStale && !canTryAnother;
     if (this.#pool.isClosed || isRejected) {
       this.close();
       this.#handlers.onHalt(error);

@@ -2,7 +2,7 @@
 
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
-import { isLearnerRefusal, isMemberTrouble, MetaStoreError, outcomeOfWrite } from "../errors.ts";
+import { isLearnerRejection, isMemberUnavailable, MetaStoreError, outcomeOfWrite } from "../errors.ts";
 import { type CallOptions, type ResolvedOptions, timeoutMsOf } from "../options.ts";
 import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
@@ -98,7 +98,8 @@ export class UnaryCaller {
       }
       const isSafe = options.isTriedOnce !== true && this.#isSafeToRepeat(failure, isRead, endpoints);
       // Fail over even if this call is not retried, so that later calls do not wait for a partitioned member.
-      if (!options.connection && (isSafe || isMemberTrouble(failure.grpc))) this.#pool.failOver(connection);
+      if (!options.connection && (isSafe || isMemberUnavailable(failure.grpc)))
+        this.#pool.failOver(connection);
       const delayMs = attempt % endpoints === 0 ? backoffMs(attempt / endpoints) : 0;
       const isLast =
         attempt >= this.#options.retryRoundsMax * endpoints || performance.now() + delayMs >= deadlineMs;
@@ -139,8 +140,8 @@ export class UnaryCaller {
   }
 
   #isSafeToRepeat(failure: CallFailure, isRead: boolean, endpoints: number): boolean {
-    if (isMemberTrouble(failure.grpc)) return isRead || !failure.isSent;
-    return endpoints > 1 && isLearnerRefusal(failure.message);
+    if (isMemberUnavailable(failure.grpc)) return isRead || !failure.isSent;
+    return endpoints > 1 && isLearnerRejection(failure.message);
   }
 }
 

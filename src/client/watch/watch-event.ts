@@ -1,14 +1,18 @@
 import { type Event, eventType } from "../../codec/index.ts";
 import { KeyValue, toKeyValue } from "../kv/key-value.ts";
 
-/** One change of one key. */
+/** A change to one key. */
 export interface WatchEvent {
+  /** `"put"` if the key was created or updated, and `"delete"` if it was deleted or its lease ended. */
   readonly type: "put" | "delete";
-  /** In a deletion only the key and modRevision mean something. */
+  /** The key and its new value. In a delete event, only the key and `modRevision` are meaningful. */
   readonly kv: KeyValue;
-  /** Only with the option `previous`, and only when the key existed and its history is not compacted. */
+  /**
+   * The pair before the change. Undefined unless the option `previous` was set, the key existed, and that
+   * version has not been compacted.
+   */
   readonly previous: KeyValue | undefined;
-  /** The revision of the change; changes of one transaction share it. */
+  /** The revision of the change. All changes of one transaction have the same revision. */
   readonly revision: number;
 }
 

@@ -10,7 +10,7 @@ import {
 } from "../../codec/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
-import { CompactedError, isRefusal, MetaStoreError } from "../errors.ts";
+import { CompactedError, isRejection, MetaStoreError } from "../errors.ts";
 import { type KeyTarget, toInterval } from "../kv/key.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
@@ -232,7 +232,7 @@ export class WatchStream {
       this.#remove(subscription, this.#replaced(text));
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
-      if (isRefusal(error)) this.#remove(subscription, error);
+      if (isRejection(error)) this.#remove(subscription, error);
       // The check was inconclusive, so it is repeated on the next call.
       else if (this.#subscriptions.has(subscription)) this.#retryLater(subscription, error);
     }

@@ -1,3 +1,8 @@
+/**
+ * The object that `client.watch()` returns. It buffers events and passes them to listeners or iterators;
+ * watch-stream.ts handles the protocol.
+ */
+
 import type { EventEmitter } from "node:events";
 import type { Event } from "../../codec/index.ts";
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
@@ -7,55 +12,94 @@ import { MetaStoreError } from "../errors.ts";
 import { EventQueue } from "./event-queue.ts";
 import { toWatchEvent, type WatchEvent } from "./watch-event.ts";
 
+/** Options of {@link MetaStoreClient.watch}. */
 export interface WatchOptions {
-  /** First revision to report; absent: what comes after the watch is created. */
+  /**
+   * The first revision to report. To continue from a read, pass that read's `header.revision + 1`.
+   *
+   * @defaultValue The first revision after the server has created the watch
+   */
   readonly startRevision?: number;
+  /**
+   * Includes the pair before each change, in {@link WatchEvent.previous}.
+   *
+   * @defaultValue `false`
+   */
   readonly previous?: boolean;
-  /** The server leaves out the other kind. */
+  /**
+   * Reports only events of this type. The server does the filtering.
+   *
+   * @defaultValue Both types
+   */
   readonly only?: "put" | "delete";
-  /** Aborting it ends the watch. */
+  /** Cancels the watch when it is aborted, like {@link Watcher.cancel}. */
   readonly signal?: AbortSignal;
 }
 
-interface WatcherEvents {
-  /** Taking events this way, in place of iteration. Those that came before the first listener wait for it. */
+/** The events of a {@link Watcher}, with the arguments of their listeners. */
+export interface WatcherEvents {
+  /**
+   * A key has changed. Listening to this event is the alternative to iterating. Events are buffered until the
+   * first listener is added.
+   */
   event: [event: WatchEvent];
-  /** The server has the watch; again each time it had to be made anew. */
+  /**
+   * The server has created the watch, and its store is at `revision`. This is emitted again whenever the
+   * watch is recreated, such as after a reconnection.
+   */
   created: [revision: number];
-  /** Every event up to this revision has been delivered: to the listeners, or taken out of the iteration. */
+  /** All events up to `revision` have been passed to the listeners or consumed by an iterator. */
   progress: [revision: number];
-  /** The connection broke; the watch resumes by itself where it was. */
+  /** The connection was lost. The watch resumes automatically where it left off. */
   disconnected: [error: MetaStoreError];
-  /** Why the watch ended, unless it was cancelled. Who listens to `event` and not to this gets an uncaught exception. */
+  /**
+   * The watch has failed. If there is an `event` listener but no `error` listener, the error becomes an
+   * uncaught exception.
+   */
   error: [error: MetaStoreError];
+  /** The watch has ended, because it was cancelled or has failed. */
   end: [];
 }
 
-/** What events that nobody has taken may occupy in memory before the server keeps the rest. */
+/**
+ * Maximum memory for the unconsumed events of one watcher, in bytes. Beyond it, the watch is paused on the
+ * server.
+ */
 const queueBytesMax = 16 * 1024 * 1024;
 
-/** What a watcher asks of the stream that feeds it. */
+/** The operations of the shared stream that a watcher uses. */
 export interface WatcherFeed {
   cancel(): void;
   requestProgress(): void;
-  /** Too many events wait: the server shall keep the rest, until resume(). */
+  /** Stops the server from sending events until `resume()` is called. */
   pause(): void;
   resume(): void;
 }
 
 /**
- * A watch. Iterate it for the events, or listen to `event`; either survives lost connections without gap or
- * repetition. Several iterations share the events. It ends by cancel(), by leaving the iteration, or by an error:
- * CompactedError when the revisions it needs are gone, MetaStoreError when the server refuses, with the code DATA_LOSS
- * when the store was replaced by another one.
+ * A watch on a key or a range. Create it with {@link MetaStoreClient.watch}.
+ *
+ * Consume the events with `for await`, or listen to `event` (see {@link WatcherEvents}). Events arrive in
+ * revision order, without gaps or duplicates, even across reconnections. If there are several iterators, each
+ * event goes to only one of them.
+ *
+ * The watch ends when it is cancelled, when a `for await` loop over it is left, or with one of these errors:
+ *
+ * - {@link CompactedError} if the revisions that it needs have been compacted.
+ * - {@link MetaStoreError} with the code `"DATA_LOSS"` if the store was replaced, for example by an older
+ *   backup.
+ * - {@link MetaStoreError} if the server rejects the watch, or if no endpoint has a trusted certificate.
  */
 export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<WatchEvent> {
-  /** Resolves with the store's revision once the server has the watch; rejects if it never gets there. */
+  /**
+   * Resolves with the store's revision once the server has created the watch. Rejects if the watch ends
+   * before that. Awaiting it is optional.
+   */
   readonly created: Promise<number>;
   readonly #created = createDeferred<number>();
   readonly #feed: WatcherFeed;
   readonly #queue = new EventQueue();
-  /** Iterations that wait for an event. */
+  /** Iterator calls that are waiting for an event. */
   readonly #readers: Deferred<IteratorResult<WatchEvent, undefined>>[] = [];
   #failure: MetaStoreError | undefined;
   #isEnded = false;
@@ -66,32 +110,38 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     super();
     this.#feed = feed;
     this.created = this.#created.promise;
-    // Not awaiting `created` is fine: the same error ends the iteration.
+    // An unawaited rejection is harmless, because the iteration ends with the same error.
     this.created.catch(() => undefined);
     const listeners: EventEmitter = this as unknown as EventEmitter;
     listeners.on("newListener", (name) => {
-      if (name === "event") process.nextTick(() => this.#welcome());
+      if (name === "event") process.nextTick(() => this.#onListenerAdded());
     });
   }
 
-  /** Ends the watch; events already received can still be iterated. */
+  /** Ends the watch. Events that were already received can still be consumed by iterating. */
   cancel(): void {
     if (this.#isEnded) return;
     this.#feed.cancel();
     this.finish(undefined);
   }
 
-  /** Asks for a `progress` event with the current revision. */
+  /** Requests a `progress` event with the current revision, even if the watched keys have not changed. */
   requestProgress(): void {
     this.#feed.requestProgress();
   }
 
+  /**
+   * Iterates over the events. Leaving a `for await` loop cancels the watch.
+   *
+   * @returns An iterator that finishes when the watch is cancelled.
+   * @throws {@link MetaStoreError} from the iterator if the watch fails, after the events that were already received.
+   */
   [Symbol.asyncIterator](): AsyncIterator<WatchEvent, undefined, undefined> {
     return {
       next: () => {
         const reader = createDeferred<IteratorResult<WatchEvent, undefined>>();
         this.#readers.push(reader);
-        this.#handOut();
+        this.#dispatch();
         return reader.promise;
       },
       return: () => {
@@ -101,65 +151,69 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     };
   }
 
-  /** @internal Whether the server keeps its events for now. */
+  /** @internal True while the watch is paused because too many events are buffered. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** @internal Called by the stream. */
+  /** @internal Called by the stream with the events of complete revisions. */
   deliver(events: readonly Event[]): void {
     if (this.#isEnded) return;
     for (const event of events) this.#queue.push(toWatchEvent(event));
-    this.#handOut();
+    this.#dispatch();
     if (this.#isEnded || this.#isFull || this.#queue.bytes <= queueBytesMax) return;
     this.#isFull = true;
     this.#feed.pause();
   }
 
-  /** @internal Called by the stream: nothing is missing up to `revision`. */
+  /** @internal Called by the stream when all events up to `revision` have been delivered. */
   progressed(revision: number): void {
     if (this.#isEnded) return;
     this.#queue.pushProgress(revision);
-    this.#handOut();
+    this.#dispatch();
   }
 
-  /** @internal Called by the stream. */
+  /** @internal Called by the stream when the server has created the watch. */
   opened(revision: number): void {
     this.#created.resolve(revision);
-    this.tell("created", revision);
+    this.emitSafely("created", revision);
   }
 
   /** @internal Called by the stream when its call breaks. */
   interrupted(error: MetaStoreError): void {
-    this.tell("disconnected", error);
+    this.emitSafely("disconnected", error);
   }
 
-  /** @internal Called by the stream: the end, with its error if it was not asked for. */
+  /** @internal Ends the watch, with an error unless it was cancelled. */
   finish(error: MetaStoreError | undefined): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#failure = error;
     this.#created.reject(error ?? canceledEarly());
-    if (error && this.listenerCount("error") + this.listenerCount("event") > 0) this.tell("error", error);
-    this.tell("end");
-    this.#handOut();
+    if (error && this.listenerCount("error") + this.listenerCount("event") > 0)
+      this.emitSafely("error", error);
+    this.emitSafely("end");
+    this.#dispatch();
   }
 
-  /** A listener has come, perhaps after events, or after the end. */
-  #welcome(): void {
-    this.#handOut();
-    if (this.#failure) this.tell("error", this.#failure);
+  /** Delivers the buffered events, and any earlier failure, after an `event` listener has been added. */
+  #onListenerAdded(): void {
+    this.#dispatch();
+    if (this.#failure) this.emitSafely("error", this.#failure);
   }
 
-  /** Gives what waits to who takes it: to listeners all of it, to iterations one event each time they ask. */
-  #handOut(): void {
+  /**
+   * Dispatches buffered events: all of them if there is a listener, and otherwise one per waiting iterator
+   * call.
+   */
+  #dispatch(): void {
     while (!this.#queue.isEmpty) {
       const isCanceled = this.#isEnded && this.#failure === undefined;
       const isListenedTo = this.listenerCount("event") > 0 && !isCanceled;
       if (!isListenedTo && this.#readers.length === 0) break;
       const entry = this.#queue.shift()!;
-      if (entry.type === "progress") this.tell("progress", entry.revision);
-      else if (isListenedTo) this.tell("event", entry);
+      if (entry.type === "progress") this.emitSafely("progress", entry.revision);
+      else if (isListenedTo) this.emitSafely("event", entry);
       else this.#readers.shift()!.resolve({ value: entry, done: false });
     }
     if (this.#isFull && !this.#isEnded && this.#queue.bytes <= queueBytesMax / 2) {
@@ -177,7 +231,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
 function canceledEarly(): MetaStoreError {
   return new MetaStoreError({
     grpc: grpcCode.canceled,
-    message: "the watch was cancelled before a server had it",
+    message: "the watch was cancelled before the server created it",
     endpoint: "",
   });
 }

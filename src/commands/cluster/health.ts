@@ -26,7 +26,7 @@ Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can s
     const connected = await this.connect(flags);
     const results = flags.cluster
       ? await checkAllMembers(connected)
-      : await connected.client.maintenance.healths();
+      : await connected.client.maintenance.endpointHealth();
     if (this.isOver) return;
     const healths = await Promise.all(
       results.map(async (health) => ({ ...health, reason: await reasonOf(health, connected) })),
@@ -65,7 +65,7 @@ async function checkAllMembers({ client, library, options }: Connected): Promise
   const endpoints = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const all = library.connect({ ...options, endpoints });
   try {
-    return await all.maintenance.healths();
+    return await all.maintenance.endpointHealth();
   } finally {
     all.close();
   }

@@ -127,7 +127,7 @@ async function findRunningMembers(
   const all = library.connect({ ...options, endpoints: [...client.endpoints, ...advertised] });
   try {
     const running = new Map<bigint, string>();
-    for (const { endpoint, status } of await all.maintenance.statuses()) {
+    for (const { endpoint, status } of await all.maintenance.endpointStatus()) {
       if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
     }
     return running;

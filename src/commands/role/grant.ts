@@ -35,7 +35,7 @@ export default class RoleGrant extends ConnectedCommand {
     const { client, library } = await this.connect(flags);
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     const type = args.type === "readwrite" ? "readWrite" : (args.type as PermissionType);
-    await client.auth.roleGrant(args.role, type, target);
+    await client.auth.roleGrantPermission(args.role, type, target);
     if (out.isJson) await out.json({ role: args.role, type, granted: true });
     else await out.line(`role ${args.role} may ${verbs[type]} ${keysText(args.key, args.rangeEnd, flags)}`);
   }

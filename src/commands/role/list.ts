@@ -11,7 +11,7 @@ export default class RoleList extends ConnectedCommand {
     const { flags } = await this.parse(RoleList);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const names = await client.auth.roles();
+    const names = await client.auth.roleList();
     if (out.format === "json") await out.json({ roles: names });
     else if (out.format === "jsonl") for (const role of names) await out.json({ role });
     else for (const name of names) await out.line(toLine(Buffer.from(name)));

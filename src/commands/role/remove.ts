@@ -13,7 +13,7 @@ export default class RoleRemove extends ConnectedCommand {
     const { args, flags } = await this.parse(RoleRemove);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    await client.auth.roleRemove(args.role);
+    await client.auth.roleDelete(args.role);
     if (out.isJson) await out.json({ role: args.role, removed: true });
     else await out.line(`role ${args.role} removed`);
   }

@@ -18,7 +18,7 @@ export default class RoleRevoke extends ConnectedCommand {
     const out = this.outputFor(flags);
     const { client, library } = await this.connect(flags);
     const target = toTarget(library, args.key, args.rangeEnd, flags);
-    await client.auth.roleRevoke(args.role, target);
+    await client.auth.roleRevokePermission(args.role, target);
     if (out.isJson) await out.json({ role: args.role, revoked: true });
     else await out.line(`permission revoked from role ${args.role}`);
   }

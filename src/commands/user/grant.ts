@@ -17,7 +17,7 @@ export default class UserGrant extends ConnectedCommand {
     const { args, flags } = await this.parse(UserGrant);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    await client.auth.userGrant(args.name, args.role);
+    await client.auth.userGrantRole(args.name, args.role);
     if (out.isJson) await out.json({ user: args.name, role: args.role, granted: true });
     else await out.line(`role ${args.role} granted to user ${args.name}`);
   }

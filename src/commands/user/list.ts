@@ -11,7 +11,7 @@ export default class UserList extends ConnectedCommand {
     const { flags } = await this.parse(UserList);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const names = await client.auth.users();
+    const names = await client.auth.userList();
     if (out.format === "json") await out.json({ users: names });
     else if (out.format === "jsonl") for (const user of names) await out.json({ user });
     else for (const name of names) await out.line(toLine(Buffer.from(name)));

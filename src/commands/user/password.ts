@@ -19,7 +19,7 @@ export default class UserPassword extends ConnectedCommand {
     const out = this.outputFor(flags);
     const { name, password } = await newPasswordOf(args.name, flags["new-password-file"]);
     const { client } = await this.connect(flags);
-    await client.auth.userPassword(name, password ?? "");
+    await client.auth.userChangePassword(name, password ?? "");
     if (out.isJson) await out.json({ user: name, changed: true });
     else await out.line(`password of ${name} changed`);
   }

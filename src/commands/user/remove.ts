@@ -13,7 +13,7 @@ export default class UserRemove extends ConnectedCommand {
     const { args, flags } = await this.parse(UserRemove);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    await client.auth.userRemove(args.name);
+    await client.auth.userDelete(args.name);
     if (out.isJson) await out.json({ user: args.name, removed: true });
     else await out.line(`user ${args.name} removed`);
   }

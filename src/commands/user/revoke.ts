@@ -14,7 +14,7 @@ export default class UserRevoke extends ConnectedCommand {
     const { args, flags } = await this.parse(UserRevoke);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    await client.auth.userRevoke(args.name, args.role);
+    await client.auth.userRevokeRole(args.name, args.role);
     if (out.isJson) await out.json({ user: args.name, role: args.role, revoked: true });
     else await out.line(`role ${args.role} revoked from user ${args.name}`);
   }

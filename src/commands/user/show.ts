@@ -14,7 +14,7 @@ export default class UserShow extends ConnectedCommand {
     const { args, flags } = await this.parse(UserShow);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const roles = await client.auth.user(args.name);
+    const roles = await client.auth.userGet(args.name);
     if (out.isJson) await out.json({ user: args.name, roles });
     else for (const role of roles) await out.line(toLine(Buffer.from(role)));
     if (roles.length === 0) out.remark("no roles");

@@ -107,7 +107,7 @@ async function trouble(
     member.resume();
     await sleep(1_000);
   }
-  const statuses = await direct.maintenance.statuses();
+  const statuses = await direct.maintenance.endpointStatus();
   const follower = statuses.find(
     ({ status }) => status !== undefined && status.leader !== status.header!.memberId,
   );

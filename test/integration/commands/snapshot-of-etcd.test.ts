@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { readFileSync, renameSync } from "node:fs";
+import { renameSync } from "node:fs";
 import { join } from "node:path";
 import { allKeys, between, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
-import { findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { readCommandBlocks } from "../../e2e/cluster/harness/command-blocks.ts";
+import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { skip } from "../../support/harness/skip.ts";
 import { cleanUp, shell, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
@@ -12,12 +13,11 @@ const KEYS_PER_TXN = 100;
 const root = { name: "root", password: "pw" };
 const alice = { name: "alice", password: "hers" };
 
-/** The README's lines for the way there, the start and the way back. */
-function linesOfReadme(): [there: string, serve: string, back: string] {
-  const readme = readFileSync(join(repositoryRoot, "README.md"), "utf8");
-  const lines = /```text\n(etcdctl snapshot save .*?)\n```/s.exec(readme)?.[1]?.split("\n");
-  assert.equal(lines?.length, 3);
-  return lines as [string, string, string];
+/** Returns the command blocks of the migration guide, each joined into one shell command. */
+function readMigrationCommands(): [toMetaStore: string, serve: string, toEtcd: string] {
+  const blocks = [...readCommandBlocks("docs/operations/migrate-from-etcd.md").values()].flat();
+  assert.equal(blocks.length, 3);
+  return blocks.map((block) => block.trim().replaceAll("\n", " && ")) as [string, string, string];
 }
 
 async function putMany({ kv }: MetaStoreClient): Promise<void> {
@@ -32,18 +32,18 @@ async function putMany({ kv }: MetaStoreClient): Promise<void> {
   }
 }
 
-async function admit({ auth }: MetaStoreClient): Promise<void> {
+async function enableAuth({ auth }: MetaStoreClient): Promise<void> {
   for (const { name, password } of [root, alice]) await auth.userAdd(name, password);
   await auth.userAdd("by-certificate", undefined);
   for (const role of ["root", "editor", "unused"]) await auth.roleAdd(role);
-  await auth.roleGrant("editor", "readWrite", prefix("key/"));
-  await auth.roleGrant("editor", "read", between("many/1", "many/2"));
-  await auth.userGrant(root.name, "root");
-  await auth.userGrant(alice.name, "editor");
+  await auth.roleGrantPermission("editor", "readWrite", prefix("key/"));
+  await auth.roleGrantPermission("editor", "read", between("many/1", "many/2"));
+  await auth.userGrantRole(root.name, "root");
+  await auth.userGrantRole(alice.name, "editor");
   await auth.enable();
 }
 
-/** Puts, leases, deletions, several keys in one revision, and a compaction in the middle. */
+/** Writes a varied history: puts, leases, deletions, several keys in one revision, and a compaction in the middle. */
 async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
   const leases = [await lease.grant(3_000), await lease.grant(4_000)];
   for (let i = 0; i < 60; i++) {
@@ -64,15 +64,15 @@ async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
   await kv.delete("last");
 }
 
-/** All that a client can see of keys, their history, leases, users and roles. */
+/** Returns everything that a client can read: keys, history, leases, users and roles. */
 async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Promise<unknown> {
   const { revision: newest } = (await kv.range("none")).header;
-  const past: unknown[] = [];
-  // At the compacted revision itself etcd answers what it remembers of the compaction, until it is started anew.
+  const history: unknown[] = [];
+  // Skip the compacted revision, for which etcd returns the hash cached by the compaction until it restarts.
   for (let revision = 41; revision <= newest - MANY_KEYS / KEYS_PER_TXN; revision += 3) {
     const { kvs } = await kv.range(allKeys, { revision });
     const { hash, compactRevision } = await maintenance.hashKv(revision);
-    past.push({ revision, hash, compactRevision, kvs: kvs.map((each) => JSON.stringify(each)) });
+    history.push({ revision, hash, compactRevision, kvs: kvs.map((each) => JSON.stringify(each)) });
   }
   const ids = (await lease.list()).toSorted((left, right) => (left < right ? -1 : 1));
   const leases = await Promise.all(ids.map((id) => lease.timeToLive(id, { keys: true })));
@@ -80,17 +80,17 @@ async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Pro
   assert.ok(kvs.length > MANY_KEYS);
   return {
     newest,
-    // A failure would print them all otherwise.
+    // Compare a hash, so that a failure does not print every key.
     keys: createHash("sha256").update(JSON.stringify(kvs)).digest("hex"),
     hash: (await maintenance.hashKv(newest)).hash,
-    past,
-    users: await Promise.all((await auth.users()).map(async (name) => [name, await auth.user(name)])),
-    roles: await Promise.all((await auth.roles()).map(async (name) => [name, await auth.role(name)])),
+    history,
+    users: await Promise.all((await auth.userList()).map(async (name) => [name, await auth.userGet(name)])),
+    roles: await Promise.all((await auth.roleList()).map(async (name) => [name, await auth.role(name)])),
     leases: leases.map((each) => [each?.id, each?.grantedTtl, each?.keys.map(String).toSorted()]),
   };
 }
 
-describe("Backups in etcd's place, and etcd in ours", function () {
+describe("Migration as in docs/operations/migrate-from-etcd.md", function () {
   this.timeout(120_000);
   const running: { stop(): Promise<unknown> }[] = [];
   const clients: MetaStoreClient[] = [];
@@ -109,7 +109,7 @@ describe("Backups in etcd's place, and etcd in ours", function () {
     cleanUp();
   });
 
-  async function type(line: string, folder: string, endpoint: string): Promise<void> {
+  async function run(line: string, folder: string, endpoint: string): Promise<void> {
     const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_USER: `${root.name}:${root.password}` };
     const { exitCode, stderr } = await shell(`cd ${folder} && ${line}`, env);
     assert.equal(exitCode, 0, `${line}: ${stderr}`);
@@ -122,19 +122,19 @@ describe("Backups in etcd's place, and etcd in ours", function () {
     await assert.rejects(kv.get("many/2"), { code: "PERMISSION_DENIED" });
   }
 
-  it("go from etcd to MetaStore and back by the README's lines, with 100,000 keys, history, leases, users, roles and equal hashes", async () => {
-    const [there, serve, back] = linesOfReadme();
+  it("preserves 100,000 keys, history, leases, users, roles and hashes from etcd to MetaStore and back", async () => {
+    const [toMetaStore, serve, toEtcd] = readMigrationCommands();
     const first = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
     running.push(first);
-    for (const step of [fill, putMany, admit]) await step(clientOf(first.endpoint));
+    for (const step of [fill, putMany, enableAuth]) await step(clientOf(first.endpoint));
     const content = await contentOf(clientOf(first.endpoint, root));
 
-    // The servers of tests have ports of their own, and their data in a folder of this name.
+    // Test servers pick their own ports and expect their data in a folder named "data", so the restored directories are renamed.
     const folder = temporaryFolder();
     const dataDirOf = (line: string): string => join(folder, /--data-dir (\S+)/.exec(line)![1]!);
-    await type(there, folder, first.endpoint);
+    await run(toMetaStore, folder, first.endpoint);
     const live = `metastore get key/ --prefix -o jsonl | sed 's/"value":"[0-9v]*",//'`;
-    await type(
+    await run(
       `metastore snapshot ls move.db key/ -o jsonl > listed && ${live} | cmp - listed`,
       folder,
       first.endpoint,
@@ -144,10 +144,10 @@ describe("Backups in etcd's place, and etcd in ours", function () {
     running.push(ours);
     await assertHolds(ours.endpoint, content);
 
-    await type("etcdctl snapshot save job.db && etcdutl snapshot status job.db", folder, ours.endpoint);
-    await type(back, folder, ours.endpoint);
+    await run("etcdctl snapshot save job.db && etcdutl snapshot status job.db", folder, ours.endpoint);
+    await run(toEtcd, folder, ours.endpoint);
     const second = temporaryFolder();
-    renameSync(dataDirOf(back), join(second, "data"));
+    renameSync(dataDirOf(toEtcd), join(second, "data"));
     const last = await ServerProcess.start({ kind: "etcd", folder: second });
     running.push(last);
     await assertHolds(last.endpoint, content);

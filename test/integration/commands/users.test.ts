@@ -95,17 +95,17 @@ describe("The commands about users and roles, as processes", function () {
     const client = connect({ endpoints: server.endpoint, user: { name: "root", password: "of-all" } });
     try {
       await client.auth.roleAdd("viewer");
-      await client.auth.roleGrant("viewer", "read", "a");
+      await client.auth.roleGrantPermission("viewer", "read", "a");
       await out("user grant-role alice viewer");
-      assert.deepEqual(await client.auth.user("alice"), ["editor", "viewer"]);
+      assert.deepEqual(await client.auth.userGet("alice"), ["editor", "viewer"]);
       assert.deepEqual(await client.auth.role("viewer"), [
         { type: "read", key: Buffer.from("a"), rangeEnd: Buffer.alloc(0) },
       ]);
-      await assert.rejects(client.auth.roleRevoke("viewer", "b"), /permission is not granted/);
+      await assert.rejects(client.auth.roleRevokePermission("viewer", "b"), /permission is not granted/);
       await assert.rejects(client.auth.userAdd(7 as unknown as string, "x"), TypeError);
       await client.auth.userAdd("one\ntwo", "x");
       assert.equal(await out("user list"), "alice\none\\ntwo\nroot\n");
-      await client.auth.userPassword("alice", "new");
+      await client.auth.userChangePassword("alice", "new");
       assert.equal((await run("get config/a", "", "alice:her own")).exitCode, 5);
       await out("auth disable");
       assert.equal((await client.auth.status()).isEnabled, false);

@@ -125,7 +125,7 @@ describe("calls about members", () => {
     assert.equal(JSON.stringify(await kv.range("a")), `{${headerText},"kvs":[],"more":false,"count":0}`);
     assert.equal(JSON.stringify(await lease.grant(9)), `{${headerText},"id":"5","ttl":9}`);
     assert.match(JSON.stringify(await cluster.memberList()), /"members":\[{"id":"17617348877210247714",/);
-    assert.match(JSON.stringify(await maintenance.statuses()), /"leader":"2"/);
+    assert.match(JSON.stringify(await maintenance.endpointStatus()), /"leader":"2"/);
     assert.equal(JSON.stringify(await maintenance.alarms()), '[{"memberId":"2","type":"noSpace"}]');
   });
 
@@ -174,7 +174,7 @@ describe("calls about members", () => {
     client.setEndpoints([b, c]);
     await move;
     assert.deepEqual(moved, ["b"]);
-    const healths = client.maintenance.healths();
+    const healths = client.maintenance.endpointHealth();
     client.setEndpoints(b);
     assert.deepEqual(
       (await healths).map(({ endpoint, isHealthy }) => [endpoint, isHealthy]),
@@ -189,7 +189,7 @@ describe("calls about members", () => {
     const server = await startFakeServer({ unary: { "Maintenance/Status": () => statusOf(11n, 11n) } });
     const down = `127.0.0.1:${await unusedPort()}`;
     const startedMs = performance.now();
-    const statuses = await open({ endpoints: [down, server.endpoint] }).maintenance.statuses();
+    const statuses = await open({ endpoints: [down, server.endpoint] }).maintenance.endpointStatus();
     assert.ok(performance.now() - startedMs < 2_000);
     assert.deepEqual(
       statuses.map(({ endpoint, endpointIndex, status, error }) => [
@@ -225,7 +225,9 @@ describe("calls about members", () => {
         },
       }),
     ]);
-    const healths = await open({ endpoints: servers.map(({ endpoint }) => endpoint) }).maintenance.healths();
+    const healths = await open({
+      endpoints: servers.map(({ endpoint }) => endpoint),
+    }).maintenance.endpointHealth();
     assert.deepEqual(
       healths.map(({ isHealthy, error, alarms }) => [
         isHealthy,
@@ -254,7 +256,9 @@ describe("calls about members", () => {
         },
       });
     const servers = [await start(12n), await start(0n)];
-    const healths = await open({ endpoints: servers.map(({ endpoint }) => endpoint) }).maintenance.healths();
+    const healths = await open({
+      endpoints: servers.map(({ endpoint }) => endpoint),
+    }).maintenance.endpointHealth();
     assert.deepEqual(
       healths.map(({ isHealthy, error }) => [isHealthy, error?.etcdCode]),
       [

@@ -52,7 +52,10 @@ describe("Wrong arguments", () => {
         /^cluster.memberRemove: the id must be a bigint of 64 bits/,
       ],
       [() => cluster.memberPromote(-1n), /^cluster.memberPromote: the id must be .* not -1n$/],
-      [() => auth.roleGrant("r", wrong("reed"), "a"), /^auth.roleGrant: the type must be "read" or /],
+      [
+        () => auth.roleGrantPermission("r", wrong("reed"), "a"),
+        /^auth.roleGrant: the type must be "read" or /,
+      ],
       [() => maintenance.moveLeader(wrong(5)), /^maintenance.moveLeader: the target must be .* not 5$/],
       [() => maintenance.hashKv(wrong("5")), /^maintenance.hashKv: the revision must be .* not "5"$/],
       [
@@ -74,7 +77,7 @@ describe("Wrong arguments", () => {
       await assert.rejects(async () => auth.userAdd(user.name, user.password), refusal);
     }
     await assert.rejects(async () => auth.roleAdd(half), refusal);
-    await assert.rejects(async () => auth.userGrant("n", half), refusal);
+    await assert.rejects(async () => auth.userGrantRole("n", half), refusal);
   });
 
   it("of what answers at once are thrown at once", () => {
