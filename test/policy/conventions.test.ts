@@ -311,6 +311,10 @@ const raftTests = "test/unit/server/raft";
 /** Maps each server file that has no unit test of its own to the test that covers it. */
 const coveredElsewhere: Record<string, string> = {
   // These files hold types or helpers that are tested through the code that uses them.
+  "src/server/node/node-options.ts": "test/unit/server/node/node.test.ts",
+  "src/server/node/node-parts.ts": "test/unit/server/node/node.test.ts",
+  "src/server/node/startup.ts": "test/unit/server/node/node.test.ts",
+  "src/server/node/peer-handler.ts": "test/unit/server/node/node-peers.test.ts",
   "src/server/api/transport/transport.ts": "test/unit/server/api/grpc/grpc-server.test.ts",
   "src/server/api/credentials/credentials.ts": "test/unit/server/api/services/auth-service.test.ts",
   "src/server/api/credentials/jwt-tokens.ts": "test/unit/server/api/credentials/tokens.test.ts",

@@ -1,0 +1,81 @@
+import type { Clock } from "../../lib/clock.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Prng } from "../../lib/prng.ts";
+import type { WatchHubContract } from "../mvcc/index.ts";
+import type { ConfChange, Entry, HardState, SnapshotMetadata } from "../raft/index.ts";
+import type { StateMachine } from "../state/index.ts";
+import type { DurableState } from "./durable-state.ts";
+import type { Peer, PeerNetwork } from "./peer-network.ts";
+import type { LogWriter } from "./raft-loop.ts";
+import type { SnapshotLog, SnapshotStore } from "./snapshots/snapshotter.ts";
+import type { StoreCapacity } from "./store-capacity.ts";
+import type { NodeObserver } from "./types.ts";
+
+/** The configuration, dependencies and recovered data from which a `MemberNode` is built. */
+export interface NodeOptions {
+  readonly memberId: bigint;
+  readonly clusterId: bigint;
+  readonly name: string;
+  /** The first entries of a new cluster's log, identical on all its members. Undefined on a restart or a join. */
+  readonly bootstrap: readonly ConfChange[] | undefined;
+  /** The transport to the other members. A member without peers may omit it. */
+  readonly network?: PeerNetwork;
+  /** The peers to contact until the log provides the membership. */
+  readonly initialPeers?: readonly Peer[];
+  /** Generates the id for a new member. */
+  readonly newMemberId: (peerUrls: readonly string[]) => bigint;
+  readonly reconfiguration: {
+    /** Whether to reject membership changes that would cause a loss of quorum (`--strict-reconfig-check`). */
+    readonly isStrict: boolean;
+    readonly learnersMax: number;
+  };
+  readonly isPreVote: boolean;
+  /** Whether a starting member skips most of its first election timeout. */
+  readonly isElectionTickAdvanced: boolean;
+  /** Number of applied entries kept for followers that lag slightly (`--snapshot-catchup-entries`). */
+  readonly catchUpEntries: number;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** The logger for Raft's own messages, such as the steps of an election. The default is `log`. */
+  readonly raftLog?: Logger;
+  readonly prng: Prng;
+  readonly state: StateMachine;
+  /** Set if the disk engine is in use. `state` has then been recovered from it. */
+  readonly durable?: DurableState;
+  readonly watchHub: WatchHubContract;
+  /** Called after a snapshot from the leader has replaced the store's contents. */
+  readonly onRestored: () => void;
+  readonly wal: LogWriter & SnapshotLog;
+  readonly snapshots: SnapshotStore;
+  /** The log as it was recovered from disk. `entries` are those after `snapshot`. */
+  readonly recovered: {
+    readonly hardState: HardState;
+    readonly entries: readonly Entry[];
+    /** The newest snapshot that the WAL records, or undefined if there is none. */
+    readonly snapshot: SnapshotMetadata | undefined;
+  };
+  readonly heartbeatMs: number;
+  readonly electionMs: number;
+  readonly requestSizeBytesMax: number;
+  readonly quotaBytes: number;
+  /** Minimum number of entries between snapshots (`--snapshot-count`). */
+  readonly snapshotEntriesMin: number;
+  /** Minimum size of the log between snapshots, in bytes. */
+  readonly snapshotLogBytesMin: number;
+  /** Maximum size of the entries in one append message, in bytes. The default is 1 MiB. */
+  readonly appendBytesMax?: number;
+  /** Maximum size of the applied entries kept in memory. The default is `limits.appliedLogBytesMax`. */
+  readonly appliedLogBytesMax?: number;
+  /** The limits that follow from the available memory (`config/memory-budget.ts`). Memory is unlimited if omitted. */
+  readonly memory?: StoreCapacity & { readonly catchUpLogBytes: number; readonly proposalBytes: number };
+  /** Called once after a fatal error, such as a bug or a failed disk write. The process must then exit. */
+  readonly onFatal: (error: Error) => void;
+  /** A command that takes longer than this to apply is counted and logged (`--warning-apply-duration`). */
+  readonly slowApplyMs: number;
+  readonly observer?: NodeObserver;
+  // Failpoints (see `failpoints/`). Each can delay or fail the step that follows it.
+  readonly beforeApply?: (entries: readonly Entry[]) => Promise<void> | undefined;
+  readonly beforeReady?: () => Promise<void> | undefined;
+  readonly beforeDefragment?: () => Promise<void>;
+  readonly beforeRenewal?: () => Promise<void>;
+}

@@ -1,0 +1,54 @@
+/** Routes the events of the peer network to the components of a member. */
+
+import type { ContentHash } from "../mvcc/index.ts";
+import { handlePeerCall } from "./leader/peer-rpc.ts";
+import { stopError } from "./membership/fatal-errors.ts";
+import type { NodeOptions } from "./node-options.ts";
+import type { NodeHost, NodeParts } from "./node-parts.ts";
+import type { PeerHandler } from "./peer-network.ts";
+
+/** Returns the handler for `PeerNetwork.start`. */
+export function createPeerHandler(
+  { memberId, name, state }: Pick<NodeOptions, "memberId" | "name" | "state">,
+  parts: NodeParts,
+  host: NodeHost & { suspend(durationMs: number): void },
+): PeerHandler {
+  const { raw, raftLoop, forwarded, snapshotTransfer, fastElection } = parts;
+  const hashKv = async (revision: number): Promise<ContentHash> => {
+    await host.readBarrier();
+    return await state.store.hashKv(revision);
+  };
+  const handlers = { ...parts.leaderOperations.rpcHandlers, hashKv };
+  return {
+    receive: (messages) => raftLoop.receive(forwarded.filterMessages(messages)),
+    receiveSnapshot: (message, chunks, contentBytes) =>
+      snapshotTransfer.receive(message, chunks, contentBytes),
+    unreachable: (peer) => {
+      raw.reportUnreachable(peer);
+      raftLoop.wake();
+    },
+    gone: (peer) => fastElection?.onPeerGone(peer),
+    snapshotSent: (peer, succeeded) => {
+      raw.reportSnapshot(peer, succeeded);
+      raftLoop.wake();
+    },
+    handleCall: (_from, method, body) => handlePeerCall(handlers, method, body),
+    mustStop: (reason) => {
+      if (reason.kind === "suspended") return host.suspend(reason.durationMs);
+      const isRefuted = reason.kind === "removed" && isConnectedToLeader(parts);
+      if (isRefuted || host.isEnded()) return;
+      const peerUrls = state.membership.get(memberId)?.peerUrls ?? [];
+      host.fail(stopError(reason, { id: memberId, name, peerUrls }));
+    },
+  };
+}
+
+/**
+ * Returns whether this member leads or is connected to its leader. It is then still a member, because a leader closes its
+ * connections to removed members. A peer that claims otherwise may have been started with `--force-new-cluster` during a
+ * partition.
+ */
+function isConnectedToLeader({ raw, network }: NodeParts): boolean {
+  const { leader, isLeader } = raw;
+  return isLeader || (leader !== 0n && network.connectedSinceMs(leader) !== undefined);
+}

@@ -1,0 +1,105 @@
+/**
+ * The steps that bring a member from a recovered log to serving clients: replay the log, find or become the leader, and
+ * publish the member's name and client URLs.
+ */
+
+import { RequestError } from "../../lib/errors.ts";
+import { memberItself } from "../auth/index.ts";
+import { role } from "../raft/index.ts";
+import type { NodeOptions } from "./node-options.ts";
+import type { NodeHost, NodeParts } from "./node-parts.ts";
+
+/** Term of the entries that bootstrap a cluster. Every election has a later term. */
+const BOOTSTRAP_TERM = 1;
+/** Ticks of the first election timeout that are not skipped, so that an existing leader can make contact. */
+const TICKS_LEFT_AT_START = 2;
+
+/**
+ * Returns whether a member's Raft state contains only what bootstrapping wrote: it has no snapshot and has never been in
+ * the term of a candidate or leader. Deleting such a member's data directory loses nothing.
+ */
+export function isPristineRaftState(hasSnapshot: boolean, term: number): boolean {
+  return !hasSnapshot && term <= BOOTSTRAP_TERM;
+}
+
+/** Runs the startup steps of one member. */
+export class Startup {
+  readonly #options: Omit<NodeOptions, "recovered">;
+  readonly #parts: NodeParts;
+  readonly #host: NodeHost;
+
+  constructor(options: Omit<NodeOptions, "recovered">, parts: NodeParts, host: NodeHost) {
+    this.#options = options;
+    this.#parts = parts;
+    this.#host = host;
+  }
+
+  /** Resolves once there is a leader and this member has applied everything that is committed. */
+  async catchUp(): Promise<void> {
+    const { raw, raftLoop, snapshotter, electionTicks } = this.#parts;
+    const { state, isElectionTickAdvanced } = this.#options;
+    // A single voter need not wait for an election timeout. It applies its log before it campaigns, because the log may
+    // contain a membership change that adds other voters.
+    raftLoop.runCycle();
+    while (this.#isOnlyVoter() && raw.leader === 0n && !this.#host.isEnded()) {
+      if (raw.role === role.follower && state.appliedIndex >= raw.committed) raw.campaign();
+      raftLoop.wake();
+      await this.#delay(1);
+    }
+    if (raw.leader === 0n && isElectionTickAdvanced) {
+      for (let i = TICKS_LEFT_AT_START; i < electionTicks; i++) raw.tick();
+    }
+    await this.#retryWhileUnavailable(() => this.#host.readBarrier());
+    snapshotter.started();
+  }
+
+  /** See `MemberNode.publish`. */
+  async publish(clientUrls: readonly string[]): Promise<void> {
+    const { memberId, name, clock, state, heartbeatMs } = this.#options;
+    await this.#ensureFirstCommand();
+    await this.#retryWhileUnavailable(() =>
+      this.#host.propose({ kind: "memberAttributes", memberId, name, clientUrls }),
+    );
+    const endMs = clock.nowMs() + this.#parts.timeoutMs;
+    while (state.membership.isPendingVoter(memberId) && !this.#host.isEnded() && clock.nowMs() < endMs) {
+      await this.#delay(heartbeatMs);
+    }
+  }
+
+  /**
+   * Makes sure that the cluster's first command is applied, and therefore on disk, before this member publishes its name.
+   * A member that is known to have served then always has the cluster fingerprint (`IdentityInfo.fingerprintOnDisk`). In
+   * a new cluster, the first command is an empty transaction.
+   */
+  async #ensureFirstCommand(): Promise<void> {
+    if (!this.#options.state.isBeforeFirstCommand) return;
+    const request = { compare: [], success: [], failure: [] };
+    await this.#retryWhileUnavailable(
+      async () => void (await this.#host.propose({ kind: "txn", request }, memberItself)),
+    );
+  }
+
+  /** Retries `work` while it fails because there is no leader or the request was lost. */
+  async #retryWhileUnavailable(work: () => Promise<void>): Promise<void> {
+    for (;;) {
+      try {
+        await work();
+        return;
+      } catch (error) {
+        const isFinal =
+          !(error instanceof RequestError) || error.kind !== "unavailable" || this.#host.isEnded();
+        if (isFinal) throw error;
+        await this.#delay(this.#options.heartbeatMs);
+      }
+    }
+  }
+
+  #isOnlyVoter(): boolean {
+    const { voters, votersOutgoing } = this.#parts.raw.confState;
+    return voters.length === 1 && votersOutgoing.length === 0 && voters[0] === this.#options.memberId;
+  }
+
+  #delay(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#options.clock.after(delayMs, resolve));
+  }
+}
