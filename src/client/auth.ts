@@ -301,7 +301,7 @@ export class AuthClient {
    * @returns The permissions.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
    */
-  async role(role: string, options: CallOptions = {}): Promise<GrantedPermission[]> {
+  async roleGet(role: string, options: CallOptions = {}): Promise<GrantedPermission[]> {
     const { perm } = await this.#read(
       "RoleGet",
       encodeAuthRoleGetRequest,

@@ -1,6 +1,6 @@
 /** The client for etcd's Maintenance service, and the status and health checks of all endpoints. */
 
-import { alarmAction, alarmType, type HashKvResponse, type StatusResponse } from "../codec/index.ts";
+import { alarmAction, alarmType } from "../codec/index.ts";
 import { assert } from "../lib/assert.ts";
 import { errorTable } from "../lib/errors.ts";
 import { MetaStoreError } from "./errors.ts";

@@ -1,6 +1,5 @@
 /** The client for etcd's KV service. */
 
-import type { TxnRequest, TxnResponse } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import { methods } from "../transport/methods.ts";
@@ -8,7 +7,9 @@ import type { UnaryCaller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Bytes, KeyRange, type KeyTarget } from "./key.ts";
 import { type Header, type KeyValue, toHeader } from "./key-value.ts";
+import type { TxnRequest, TxnResponse } from "./messages.ts";
 import {
+  type CompactOptions,
   type DeleteOptions,
   type PutOptions,
   type RangeOptions,

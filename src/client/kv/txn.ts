@@ -1,15 +1,9 @@
 /** Builders for transactions: conditions (`compare`), operations (`op`) and the transaction itself. */
 
-import {
-  type Compare,
-  type CompareUnion,
-  compareResult,
-  compareTarget,
-  type RequestOp,
-  type TxnRequest,
-} from "../../codec/index.ts";
+import { type CompareUnion, compareResult, compareTarget } from "../../codec/index.ts";
 import { checkArgument, type Kind, kinds } from "../validate.ts";
 import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
+import type { Compare, RequestOp, TxnRequest } from "./messages.ts";
 import {
   type DeleteOptions,
   type PutOptions,

@@ -13,7 +13,7 @@ import { DecodeError, grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 import { CallFailure } from "../transport/call-failure.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
-import { LeaseKeeper } from "./keep-alive.ts";
+import { LeaseKeepAlive } from "./keep-alive.ts";
 
 /**
  * Maximum time for the first renewal of a lease whose TTL is unknown, in milliseconds. The lease is
@@ -35,7 +35,7 @@ interface Lease {
    * The lease's keep-alives, including stopped ones whose signal is in use, because the lease can still be
    * renewed or revoked.
    */
-  readonly keepAlives: Set<LeaseKeeper>;
+  readonly keepAlives: Set<LeaseKeepAlive>;
   /**
    * The TTL. Undefined until the first renewal if another client granted the lease or its known expiry time
    * has passed.
@@ -130,11 +130,11 @@ export class KeepAliveStream {
    * @param expiresMs - Time at which the keep-alive fails unless the lease is renewed. Defaults to the
    *   earliest time at which the lease may expire.
    */
-  keep(id: bigint, expiresMs?: number): LeaseKeeper {
+  keep(id: bigint, expiresMs?: number): LeaseKeepAlive {
     const lease = this.#active.get(id) ?? this.#recall(id);
     const knownMs = lease.ttlMs === undefined ? undefined : lease.expiresMs;
     const endMs = expiresMs ?? knownMs ?? performance.now() + firstRenewalMsMax;
-    const keepAlive = new LeaseKeeper(id, endMs, {
+    const keepAlive = new LeaseKeepAlive(id, endMs, {
       stopped: () => this.#stopped(lease, keepAlive),
       held: () => {
         lease.keepAlives.add(keepAlive);
@@ -293,12 +293,12 @@ export class KeepAliveStream {
    * Calls `fn` for every keep-alive. It iterates over a copy, because listeners may stop and start
    * keep-alives.
    */
-  #forEach(fn: (keepAlive: LeaseKeeper) => void): void {
+  #forEach(fn: (keepAlive: LeaseKeepAlive) => void): void {
     for (const keepAlive of [...this.#active.values()].flatMap(({ keepAlives }) => [...keepAlives]))
       fn(keepAlive);
   }
 
-  #stopped(lease: Lease, keepAlive: LeaseKeeper): void {
+  #stopped(lease: Lease, keepAlive: LeaseKeepAlive): void {
     if (!keepAlive.isHeld) lease.keepAlives.delete(keepAlive);
     if ([...lease.keepAlives].some(({ isActive }) => isActive)) return;
     clearTimeout(lease.timer);

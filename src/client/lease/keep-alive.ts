@@ -41,7 +41,7 @@ export interface LeaseKeepAliveFeed {
  * Use {@link LeaseKeepAlive.signal | signal} to stop the work that the lease protects. The object is an
  * `EventEmitter` with the events in {@link LeaseKeepAliveEvents}.
  */
-export class LeaseKeeper extends Emitter<LeaseKeepAliveEvents> {
+export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**

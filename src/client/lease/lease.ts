@@ -9,7 +9,7 @@ import type { EndpointPool } from "../transport/endpoint-pool.ts";
 import { methods } from "../transport/methods.ts";
 import type { UnaryCaller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import type { LeaseKeeper } from "./keep-alive.ts";
+import type { LeaseKeepAlive } from "./keep-alive.ts";
 import type { KeepAliveStream } from "./keep-alive-stream.ts";
 
 /** The result of {@link LeaseClient.timeToLive}. */
@@ -186,7 +186,7 @@ export class LeaseClient {
    * await client.lease.revoke(id);
    * ```
    */
-  keepAlive(id: bigint): LeaseKeeper {
+  keepAlive(id: bigint): LeaseKeepAlive {
     checkArgument("lease.keepAlive", "the id", id, kinds.id);
     return this.#keepAliveStream.keep(id);
   }

@@ -15,7 +15,7 @@ export default class RoleShow extends ConnectedCommand {
     const { args, flags } = await this.parse(RoleShow);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const permissions = await client.auth.role(args.role);
+    const permissions = await client.auth.roleGet(args.role);
     if (out.isJson) {
       const shown = permissions.map(({ type, key, rangeEnd }) => ({
         type,

@@ -85,7 +85,7 @@ async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Pro
     hash: (await maintenance.hashKv(newest)).hash,
     history,
     users: await Promise.all((await auth.userList()).map(async (name) => [name, await auth.userGet(name)])),
-    roles: await Promise.all((await auth.roleList()).map(async (name) => [name, await auth.role(name)])),
+    roles: await Promise.all((await auth.roleList()).map(async (name) => [name, await auth.roleGet(name)])),
     leases: leases.map((each) => [each?.id, each?.grantedTtl, each?.keys.map(String).toSorted()]),
   };
 }

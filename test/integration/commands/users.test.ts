@@ -98,7 +98,7 @@ describe("The commands about users and roles, as processes", function () {
       await client.auth.roleGrantPermission("viewer", "read", "a");
       await out("user grant-role alice viewer");
       assert.deepEqual(await client.auth.userGet("alice"), ["editor", "viewer"]);
-      assert.deepEqual(await client.auth.role("viewer"), [
+      assert.deepEqual(await client.auth.roleGet("viewer"), [
         { type: "read", key: Buffer.from("a"), rangeEnd: Buffer.alloc(0) },
       ]);
       await assert.rejects(client.auth.roleRevokePermission("viewer", "b"), /permission is not granted/);

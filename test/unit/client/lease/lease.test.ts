@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type LeaseKeeper, MetaStoreError } from "../../../../src/client/index.ts";
+import { type LeaseKeepAlive, MetaStoreError } from "../../../../src/client/index.ts";
 import {
   decodeLeaseGrantRequest,
   decodeLeaseKeepAliveRequest,
@@ -118,7 +118,7 @@ describe("lease keepers", () => {
     const again = [7n, 8n].map(async (id) => {
       const keeper = lease.keepAlive(id);
       // Within the event: the other keeper is not lost yet.
-      const next = await new Promise<LeaseKeeper>((resolve) => {
+      const next = await new Promise<LeaseKeepAlive>((resolve) => {
         keeper.once("lost", () => resolve(lease.keepAlive(id)));
       });
       assert.deepEqual(await once(next, "renewed"), [60]);
