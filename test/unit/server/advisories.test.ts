@@ -10,8 +10,16 @@ import { runInNewContext } from "node:vm";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { until } from "../../e2e/cluster/harness/index.ts";
 import { freePorts } from "../../support/harness/index.ts";
-import { failureOf, newServerWorld, spanOf } from "./api/auth-fixture.ts";
-import { base64, type Door, GatewayDoor, GrpcDoor, type Json, methodOf, routes } from "./api/doors.ts";
+import { failureOf, newServerFixture, spanOf } from "./api/auth-fixture.ts";
+import {
+  type ApiClient,
+  base64,
+  GatewayApiClient,
+  GrpcApiClient,
+  type Json,
+  methodOf,
+  routes,
+} from "./api/doors.ts";
 import type { ServerWorld } from "./server-fixture.ts";
 
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);
@@ -65,11 +73,11 @@ describe("A server that is tried with what went wrong elsewhere", function () {
   let world: ServerWorld;
   let address: string;
   let keysAddress: string;
-  let grpc: Door;
-  let gateway: Door;
+  let grpc: ApiClient;
+  let gateway: ApiClient;
 
   before(async () => {
-    world = await newServerWorld();
+    world = await newServerFixture();
     const server = await world.start({
       "bcrypt-cost": 4,
       "max-learners": 3,
@@ -78,9 +86,9 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     });
     address = server.addresses.client[0] ?? "";
     keysAddress = server.addresses.keys ?? "";
-    [grpc, gateway] = [new GrpcDoor(address), new GatewayDoor(address)];
+    [grpc, gateway] = [new GrpcApiClient(address), new GatewayApiClient(address)];
   });
-  afterEach(() => grpc.ask("KV/Put", { key: base64("it goes on") }));
+  afterEach(() => grpc.invoke("KV/Put", { key: base64("it goes on") }));
   after(async () => {
     for (const door of [grpc, gateway]) door.close();
     await world.end();
@@ -158,19 +166,19 @@ describe("A server that is tried with what went wrong elsewhere", function () {
 
   it("refuses an election's request that names no leader at the gateway (etcd PR 9379)", async () => {
     for (const rpc of ["Election/Proclaim", "Election/Resign"])
-      await assert.rejects(gateway.ask(rpc, {}), /"leader" field must be provided/);
+      await assert.rejects(gateway.invoke(rpc, {}), /"leader" field must be provided/);
   });
 
   it("takes no new password that is shorter than --password-min-length (CVE-2020-15115)", async () => {
     const tooShort = /3 etcdserver: a password must have 4 characters/;
     for (const password of ["", "abc", "🔑🔑🔑"])
-      await assert.rejects(grpc.ask("Auth/UserAdd", { name: "alice", password }), tooShort);
-    await grpc.ask("Auth/UserAdd", { name: "alice", password: "abcd" });
+      await assert.rejects(grpc.invoke("Auth/UserAdd", { name: "alice", password }), tooShort);
+    await grpc.invoke("Auth/UserAdd", { name: "alice", password: "abcd" });
     await assert.rejects(
-      gateway.ask("Auth/UserChangePassword", { name: "alice", password: "abc" }),
+      gateway.invoke("Auth/UserChangePassword", { name: "alice", password: "abc" }),
       tooShort,
     );
-    await grpc.ask("Auth/UserAdd", { name: "bob", options: { no_password: true } });
+    await grpc.invoke("Auth/UserAdd", { name: "bob", options: { no_password: true } });
   });
 
   const watchers = async (): Promise<string | undefined> =>
@@ -186,9 +194,9 @@ describe("A server that is tried with what went wrong elsewhere", function () {
       const calls = Array.from({ length: 10 }, () =>
         gateway.open("Watch/Watch", { create_request: { key } }, {}),
       );
-      for (const { answers } of calls) assert.equal((await answers.next()).value?.["created"], true);
+      for (const { responses } of calls) assert.equal((await responses.next()).value?.["created"], true);
       const puts = calls.map((call) =>
-        grpc.ask("KV/Put", { key, value: "AAAA".repeat(20_000) }).then(call.close),
+        grpc.invoke("KV/Put", { key, value: "AAAA".repeat(20_000) }).then(call.close),
       );
       await Promise.all(puts);
     }
@@ -205,9 +213,11 @@ describe("A server that is tried with what went wrong elsewhere", function () {
           lasting.send({ cancel_request: { watch_id: id } });
         }
         for (let cancelled = 0; cancelled < 100; )
-          if ((await lasting.answers.next()).value?.["canceled"]) cancelled++;
+          if ((await lasting.responses.next()).value?.["canceled"]) cancelled++;
         await Promise.all(
-          Array.from({ length: 10 }, () => grpc.ask("Watch/Watch", { create_request: spanOf(`k${++id}`) })),
+          Array.from({ length: 10 }, () =>
+            grpc.invoke("Watch/Watch", { create_request: spanOf(`k${++id}`) }),
+          ),
         );
       }
       await untilNoWatchers();
@@ -239,13 +249,13 @@ describe("A server that is tried with what went wrong elsewhere", function () {
 
   it(`keeps its list of members through random changes, also of members that are gone or never were (etcd PR 20051; seed ${seed})`, async () => {
     const prng = createPrng(seed);
-    const list = async (): Promise<Json[]> => (await grpc.ask("Cluster/MemberList", {}))["members"];
+    const list = async (): Promise<Json[]> => (await grpc.invoke("Cluster/MemberList", {}))["members"];
     const urlOf = new Map((await list()).map(({ ID, peerURLs }) => [ID, peerURLs[0]]));
     const ids = ["0", "5"];
     for (let step = 1; step <= 80; step++) {
       const [ID, url] = [oneOf(prng, ids), `http://127.0.0.1:${step}`];
       const change = oneOf(prng, ["Add", "Promote", "Update", "Remove"]);
-      const asked = grpc.ask(`Cluster/Member${change}`, { ID, peerURLs: [url], isLearner: true });
+      const asked = grpc.invoke(`Cluster/Member${change}`, { ID, peerURLs: [url], isLearner: true });
       // A learner that was never started is not fit to vote.
       const isPossible = change === "Add" ? urlOf.size < 4 : change !== "Promote" && urlOf.has(ID);
       const failure = await failureOf(asked);
@@ -261,10 +271,10 @@ describe("A server that is tried with what went wrong elsewhere", function () {
 describe("Three members under writes", function () {
   this.timeout(60_000);
   let world: ServerWorld;
-  let doors: Door[] = [];
+  let doors: ApiClient[] = [];
 
   before(async () => {
-    world = await newServerWorld();
+    world = await newServerFixture();
     const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     const start = (url: string, at: number) =>
       world.start({
@@ -273,7 +283,7 @@ describe("Three members under writes", function () {
         "initial-cluster": urls.map((each, its) => `m${its}=${each}`).join(","),
       });
     doors = (await Promise.all(urls.map(start))).map(
-      ({ addresses }) => new GrpcDoor(addresses.client[0] ?? ""),
+      ({ addresses }) => new GrpcApiClient(addresses.client[0] ?? ""),
     );
   });
   after(async () => {
@@ -282,15 +292,15 @@ describe("Three members under writes", function () {
   });
 
   it("have the same keys, the answered ones, while authentication is switched on and off (etcd issue 14571)", async () => {
-    const [first] = doors as [Door];
-    await first.ask("Auth/UserAdd", { name: "root", password: "root" });
-    await first.ask("Auth/UserGrantRole", { user: "root", role: "root" });
+    const [first] = doors as [ApiClient];
+    await first.invoke("Auth/UserAdd", { name: "root", password: "root" });
+    await first.invoke("Auth/UserGrantRole", { user: "root", role: "root" });
     const [answered, refused, unknown] = [[], [], []] as [string[], string[], string[]];
     let isOver = false;
     const writers = [...doors, ...doors].map(async (door, writer) => {
       for (let count = 0; !isOver; count++) {
         const key = base64(`${writer}/${count}`);
-        const failure = await failureOf(door.ask("KV/Put", { key }));
+        const failure = await failureOf(door.invoke("KV/Put", { key }));
         if (failure === undefined) answered.push(key);
         else (/user name is empty/.test(failure) ? refused : unknown).push(key);
       }
@@ -299,18 +309,18 @@ describe("Three members under writes", function () {
       until("more writes", 10_000, () => keys.length > count + 10 || undefined);
     try {
       for (const door of [...doors, ...doors]) {
-        await door.ask("Auth/AuthEnable", {});
+        await door.invoke("Auth/AuthEnable", {});
         await untilMore(refused);
-        const { token } = await door.ask("Auth/Authenticate", { name: "root", password: "root" });
-        await door.ask("Auth/AuthDisable", {}, { token });
+        const { token } = await door.invoke("Auth/Authenticate", { name: "root", password: "root" });
+        await door.invoke("Auth/AuthDisable", {}, { token });
         await untilMore(answered);
       }
     } finally {
       isOver = true;
       await Promise.all(writers);
     }
-    const { revision } = (await first.ask("KV/Put", { key: base64("the last") }))["header"];
-    const read = (door: Door) => door.ask("KV/Range", { ...spanOf("0", "9"), revision });
+    const { revision } = (await first.invoke("KV/Put", { key: base64("the last") }))["header"];
+    const read = (door: ApiClient) => door.invoke("KV/Range", { ...spanOf("0", "9"), revision });
     const [kvs = [], ...others] = (await Promise.all(doors.map(read))).map((answer): Json[] => answer["kvs"]);
     assert.deepEqual(others, [kvs, kvs]);
     const keys = kvs.map(({ key }) => key).filter((key) => !unknown.includes(key));
@@ -321,30 +331,30 @@ describe("Three members under writes", function () {
 describe("A server with authentication that has started from a snapshot", () => {
   it("ends leases when their time is over, and their keys with them (etcd PR 13205)", async function () {
     this.timeout(60_000);
-    const world = await newServerWorld();
+    const world = await newServerFixture();
     const flags = { "bcrypt-cost": 4, "snapshot-count": 5 };
     const first = await world.start(flags);
-    let door = new GrpcDoor(first.addresses.client[0] ?? "");
+    let door = new GrpcApiClient(first.addresses.client[0] ?? "");
     try {
-      await door.ask("Auth/UserAdd", { name: "root", password: "root" });
-      await door.ask("Auth/UserGrantRole", { user: "root", role: "root" });
-      await door.ask("Auth/AuthEnable", {});
-      const { token } = await door.ask("Auth/Authenticate", { name: "root", password: "root" });
+      await door.invoke("Auth/UserAdd", { name: "root", password: "root" });
+      await door.invoke("Auth/UserGrantRole", { user: "root", role: "root" });
+      await door.invoke("Auth/AuthEnable", {});
+      const { token } = await door.invoke("Auth/Authenticate", { name: "root", password: "root" });
       const key = base64("leased");
-      await door.ask("Lease/LeaseGrant", { ID: 7, TTL: 4 }, { token });
+      await door.invoke("Lease/LeaseGrant", { ID: 7, TTL: 4 }, { token });
       // So much log that a snapshot is worth it.
       for (let count = 0; count < 20; count++) {
-        await door.ask("Lease/LeaseKeepAlive", { ID: 7 }, { token });
-        await door.ask("KV/Put", { key, lease: 7, value: "AAAA".repeat(300_000) }, { token });
+        await door.invoke("Lease/LeaseKeepAlive", { ID: 7 }, { token });
+        await door.invoke("KV/Put", { key, lease: 7, value: "AAAA".repeat(300_000) }, { token });
       }
       const files = () => readdirSync(world.folder, { recursive: true }).join("\n");
       await until("there is a snapshot", 10_000, () => /\.snap$/m.test(files()) || undefined);
       door.close();
       await first.close();
-      door = new GrpcDoor((await world.start(flags)).addresses.client[0] ?? "");
-      await assert.rejects(door.ask("KV/Range", { key }), /user name is empty/);
+      door = new GrpcApiClient((await world.start(flags)).addresses.client[0] ?? "");
+      await assert.rejects(door.invoke("KV/Range", { key }), /user name is empty/);
       const isGone = async () =>
-        (await door.ask("KV/Range", { key }, { token }))["kvs"] === undefined || undefined;
+        (await door.invoke("KV/Range", { key }, { token }))["kvs"] === undefined || undefined;
       await until("the key is gone", 20_000, isGone);
     } finally {
       door.close();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { until } from "../../e2e/cluster/harness/index.ts";
 import { ServerProcess } from "../../support/harness/index.ts";
 import { failureOf } from "./api/auth-fixture.ts";
-import { GatewayDoor, GrpcDoor } from "./api/doors.ts";
+import { GatewayApiClient, GrpcApiClient } from "./api/doors.ts";
 
 describe("A password that a server was told", function () {
   this.timeout(120_000);
@@ -27,20 +27,23 @@ describe("A password that a server was told", function () {
 
   it("is in no object of its heap, no file, no metric and no error (secret-lifetime, CVE-2021-28235, GHSA-528j-9r78-wffx, etcd PR 11943)", async () => {
     const secret = randomUUID();
-    const doors = [new GrpcDoor(server.endpoint), new GatewayDoor(server.endpoint)] as const;
-    await doors[0].ask("Auth/UserAdd", { name: "root", password: `${secret} of root` });
-    await doors[0].ask("Auth/UserGrantRole", { user: "root", role: "root" });
-    await doors[0].ask("Auth/AuthEnable", {});
+    const doors = [new GrpcApiClient(server.endpoint), new GatewayApiClient(server.endpoint)] as const;
+    await doors[0].invoke("Auth/UserAdd", { name: "root", password: `${secret} of root` });
+    await doors[0].invoke("Auth/UserGrantRole", { user: "root", role: "root" });
+    await doors[0].invoke("Auth/AuthEnable", {});
     // What the search must find, or it finds nothing at all.
     const name = randomUUID();
     const told: unknown[] = [];
     for (const door of doors) {
-      const { token } = await door.ask("Auth/Authenticate", { name: "root", password: `${secret} of root` });
+      const { token } = await door.invoke("Auth/Authenticate", {
+        name: "root",
+        password: `${secret} of root`,
+      });
       const root = { authorization: token };
-      told.push(await failureOf(door.ask("Auth/UserAdd", { name, password: `${secret} first` }, root)));
-      await door.ask("Auth/UserChangePassword", { name, password: `${secret} second` }, root);
-      told.push(await failureOf(door.ask("Auth/Authenticate", { name, password: `${secret} wrong` })));
-      await door.ask("Auth/Authenticate", { name, password: `${secret} second` });
+      told.push(await failureOf(door.invoke("Auth/UserAdd", { name, password: `${secret} first` }, root)));
+      await door.invoke("Auth/UserChangePassword", { name, password: `${secret} second` }, root);
+      told.push(await failureOf(door.invoke("Auth/Authenticate", { name, password: `${secret} wrong` })));
+      await door.invoke("Auth/Authenticate", { name, password: `${secret} second` });
     }
     process.kill(server.pid, "SIGUSR2");
     await until("the heap is being written", 60_000, () =>

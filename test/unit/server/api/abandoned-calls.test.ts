@@ -12,7 +12,7 @@ import { FakeNode } from "./fake-node.ts";
 import { HttpFixture } from "./http/http-fixture.ts";
 import { putRequest } from "./requests.ts";
 
-/** Makes writes wait for ever, as without a leader. Returns the list of their calls. */
+/** Makes writes wait forever, as they would without a leader. Returns the list that collects their calls. */
 function holdWrites(node: FakeNode): ClientCall[] {
   const calls: ClientCall[] = [];
   node.submitCommand = (_command, _caller, call) => {
@@ -65,9 +65,9 @@ describe("A write that waits for a leader", () => {
     ["keys", "PUT /a"],
   ] as const) {
     it(`is abandoned after the client of ${requestLine} closes its connection`, async () => {
-      const world = await HttpFixture.start({ surface });
-      const calls = holdWrites(world.node);
-      const socket = connect(world.port, "127.0.0.1");
+      const fixture = await HttpFixture.start({ surface });
+      const calls = holdWrites(fixture.node);
+      const socket = connect(fixture.port, "127.0.0.1");
       try {
         const body = '{"key":"YQ=="}';
         socket.write(
@@ -79,7 +79,7 @@ describe("A write that waits for a leader", () => {
         await until(() => calls[0]!.isAbandoned);
       } finally {
         socket.destroy();
-        await world.stop();
+        await fixture.stop();
       }
     });
   }

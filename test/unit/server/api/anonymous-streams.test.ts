@@ -1,31 +1,31 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";
-import { AuthWorld, spanOf } from "./auth-fixture.ts";
+import { AuthFixture, spanOf } from "./auth-fixture.ts";
 import { methodOf } from "./doors.ts";
 
 const head = { ":method": "POST", ":path": "/etcdserverpb.Watch/Watch", "content-type": "application/grpc" };
 
 describe("Anonymous streams with authentication enabled", () => {
-  let world: AuthWorld;
+  let fixture: AuthFixture;
   let session: ClientHttp2Session;
   before(async function () {
     this.timeout(60_000);
-    world = new AuthWorld();
-    await world.start();
-    session = connect(`http://${world.address}`, { settings: { initialWindowSize: 0 } }).on(
+    fixture = new AuthFixture();
+    await fixture.start();
+    session = connect(`http://${fixture.address}`, { settings: { initialWindowSize: 0 } }).on(
       "error",
       () => {},
     );
   });
   after(async () => {
     session?.destroy();
-    await world.end();
+    await fixture.end();
   });
 
   async function watchRequestsRead(): Promise<number> {
     const text = await (
-      await fetch(`http://${world.address}/metrics`, { headers: world.rootHeaders })
+      await fetch(`http://${fixture.address}/metrics`, { headers: fixture.rootHeaders })
     ).text();
     return Number(/^grpc_server_msg_received_total\{.*grpc_method="Watch".*\} (\d+)/m.exec(text)?.[1]);
   }
@@ -36,7 +36,7 @@ describe("Anonymous streams with authentication enabled", () => {
     const stream = session.request(head).on("error", () => {});
     stream.write(Buffer.concat(Array(20).fill(framed)));
     await once(stream, "response");
-    await world.root("KV/Put", { key: spanOf("k")["key"] });
+    await fixture.root("KV/Put", { key: spanOf("k")["key"] });
     assert.equal(await watchRequestsRead(), 1);
     session.settings({ initialWindowSize: 65_535 });
     let responses = "";

@@ -55,9 +55,9 @@ describe("The API over gRPC", () => {
 
   const call = (path: string, request: Buffer, metadata = new Metadata()): Promise<Buffer> =>
     new Promise((resolve, reject) => {
-      client.makeUnaryRequest(path, same, same, request, metadata, (error, answer) => {
+      client.makeUnaryRequest(path, same, same, request, metadata, (error, response) => {
         if (error) reject(error);
-        else resolve(answer as Buffer);
+        else resolve(response as Buffer);
       });
     });
 
@@ -72,17 +72,17 @@ describe("The API over gRPC", () => {
 
   const create = (key: string): Buffer => encodeWatchRequest({ case: "create", request: watchCreate(key) });
 
-  it("stores and gives back, byte for byte", async () => {
+  it("returns a stored value byte for byte", async () => {
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, i) => i)).toString("latin1");
     const request = { ...putRequest("k", ""), value: bytes as ReturnType<typeof putRequest>["value"] };
     await call("/etcdserverpb.KV/Put", encodePutRequest(request));
-    const answer = decodeRangeResponse(
+    const response = decodeRangeResponse(
       await call("/etcdserverpb.KV/Range", encodeRangeRequest(rangeRequest("k"))),
     );
-    assert.equal(answer.kvs[0]?.value, bytes);
+    assert.equal(response.kvs[0]?.value, bytes);
   });
 
-  it("answers errors in etcd's codes and words", async () => {
+  it("returns etcd's status codes and error texts", async () => {
     const put = "/etcdserverpb.KV/Put";
     await fails(
       put,
@@ -126,7 +126,7 @@ describe("The API over gRPC", () => {
     );
   });
 
-  it("keeps a watcher that never reads bounded, and gives it every event once it reads", async () => {
+  it("stops queueing events for a watcher that does not read, and delivers them all once it reads", async () => {
     const session = connect(`http://127.0.0.1:${transport.ports[0]}`);
     const watch = session.request({
       ":method": "POST",
@@ -159,16 +159,16 @@ describe("The API over gRPC", () => {
     await until(() => node.watchHub.metrics().streams === 0);
   });
 
-  it("serves ten thousand watchers on a hundred streams, and forgets them with their connection", async () => {
+  it("serves 10,000 watchers on 100 streams and removes them when the connection closes", async () => {
     let created = 0;
     let events = 0;
     for (let i = 0; i < 100; i++) {
       const watch = openWatch();
       watch.on("error", () => {});
       watch.on("data", (message: Buffer) => {
-        const answer = decodeWatchResponse(message);
-        if (answer.created) created++;
-        events += answer.events.length;
+        const response = decodeWatchResponse(message);
+        if (response.created) created++;
+        events += response.events.length;
       });
       for (let j = 0; j < 100; j++) watch.write(create("k"));
     }
@@ -180,7 +180,7 @@ describe("The API over gRPC", () => {
     await until(() => node.watchHub.metrics().watchers === 0);
   }).timeout(20_000);
 
-  it("ends a watch that the caller cancels with CANCELLED", async () => {
+  it("ends a watch with CANCELLED when the client cancels it", async () => {
     const watch = openWatch();
     watch.write(create("k"));
     const error = new Promise<ServiceError>((resolve) => watch.on("error", resolve));

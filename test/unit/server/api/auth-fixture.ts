@@ -1,12 +1,25 @@
-import type { ServerWorld } from "../server-fixture.ts";
-import { base64, type Door, Failure, GatewayDoor, GrpcDoor, type Headers, type Json } from "./doors.ts";
+/**
+ * A fixture for the authentication tests: a real server with authentication enabled, and helpers to describe
+ * permissions.
+ */
 
-/** A key, and where a range from it ends, in etcd's notation. */
+import type { ServerWorld } from "../server-fixture.ts";
+import {
+  type ApiClient,
+  base64,
+  Failure,
+  GatewayApiClient,
+  GrpcApiClient,
+  type Headers,
+  type Json,
+} from "./doors.ts";
+
+/** A key and an optional range end, in etcd's notation. */
 export type Span = readonly [key: string, end?: string];
 export type Grant = readonly [type: "READ" | "WRITE" | "READWRITE", ...Span];
 
-export const doorNames = ["gRPC", "the gateway"] as const;
-export type DoorName = (typeof doorNames)[number];
+export const clientNames = ["gRPC", "the gateway"] as const;
+export type ClientName = (typeof clientNames)[number];
 
 export const DENIED = "7 etcdserver: permission denied";
 export const NO_USER = "3 etcdserver: user name is empty";
@@ -14,11 +27,11 @@ export const BAD_TOKEN = "16 etcdserver: invalid auth token";
 
 export const spanOf = (...[key, end = ""]: Span): Json => ({ key: base64(key), range_end: base64(end) });
 
-export function holds([key, end = ""]: Span, at: string): boolean {
+export function rangeContains([key, end = ""]: Span, at: string): boolean {
   return end === "" ? at === key : at >= key && (end === "\0" || at < end);
 }
 
-/** What came of a call that has failed; undefined: it has not. */
+/** Returns the status code and text of a failed call, or undefined if the call succeeds. */
 export async function failureOf(call: Promise<unknown>): Promise<string | undefined> {
   try {
     await call;
@@ -30,25 +43,34 @@ export async function failureOf(call: Promise<unknown>): Promise<string | undefi
 }
 
 /**
- * Mocha requires a test and all that it names, while a server imports its HTTP side: that would have classes of errors of its own,
- * and know none of the others'. So all of the server is imported.
+ * Creates the server fixture through a dynamic import.
+ *
+ * Mocha loads a test's static imports with `require`, but the server loads its HTTP code with `import`.
+ * Mixing the two would load the error classes twice and break `instanceof`, so the whole server is loaded
+ * with `import`.
  */
-export async function newServerWorld(): Promise<ServerWorld> {
+export async function newServerFixture(): Promise<ServerWorld> {
   return new (await import("../server-fixture.ts")).ServerWorld();
 }
 
-/** A server on a port with authentication on, and both ways into it. Each user's password is its name. */
-export class AuthWorld {
+/**
+ * A running server with authentication enabled, and a gRPC and a gateway client for it. Each user's password
+ * equals its name.
+ */
+export class AuthFixture {
   #servers: ServerWorld | undefined;
-  doors!: Readonly<Record<DoorName, Door>>;
+  clients!: Readonly<Record<ClientName, ApiClient>>;
   address = "";
   rootHeaders: Headers = {};
 
   async start(flags: Record<string, string | number> = {}): Promise<void> {
-    this.#servers = await newServerWorld();
+    this.#servers = await newServerFixture();
     const server = await this.#servers.start({ "bcrypt-cost": 4, ...flags });
     this.address = server.addresses.client[0] ?? "";
-    this.doors = { gRPC: new GrpcDoor(this.address), "the gateway": new GatewayDoor(this.address) };
+    this.clients = {
+      gRPC: new GrpcApiClient(this.address),
+      "the gateway": new GatewayApiClient(this.address),
+    };
     await this.addUser("root", []);
     await this.root("Auth/UserGrantRole", { user: "root", role: "root" });
     await this.enable();
@@ -56,14 +78,16 @@ export class AuthWorld {
 
   async enable(): Promise<void> {
     await this.root("Auth/AuthEnable");
-    this.rootHeaders = await this.signIn("root");
+    this.rootHeaders = await this.authenticate("root");
   }
 
   root(rpc: string, request: Json = {}): Promise<Json> {
-    return this.doors.gRPC.ask(rpc, request, this.rootHeaders);
+    return this.clients.gRPC.invoke(rpc, request, this.rootHeaders);
   }
 
-  /** Each grant is that of a role of its own: the user's name and a number. */
+  /**
+   * Adds a user. Each grant gets its own role, whose name is the user's name followed by the grant's index.
+   */
   async addUser(name: string, grants: readonly Grant[]): Promise<void> {
     await this.root("Auth/UserAdd", { name, password: name });
     for (const [at, [permType, ...span]] of grants.entries()) {
@@ -74,14 +98,14 @@ export class AuthWorld {
     }
   }
 
-  /** The header that both doors take. */
-  async signIn(name: string, password = name): Promise<{ authorization: string }> {
-    const { token } = await this.doors.gRPC.ask("Auth/Authenticate", { name, password });
+  /** Authenticates a user and returns the header that carries the token for either client. */
+  async authenticate(name: string, password = name): Promise<{ authorization: string }> {
+    const { token } = await this.clients.gRPC.invoke("Auth/Authenticate", { name, password });
     return { authorization: token };
   }
 
   async end(): Promise<void> {
-    for (const door of Object.values(this.doors ?? {})) door.close();
+    for (const client of Object.values(this.clients ?? {})) client.close();
     await this.#servers?.end();
   }
 }

@@ -1,3 +1,8 @@
+/**
+ * Minimal gRPC and gateway clients with a common interface, for black-box tests of the API. They are built
+ * from proto/ and share no code with the server.
+ */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
@@ -14,14 +19,14 @@ const folder = fileURLToPath(new URL("../../../../proto", import.meta.url));
 const files = readdirSync(folder).filter((name) => name.endsWith(".proto"));
 const options = { keepCase: true, bytes: String, longs: String, enums: String, includeDirs: [folder] };
 
-/** Every RPC of proto/, by a name such as "KV/Range". */
+/** Every RPC in proto/, by a name such as "KV/Range". */
 export const published: ReadonlyMap<string, MethodDefinition<Json, Json>> = new Map(
   Object.values(loadSync(files, options))
     .flatMap((definition) => ("format" in definition ? [] : Object.values(definition)))
     .map((method) => [method.path.replace(/^.*\./, ""), method]),
 );
 
-/** Where etcd's gateway has each RPC, behind /v3/. */
+/** The path of each RPC in etcd's gateway, relative to /v3/. */
 export const routes: Readonly<Record<string, string>> = {
   "KV/Range": "kv/range",
   "KV/Put": "kv/put",
@@ -75,7 +80,7 @@ export const routes: Readonly<Record<string, string>> = {
 
 export const base64 = (text: string): string => Buffer.from(text, "latin1").toString("base64");
 
-/** A call that has not ended well: its message is gRPC's code and the text. */
+/** A failed call. The message is the gRPC status code followed by the status text. */
 export class Failure extends Error {
   constructor(code: unknown, text: unknown) {
     super(`${code} ${text}`);
@@ -83,38 +88,38 @@ export class Failure extends Error {
 }
 
 export interface Call {
-  /** Nothing is taken from the socket but what is asked for here. Throws Failure. */
-  readonly answers: AsyncGenerator<Json, undefined>;
-  /** A further request, where the RPC takes many. */
+  /** The responses. The socket is read only as they are consumed. Throws Failure if the call fails. */
+  readonly responses: AsyncGenerator<Json, undefined>;
+  /** Sends another request on a client-streaming RPC. */
   send(request: Json): void;
   close(): void;
 }
 
 export type Headers = Readonly<Record<string, string>>;
 
-/** A way into a server over a socket, made of nothing of the server's code. */
-export abstract class Door {
+/** A client that calls RPCs by name over a socket. */
+export abstract class ApiClient {
   abstract open(rpc: string, request: Json, headers: Headers): Call;
   abstract close(): void;
 
-  /** The first answer. Rejects with Failure. */
-  async ask(rpc: string, request: Json, headers: Headers = {}): Promise<Json> {
+  /** Calls an RPC and returns its first response. Rejects with Failure. */
+  async invoke(rpc: string, request: Json, headers: Headers = {}): Promise<Json> {
     const call = this.open(rpc, request, headers);
-    const { value } = await call.answers.next();
-    assert.ok(value !== undefined, `${rpc} has an answer`);
+    const { value } = await call.responses.next();
+    assert.ok(value !== undefined, `${rpc} ended without a response`);
     if (methodOf(rpc).responseStream) call.close();
-    else await call.answers.next();
+    else await call.responses.next();
     return value;
   }
 }
 
 export function methodOf(rpc: string): MethodDefinition<Json, Json> {
   const method = published.get(rpc);
-  assert.ok(method !== undefined, `proto/ has ${rpc}`);
+  assert.ok(method !== undefined, `${rpc} is not defined in proto/`);
   return method;
 }
 
-export class GrpcDoor extends Door {
+export class GrpcApiClient extends ApiClient {
   readonly #session: ClientHttp2Session;
 
   constructor(address: string) {
@@ -137,7 +142,7 @@ export class GrpcDoor extends Door {
       prefix.writeUInt32BE(bytes.length, 1);
       stream.write(Buffer.concat([prefix, bytes]));
     };
-    async function* answers(): AsyncGenerator<Json, undefined> {
+    async function* responses(): AsyncGenerator<Json, undefined> {
       let rest = Buffer.alloc(0);
       for await (const piece of stream) {
         rest = Buffer.concat([rest, piece]);
@@ -152,7 +157,7 @@ export class GrpcDoor extends Door {
     }
     send(request);
     if (!requestStream) stream.end();
-    return { answers: answers(), send, close: () => stream.close(8) };
+    return { responses: responses(), send, close: () => stream.close(8) };
   }
 
   close(): void {
@@ -160,7 +165,7 @@ export class GrpcDoor extends Door {
   }
 }
 
-export class GatewayDoor extends Door {
+export class GatewayApiClient extends ApiClient {
   readonly #address: string;
   readonly #agent = new Agent({ keepAlive: true });
 
@@ -177,7 +182,7 @@ export class GatewayDoor extends Door {
     const response = once(outgoing, "response");
     response.catch(() => {});
     const send = (message: Json): void => void outgoing.write(JSON.stringify(message));
-    async function* answers(): AsyncGenerator<Json, undefined> {
+    async function* responses(): AsyncGenerator<Json, undefined> {
       const [incoming] = (await response) as [IncomingMessage];
       for await (const line of linesOf(incoming)) {
         const json = JSON.parse(line);
@@ -188,7 +193,7 @@ export class GatewayDoor extends Door {
     }
     send(request);
     if (!requestStream) outgoing.end();
-    return { answers: answers(), send, close: () => void outgoing.destroy() };
+    return { responses: responses(), send, close: () => void outgoing.destroy() };
   }
 
   close(): void {

@@ -1,3 +1,5 @@
+/** In-memory calls and streams, for testing the service handlers without a transport. */
+
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { type errorTable, RequestError } from "../../../../src/lib/errors.ts";
@@ -50,7 +52,7 @@ export class FakeContext implements CallContext {
     else this.#listeners.push(fn);
   }
 
-  /** Those that wait for the caller to go. */
+  /** Number of registered cancellation listeners. */
   get listeners(): number {
     return this.#listeners.length;
   }
@@ -61,7 +63,10 @@ export class FakeContext implements CallContext {
   }
 }
 
-/** A stream whose peer takes messages at once, or only by `take` when it does not read. */
+/**
+ * A stream whose client reads every message immediately or, while `isReading` is false, only when `take` is
+ * called.
+ */
 export class FakeStream implements DuplexStream, ServerStream {
   readonly context: FakeContext;
   readonly sent: Buffer[] = [];
@@ -69,7 +74,7 @@ export class FakeStream implements DuplexStream, ServerStream {
   queuedMessages = 0;
   isReading = true;
   isPaused = false;
-  /** undefined: open; "ok" or the error it was ended with. */
+  /** Undefined while the stream is open, then "ok" or the error that ended it. */
   ended: "ok" | Error | undefined;
   #queue: Buffer[] = [];
   #isBlocked = false;
@@ -98,7 +103,7 @@ export class FakeStream implements DuplexStream, ServerStream {
     return false;
   }
 
-  /** The peer takes what is queued, and goes on reading. */
+  /** Makes the client read all queued messages and keep reading. */
   take(): void {
     this.isReading = true;
     this.sent.push(...this.#queue);
@@ -110,7 +115,10 @@ export class FakeStream implements DuplexStream, ServerStream {
     this.#drain?.();
   }
 
-  /** The peer sends; an error of the handler ends the stream, as transports do. */
+  /**
+   * Delivers a request message. If the handler throws, the stream ends with that error, as in a real
+   * transport.
+   */
   receive(message: Buffer): void {
     this.#inbox.push(message);
     this.#deliver();
@@ -145,7 +153,7 @@ export class FakeStream implements DuplexStream, ServerStream {
     this.ended ??= error ?? "ok";
   }
 
-  /** Messages that wait for `resume`. */
+  /** Number of request messages that wait for `resume`. */
   get waiting(): number {
     return this.#inbox.length;
   }
@@ -171,7 +179,7 @@ export class FakeApi {
     this.methods = createMethodTable(this.#operations, all);
   }
 
-  /** Ends the threads that hash passwords, if there are any. */
+  /** Stops the password-hashing thread, if it was started. */
   close(): void {
     this.#operations.credentials.close();
   }
@@ -182,7 +190,7 @@ export class FakeApi {
     return method.handle(request, new FakeContext(metadata));
   }
 
-  /** Opens a duplex stream; what the handler throws ends it. */
+  /** Opens a bidirectional stream. If the handler throws, the stream ends with that error. */
   open(path: string, metadata: Record<string, string> = {}): FakeStream {
     const method = this.methods.get(path);
     assert.ok(method?.kind === "duplex", path);
@@ -195,7 +203,7 @@ export class FakeApi {
     return stream;
   }
 
-  /** Starts a server stream; `isReading` false: the peer takes nothing until `take`. */
+  /** Starts a server-streaming call. If `isReading` is false, the client reads nothing until `take`. */
   stream(path: string, request: Buffer, isReading = true): FakeStream {
     const method = this.methods.get(path);
     assert.ok(method?.kind === "serverStream", path);
@@ -222,7 +230,7 @@ export class FakeApi {
 export async function until(condition: () => boolean): Promise<void> {
   const deadline = performance.now() + 15_000;
   while (!condition()) {
-    assert.ok(performance.now() < deadline, `in time: ${condition}`);
+    assert.ok(performance.now() < deadline, `timed out waiting for ${condition}`);
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
 }

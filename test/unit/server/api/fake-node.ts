@@ -39,7 +39,7 @@ function member(id: bigint): Member {
   };
 }
 
-/** A member of one without a log: commands are applied at once to the real store, hub and lessor. */
+/** A ServerNode without Raft. Commands are applied immediately to a real store, watch hub and lessor. */
 export class FakeNode implements ServerNode {
   readonly memberId: bigint;
   readonly clusterId = 0x0123_4567_89ab_cdefn;
@@ -52,11 +52,11 @@ export class FakeNode implements ServerNode {
   clusterVersion = 0;
   quotaBytes = Number.MAX_SAFE_INTEGER;
   readonly commands: Command[] = [];
-  /** Unordered, as no promise is made about it. */
+  /** Deliberately unsorted, because ServerNode guarantees no order. */
   memberList: Member[];
-  /** Membership changes and leader moves that were asked for. */
+  /** The membership changes and leadership transfers that were requested. */
   readonly changes: (readonly [string, ...unknown[]])[] = [];
-  /** Set: every such change rejects with it. */
+  /** If set, every membership change and leadership transfer rejects with this error. */
   changeError: Error | undefined;
   readonly activeAlarms: AlarmMember[] = [];
   barriers = 0;
@@ -64,7 +64,7 @@ export class FakeNode implements ServerNode {
   compactionWaits = 0;
   /** Thrown by the next propose. */
   proposeError: Error | undefined;
-  /** Set: readBarrier rejects with it. */
+  /** If set, `readBarrier` rejects with this error. */
   barrierError: Error | undefined;
 
   readonly #leases = new Lessor();
@@ -103,9 +103,9 @@ export class FakeNode implements ServerNode {
     const error = this.proposeError;
     this.proposeError = undefined;
     if (error) throw error;
-    if (this.kv.loader !== undefined) await this.kv.loader.load(this.#wants(command));
+    if (this.kv.loader !== undefined) await this.kv.loader.load(this.#readSetOf(command));
     this.authorizer.assertCommand(command, caller);
-    // The results are those of the command's own kind; the compiler cannot follow K through the switch.
+    // The result matches the command's kind, but the compiler cannot follow K through the switch.
     return (await this.#apply(command)) as ApplyResults[K];
   }
 
@@ -116,7 +116,7 @@ export class FakeNode implements ServerNode {
   ): Pending<ApplyResults[K]> {
     const pending = new Pending<ApplyResults[K]>();
     this.propose<K>(command, caller, call).then(
-      (answer) => pending.resolve(answer),
+      (result) => pending.resolve(result),
       (error) => pending.reject(error),
     );
     return pending;
@@ -177,7 +177,7 @@ export class FakeNode implements ServerNode {
     this.leaderId = target;
   }
 
-  /** Of the checks of a real member only this: an id must be known. */
+  /** Applies a membership change. Unlike a real member, it checks only that the member id exists. */
   async #changeMembers(
     change: readonly [string, ...unknown[]],
     apply: (members: Member[]) => Member[],
@@ -232,7 +232,7 @@ export class FakeNode implements ServerNode {
     this.compactionWaits++;
   }
 
-  /** Snapshots that were opened and not closed. */
+  /** Number of snapshots that are open. */
   openSnapshots = 0;
 
   openView() {
@@ -254,7 +254,7 @@ export class FakeNode implements ServerNode {
     this.defragments++;
   }
 
-  #wants(command: Command): PrefetchRequest[] {
+  #readSetOf(command: Command): PrefetchRequest[] {
     if (command.kind === "put") return readSetOfPut(command.request);
     if (command.kind === "deleteRange")
       return readSetOfDeleteRange(command.request, this.kv.deletesPerSliceMax);

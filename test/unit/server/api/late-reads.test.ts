@@ -44,15 +44,15 @@ describe("The API over a store that must read from disk", () => {
     return stream;
   }
 
-  it("answers ranges of now and of the past, each as of the moment it was asked in", async () => {
+  it("serves current and historical ranges as of the moment when the read started", async () => {
     await put("a", "1");
-    const asked = node.kv.range(rangeRequest("a"));
+    const pending = node.kv.range(rangeRequest("a"));
     await put("a", "2");
     await api.call(
       `${KV}/DeleteRange`,
       encodeDeleteRangeRequest({ key: fromUtf8("a"), rangeEnd: EMPTY, prevKv: false }),
     );
-    const early = await asked;
+    const early = await pending;
     assert.deepEqual([valueIn(early), early.header?.revision], ["1", 2]);
     for (const serializable of [false, true]) {
       const now = await range("a", { serializable });
@@ -61,17 +61,17 @@ describe("The API over a store that must read from disk", () => {
     }
   });
 
-  it("answers what was readable when it was asked, though it is compacted before the answer", async () => {
+  it("completes a read whose revision is compacted while the read is in flight", async () => {
     await put("a", "1");
     await put("a", "2");
-    const asked = node.kv.range(rangeRequest("a", { revision: 2 }));
+    const pending = node.kv.range(rangeRequest("a", { revision: 2 }));
     await api.call(`${KV}/Compact`, encodeCompactionRequest({ revision: 3, physical: true }));
     await node.kv.compactionFinished();
-    assert.equal(valueIn(await asked), "1");
+    assert.equal(valueIn(await pending), "1");
     await assert.rejects(range("a", { revision: 2 }), { code: "compacted" });
   });
 
-  it("asks a quorum before it calls a revision of a serializable read a future one, also in a transaction", async () => {
+  it("waits for a read barrier before a serializable range or transaction fails with futureRevision", async () => {
     await put("a", "1");
     const ahead = rangeRequest("a", { serializable: true, revision: 3 });
     const success = [{ case: "range", request: ahead } as const];
@@ -89,7 +89,7 @@ describe("The API over a store that must read from disk", () => {
     assert.deepEqual([valueIn(responses[0].response), header?.revision], ["2", 3]);
   });
 
-  it("streams a range in chunks that make the unary answer, all of one revision", async () => {
+  it("streams a range in chunks from one revision that add up to the unary response", async () => {
     for (let i = 0; i < 60; i++) await put(`k${String(i).padStart(3, "0")}`, "v".repeat(30));
     const unary = await range("k", { rangeEnd: OPEN_END });
     const request = rangeRequest("k", { rangeEnd: OPEN_END });
@@ -106,11 +106,11 @@ describe("The API over a store that must read from disk", () => {
     assert.equal(chunks.at(-1)?.count, 60);
     const counted = await streamed(rangeRequest("k", { rangeEnd: OPEN_END, countOnly: true }));
     assert.equal(decodeRangeStreamResponse(counted.sent[0]!).rangeResponse.count, 61);
-    const refused = await streamed(rangeRequest("k", { revision: 99 }));
-    assert.ok(refused.ended instanceof RequestError && refused.ended.code === "futureRevision");
+    const rejected = await streamed(rangeRequest("k", { revision: 99 }));
+    assert.ok(rejected.ended instanceof RequestError && rejected.ended.code === "futureRevision");
   });
 
-  it("sends nothing of a stream that is cancelled while the disk is asked", async () => {
+  it("sends nothing on a stream that is cancelled during a disk read", async () => {
     await put("a", "1");
     const stream = api.stream(`${KV}/RangeStream`, encodeRangeRequest(rangeRequest("a")));
     stream.context.cancel();
@@ -118,7 +118,7 @@ describe("The API over a store that must read from disk", () => {
     assert.deepEqual(stream.sent, []);
   });
 
-  it("is healthy, and its plain keys are read", async () => {
+  it("serves the HTTP key API and passes the readiness checks", async () => {
     await put("a", "1");
     const operations = createKeyOperations(new Operations(node, tableOptions), new FakeContext());
     assert.equal(valueIn(await operations.range(rangeRequest("a"))), "1");
@@ -128,8 +128,12 @@ describe("The API over a store that must read from disk", () => {
       healthServed: () => {},
       checkRan: (_kind: string, name: string, passed: boolean) => checks.push(`${name} ${passed}`),
     };
-    const answer = { setHeader() {}, end() {} } as never;
-    await createHealthChecks(node, observer, silentLogger).serveRoot("readyz", new URLSearchParams(), answer);
+    const response = { setHeader() {}, end() {} } as never;
+    await createHealthChecks(node, observer, silentLogger).serveRoot(
+      "readyz",
+      new URLSearchParams(),
+      response,
+    );
     assert.deepEqual(checks, [
       "data_corruption true",
       "serializable_read true",

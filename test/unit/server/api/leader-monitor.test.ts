@@ -8,65 +8,67 @@ import { FakeNode } from "./fake-node.ts";
 
 describe("LeaderMonitor", () => {
   const node = { leaderId: 1n };
-  let looks: { periodMs: number; fn: () => void }[];
+  let timers: { periodMs: number; fn: () => void }[];
   let clock: Clock;
 
   beforeEach(() => {
     node.leaderId = 1n;
-    looks = [];
+    timers = [];
     clock = new SystemClock();
     clock.every = (periodMs, fn) => {
-      const look = { periodMs, fn };
-      looks.push(look);
-      return { cancel: () => looks.splice(looks.indexOf(look), 1) };
+      const timer = { periodMs, fn };
+      timers.push(timer);
+      return { cancel: () => timers.splice(timers.indexOf(timer), 1) };
     };
   });
 
-  const look = () => looks[0]?.fn();
+  const check = () => timers[0]?.fn();
 
-  it("cancels after three looks in a row without a leader, one election timeout apart", () => {
+  it("cancels streams after three consecutive checks without a leader, one election timeout apart", () => {
     const cancelled: string[] = [];
     const monitor = new LeaderMonitor(node, clock, 1_000);
     monitor.watch(() => cancelled.push("a"));
     monitor.watch(() => cancelled.push("b"));
     assert.deepEqual(
-      looks.map(({ periodMs }) => periodMs),
+      timers.map(({ periodMs }) => periodMs),
       [1_000],
     );
     node.leaderId = 0n;
-    look();
-    look();
+    check();
+    check();
     node.leaderId = 1n;
-    look();
+    check();
     node.leaderId = 0n;
-    look();
-    look();
+    check();
+    check();
     assert.deepEqual(cancelled, []);
-    look();
+    check();
     assert.deepEqual(cancelled, ["a", "b"]);
-    assert.equal(looks.length, 0, "nothing is left to look for");
+    assert.equal(timers.length, 0, "the timer must stop when no stream is left");
   });
 
-  it("leaves alone what is taken back, and stops looking after the last", () => {
+  it("stops its timer when the last stream is unregistered", () => {
     const monitor = new LeaderMonitor(node, clock, 1_000);
-    const first = monitor.watch(() => assert.fail("taken back"));
-    const second = monitor.watch(() => assert.fail("taken back"));
+    const first = monitor.watch(() => assert.fail("an unregistered stream was cancelled"));
+    const second = monitor.watch(() => assert.fail("an unregistered stream was cancelled"));
     first();
-    assert.equal(looks.length, 1);
+    assert.equal(timers.length, 1);
     second();
     second();
-    assert.equal(looks.length, 0);
+    assert.equal(timers.length, 0);
   });
 
-  it("ends a guarded stream with noLeader after its own cleaning up", () => {
+  it("runs a stream's cleanup callback before ending the stream with noLeader", () => {
     const fake = new FakeNode();
     const guard = new RequestGuard(fake, { ...tableOptions, clock });
     const stream = new FakeStream({ hasleader: "true" });
     const steps: string[] = [];
     guard.checkStreamPreconditions(stream, () => steps.push(`ended: ${stream.ended !== undefined}`));
-    guard.checkStreamPreconditions(new FakeStream(), () => assert.fail("did not ask for a leader"));
+    guard.checkStreamPreconditions(new FakeStream(), () =>
+      assert.fail("a stream without hasleader was cancelled"),
+    );
     fake.leaderId = 0n;
-    for (let i = 0; i < 3; i++) look();
+    for (let i = 0; i < 3; i++) check();
     assert.deepEqual(steps, ["ended: false"]);
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "noLeader");
   });

@@ -3,15 +3,15 @@ import { RequestError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { parsePeerUrls } from "../../../../src/server/api/peer-urls.ts";
 
-describe("Peer URLs of a request", () => {
-  it("are http or https with host and port, and come sorted", () => {
+describe("parsePeerUrls", () => {
+  it("accepts http and https URLs with a host and port, and returns them trimmed and sorted", () => {
     assert.deepEqual(
       parsePeerUrls(["http://b.example:1", " https://[::1]:2380 ", "http://127.0.0.1:65535"]),
       ["http://127.0.0.1:65535", "http://b.example:1", "https://[::1]:2380"],
     );
   });
 
-  it("are peerUrlsMax at most, of peerUrlCharactersMax each", () => {
+  it("accepts at most peerUrlsMax URLs of at most peerUrlCharactersMax characters", () => {
     const many = Array.from({ length: limits.peerUrlsMax }, (_, i) => `http://a${i}:1`);
     const long = `http://${"a".repeat(limits.peerUrlCharactersMax - 9)}:1`;
     assert.equal(parsePeerUrls(many).length, limits.peerUrlsMax);
@@ -20,7 +20,7 @@ describe("Peer URLs of a request", () => {
       assert.throws(() => parsePeerUrls(urls), { code: "memberUrlsTooMany" });
   });
 
-  it("are refused when no member could be reached by them", () => {
+  it("rejects an empty list, malformed URLs and duplicates", () => {
     for (const urls of [
       [],
       [""],

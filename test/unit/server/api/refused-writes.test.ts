@@ -16,7 +16,7 @@ const requests = {
   "Lease/LeaseGrant": encodeLeaseGrantRequest({ id: 0n, ttl: 60 }),
 };
 
-describe("Who may not write", () => {
+describe("A client without write permission", () => {
   let node: FakeNode;
   let api: FakeApi;
 
@@ -45,7 +45,7 @@ describe("Who may not write", () => {
     return await api.call(`/etcdserverpb.${rpc}`, requests[rpc], metadata);
   }
 
-  it("does not raise the alarm that stops all writes, and is told nothing of what there is", async () => {
+  it("cannot raise the NOSPACE alarm, and gets the permission error instead of errors about the store", async () => {
     node.quotaBytes = 1;
     for (const rpc of ["KV/Put", "KV/Txn"] as const) {
       await assert.rejects(call(rpc), /user name is empty/);

@@ -7,7 +7,7 @@ import { FakeApi, FakeContext, FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { rangeRequest } from "./requests.ts";
 
-describe("Guard", () => {
+describe("RequestGuard", () => {
   let node: FakeNode;
   let guard: RequestGuard;
 
@@ -22,33 +22,33 @@ describe("Guard", () => {
     } catch (error) {
       return error instanceof RequestError ? error.code : String(error);
     }
-    return "admitted";
+    return "accepted";
   }
 
-  const admit = (metadata: Record<string, string>, isServedByLearner = false): string =>
+  const check = (metadata: Record<string, string>, isServedByLearner = false): string =>
     codeOf(() => guard.checkPreconditions(new FakeContext(metadata), isServedByLearner));
 
-  it("admits what has nothing special about it", () => {
-    assert.equal(admit({}), "admitted");
-    assert.equal(admit({ hasleader: "true", "client-api-version": "3.6" }), "admitted");
+  it("accepts an ordinary request", () => {
+    assert.equal(check({}), "accepted");
+    assert.equal(check({ hasleader: "true", "client-api-version": "3.6" }), "accepted");
   });
 
-  it("refuses a client API version that is not UTF-8, and takes one that is", () => {
-    assert.equal(admit({ "client-api-version": "\xff\xfe" }), "invalidClientApiVersion");
-    assert.equal(admit({ "client-api-version": Buffer.from("3.6ü").toString("latin1") }), "admitted");
+  it("rejects a client API version only if it is not valid UTF-8", () => {
+    assert.equal(check({ "client-api-version": "\xff\xfe" }), "invalidClientApiVersion");
+    assert.equal(check({ "client-api-version": Buffer.from("3.6ü").toString("latin1") }), "accepted");
   });
 
-  it("refuses without a leader only those who ask for one", () => {
+  it("rejects a request on a leaderless member only if it sets hasleader", () => {
     node.leaderId = 0n;
-    assert.equal(admit({ hasleader: "true" }), "noLeader");
-    assert.equal(admit({ hasleader: "false" }), "admitted");
-    assert.equal(admit({}), "admitted");
+    assert.equal(check({ hasleader: "true" }), "noLeader");
+    assert.equal(check({ hasleader: "false" }), "accepted");
+    assert.equal(check({}), "accepted");
   });
 
-  it("lets a learner serve what learners serve", async () => {
+  it("lets a learner serve Status and serializable ranges, but not linearizable ranges", async () => {
     node.isLearner = true;
-    assert.equal(admit({}), "learner");
-    assert.equal(admit({}, true), "admitted");
+    assert.equal(check({}), "learner");
+    assert.equal(check({}, true), "accepted");
     const api = new FakeApi(node);
     await api.call("/etcdserverpb.Maintenance/Status", Buffer.alloc(0));
     const path = "/etcdserverpb.KV/Range";
@@ -56,7 +56,7 @@ describe("Guard", () => {
     await api.rejects(path, encodeRangeRequest(rangeRequest("a")), "learner");
   });
 
-  it("lets a learner serve nothing else of what a client may call", async () => {
+  it("rejects all other RPCs on a learner, except health checks and Snapshot", async () => {
     node.isLearner = true;
     const api = new FakeApi(node);
     const others = rpcTable.filter(
@@ -88,24 +88,26 @@ describe("Guard", () => {
   it("checks in etcd's order: learner, version, leader", () => {
     node.leaderId = 0n;
     const all = { hasleader: "true", "client-api-version": "\xff" };
-    assert.equal(admit(all), "invalidClientApiVersion");
+    assert.equal(check(all), "invalidClientApiVersion");
     node.isLearner = true;
-    assert.equal(admit(all), "learner");
+    assert.equal(check(all), "learner");
   });
 
-  it("lets everything pass the quota that costs nothing", () => {
+  it("does not apply the quota to a request that costs 0 bytes", () => {
     node.quotaBytes = 0;
     assert.equal(
-      guard.rejectIfOverQuota(0, () => assert.fail("nobody is asked for")),
+      guard.rejectIfOverQuota(0, () => assert.fail("the permission check must not run")),
       undefined,
     );
   });
 
-  it("checks a stream before it watches it", () => {
+  it("rejects a hasleader stream immediately if there is no leader", () => {
     node.leaderId = 0n;
     const stream = new FakeStream({ hasleader: "true" });
     assert.equal(
-      codeOf(() => guard.checkStreamPreconditions(stream, () => assert.fail("never admitted"))),
+      codeOf(() =>
+        guard.checkStreamPreconditions(stream, () => assert.fail("a rejected stream must not be monitored")),
+      ),
       "noLeader",
     );
   });

@@ -1,3 +1,5 @@
+/** Builders for KV and watch requests with default field values. */
+
 import type {
   PutRequest,
   RangeRequest,
@@ -57,6 +59,6 @@ export function watchCreate(key: string, fields: Partial<WatchCreateRequest> = {
 }
 
 export function hasKey(node: FakeNode, key: string): boolean {
-  const answer = node.kv.range(rangeRequest(key, { countOnly: true }));
-  return !(answer instanceof Promise) && answer.count > 0;
+  const response = node.kv.range(rangeRequest(key, { countOnly: true }));
+  return !(response instanceof Promise) && response.count > 0;
 }

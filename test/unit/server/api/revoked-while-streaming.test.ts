@@ -1,64 +1,77 @@
 import assert from "node:assert/strict";
 import { until } from "../../../e2e/cluster/harness/index.ts";
-import { AuthWorld, doorNames, failureOf, type Grant, holds, type Span, spanOf } from "./auth-fixture.ts";
+import {
+  AuthFixture,
+  clientNames,
+  failureOf,
+  type Grant,
+  rangeContains,
+  type Span,
+  spanOf,
+} from "./auth-fixture.ts";
 import { base64, type Call, type Json, published, routes } from "./doors.ts";
 
-const world = new AuthWorld();
-const REFUSED = /permission denied|invalid auth token|user name not found|revision of auth store is old/;
+const fixture = new AuthFixture();
+const REJECTED = /permission denied|invalid auth token|user name not found|revision of auth store is old/;
 
 const put = (key: string, value: string, lease = 0): Promise<Json> =>
-  world.root("KV/Put", { key: base64(key), value: base64(value), lease });
+  fixture.root("KV/Put", { key: base64(key), value: base64(value), lease });
 
 async function next(call: Call): Promise<Json> {
-  const { value } = await call.answers.next();
-  assert.ok(value !== undefined, "the stream goes on");
+  const { value } = await call.responses.next();
+  assert.ok(value !== undefined, "the stream ended unexpectedly");
   return value;
 }
 
-/** All that still comes, up to the refusal that must end it. */
+/**
+ * Returns the remaining responses, and asserts that the call ends with an authentication or permission error.
+ */
 async function restOf(call: Call): Promise<Json[]> {
   const rest: Json[] = [];
   const read = async (): Promise<void> => {
-    for await (const answer of call.answers) rest.push(answer);
+    for await (const response of call.responses) rest.push(response);
   };
-  assert.match((await failureOf(read())) ?? "it was served to its end", REFUSED);
+  assert.match((await failureOf(read())) ?? "the call ended without an error", REJECTED);
   return rest;
 }
 
-interface Scene {
+interface Scenario {
   /** Opens the call as the user. */
   open(request: Json): Call;
   revoke(): Promise<unknown>;
-  /** Of the user, and of keys that are of this scene alone. */
+  /** The user's name, which is also the prefix of the keys that only this scenario uses. */
   readonly name: string;
 }
 
-/** The user stands behind root, who goes when the user may not be there any more. */
-async function waiting({ open, revoke, name }: Scene): Promise<void> {
+/**
+ * Queues the user behind another key in a lock or election, revokes the user's access, then deletes that
+ * other key.
+ */
+async function waiting({ open, revoke, name }: Scenario): Promise<void> {
   await put(`${name}/first`, "");
   const call = open({ name: base64(name), lease: 1 });
   await until(
-    "the user has a claim",
+    "the user's key is in the queue",
     5_000,
-    async () => (await world.root("KV/Range", spanOf(`${name}/1`)))["kvs"],
+    async () => (await fixture.root("KV/Range", spanOf(`${name}/1`)))["kvs"],
   );
   await revoke();
-  await world.root("KV/DeleteRange", spanOf(`${name}/first`));
+  await fixture.root("KV/DeleteRange", spanOf(`${name}/first`));
   assert.deepEqual(await restOf(call), []);
 }
 
-const scenes: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
+const scenarios: Readonly<Record<string, (scene: Scenario) => Promise<void>>> = {
   "Watch/Watch": async ({ open, revoke, name }) => {
     const call = open({ create_request: spanOf(name) });
     assert.ok(!(await next(call))["canceled"]);
     await revoke();
     const startMs = performance.now();
-    assert.match((await next(call))["cancel_reason"], REFUSED);
+    assert.match((await next(call))["cancel_reason"], REJECTED);
     assert.ok(performance.now() - startMs < 1_000);
     await put(name, "secret");
-    // Its answer would come behind the event.
+    // If the event had been sent, it would arrive before the response to this request.
     call.send({ create_request: spanOf(name) });
-    assert.match((await next(call))["cancel_reason"], REFUSED);
+    assert.match((await next(call))["cancel_reason"], REJECTED);
   },
   "Lease/LeaseKeepAlive": async ({ open, revoke, name }) => {
     await put(name, "", 1);
@@ -92,74 +105,74 @@ const scenes: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   "Election/Campaign": waiting,
 };
 
-/** By what the user has lost. */
+/** Ways to revoke a user's access, by what the user loses. */
 const revocations: Readonly<Record<string, (name: string, role: string) => Promise<unknown>>> = {
-  role: (name, role) => world.root("Auth/UserRevokeRole", { name, role }),
-  permission: (_name, role) => world.root("Auth/RoleRevokePermission", { role, ...spanOf("\0", "\0") }),
-  password: (name) => world.root("Auth/UserChangePassword", { name, password: "other" }),
-  account: (name) => world.root("Auth/UserDelete", { name }),
+  role: (name, role) => fixture.root("Auth/UserRevokeRole", { name, role }),
+  permission: (_name, role) => fixture.root("Auth/RoleRevokePermission", { role, ...spanOf("\0", "\0") }),
+  password: (name) => fixture.root("Auth/UserChangePassword", { name, password: "other" }),
+  account: (name) => fixture.root("Auth/UserDelete", { name }),
 };
 
-describe("A call that goes on", () => {
+describe("Revoking access during a long-running call", () => {
   let users = 0;
   const calls: Call[] = [];
 
   before(async function () {
     this.timeout(60_000);
-    await world.start();
-    await world.root("Lease/LeaseGrant", { ID: 1, TTL: 600 });
-    // More than sockets and the server hold for who does not read.
+    await fixture.start();
+    await fixture.root("Lease/LeaseGrant", { ID: 1, TTL: 600 });
+    // Store more than the sockets and the server buffer for a client that does not read.
     for (let at = 0; at < 160; at++) await put(`large/${at}`, "v".repeat(100_000));
   });
   afterEach(() => {
     for (const call of calls.splice(0)) call.close();
   });
-  after(() => world.end());
+  after(() => fixture.end());
 
-  it("is tried here for every stream of proto/ that asks who calls", () => {
+  it("has a scenario for every streaming RPC in proto/ that requires authentication", () => {
     const streams = [...published].filter(([, { responseStream }]) => responseStream).map(([rpc]) => rpc);
     assert.deepEqual(
-      streams.filter((rpc) => !(rpc in scenes)),
+      streams.filter((rpc) => !(rpc in scenarios)),
       ["Health/Watch"],
     );
   });
 
-  for (const [rpc, play] of Object.entries(scenes))
-    for (const door of rpc in routes ? doorNames : (["gRPC"] as const))
-      it(`ends when its user loses role, permission, password or account: ${rpc} over ${door} (etcd THREAT_MODEL)`, async () => {
-        const isOfRoot = rpc === "Maintenance/Snapshot";
+  for (const [rpc, play] of Object.entries(scenarios))
+    for (const clientName of rpc in routes ? clientNames : (["gRPC"] as const))
+      it(`ends ${rpc} over ${clientName} when its user's role, permission, password or account is revoked (etcd THREAT_MODEL)`, async () => {
+        const needsRoot = rpc === "Maintenance/Snapshot";
         for (const [lost, revocation] of Object.entries(revocations)) {
-          if (isOfRoot && lost === "permission") continue;
+          if (needsRoot && lost === "permission") continue;
           const name = `user${++users}-`;
-          await world.addUser(name, [["READWRITE", "\0", "\0"]]);
-          if (isOfRoot) await world.root("Auth/UserGrantRole", { user: name, role: "root" });
-          const headers = await world.signIn(name);
+          await fixture.addUser(name, [["READWRITE", "\0", "\0"]]);
+          if (needsRoot) await fixture.root("Auth/UserGrantRole", { user: name, role: "root" });
+          const headers = await fixture.authenticate(name);
           const open = (request: Json): Call => {
-            calls.push(world.doors[door].open(rpc, request, headers));
+            calls.push(fixture.clients[clientName].open(rpc, request, headers));
             return calls.at(-1) as Call;
           };
-          await play({ name, open, revoke: () => revocation(name, isOfRoot ? "root" : `${name}0`) });
+          await play({ name, open, revoke: () => revocation(name, needsRoot ? "root" : `${name}0`) });
         }
       });
 
-  it("is a watch of granted keys alone, for every shape of watch and of grant (GHSA-xg4h-6gfc-h4m8, CVE-2026-73499)", async () => {
+  it("allows a watch only if the grant covers its whole range, for every shape of range and grant (GHSA-xg4h-6gfc-h4m8, CVE-2026-73499)", async () => {
     const keys = ["v", "w", "x", "y", "z"];
     const places = keys.flatMap((key) => [key, `${key}\0`]);
     const shapes = keys.flatMap((key) => ["", "\0", ...keys].map((end): Span => [key, end]));
-    const isEmpty = (span: Span): boolean => !holds(span, span[0]);
+    const isEmpty = (span: Span): boolean => !rangeContains(span, span[0]);
     const success = places.map((key) => ({ request_put: { key: base64(key) } }));
-    const { revision } = (await world.root("KV/Txn", { success }))["header"];
+    const { revision } = (await fixture.root("KV/Txn", { success }))["header"];
     for (const granted of shapes.filter((span) => !isEmpty(span))) {
       const name = `user${++users}-`;
-      await world.addUser(name, [["READ", ...granted] as Grant]);
-      const headers = await world.signIn(name);
+      await fixture.addUser(name, [["READ", ...granted] as Grant]);
+      const headers = await fixture.authenticate(name);
       const watch = async (span: Span): Promise<void> => {
         const request = { create_request: { ...spanOf(...span), start_revision: revision } };
-        const call = world.doors.gRPC.open("Watch/Watch", request, headers);
+        const call = fixture.clients.gRPC.open("Watch/Watch", request, headers);
         calls.push(call);
         const events: Json[] = (await next(call))["canceled"] ? [] : (await next(call))["events"];
-        const asked = places.filter((at) => holds(span, at));
-        const expected = asked.every((at) => holds(granted, at)) ? asked : [];
+        const requested = places.filter((at) => rangeContains(span, at));
+        const expected = requested.every((at) => rangeContains(granted, at)) ? requested : [];
         assert.deepEqual(
           events.map(({ kv }) => kv.key),
           expected.map(base64),

@@ -32,7 +32,7 @@ describe("StreamLimit", () => {
     assert.deepEqual(evicted, []);
   });
 
-  it("closes the largest connection to make room for another one of the same host", () => {
+  it("closes the largest connection when another connection of the same host needs capacity", () => {
     connection("a1", 2);
     connection("a2", 30);
     connection("a3", 1);
@@ -52,7 +52,7 @@ describe("StreamLimit", () => {
     assert.deepEqual(evicted, ["a1"]);
   });
 
-  it("closes an authenticated connection that leaves no room for new connections", () => {
+  it("closes an authenticated connection that uses the whole limit when a new connection needs capacity", () => {
     connection("a1", 32).markAuthenticated();
     connection("b1", 1);
     assert.deepEqual(evicted, ["a1"]);
@@ -73,8 +73,8 @@ describe("StreamLimit", () => {
 
 describe("A member at its stream limit", () => {
   it("rejects a client that floods it with idle streams, and still serves others (anonymous-streams)", async () => {
-    const world = new ServerWorld();
-    const config = world.config({});
+    const fixture = new ServerWorld();
+    const config = fixture.config({});
     const server = await startServer({ ...config, memory: { ...config.memory, storeBytes: 1 << 20 } });
     const flood = connect(`http://${server.addresses.client[0]}`).on("error", () => {});
     try {
@@ -98,7 +98,7 @@ describe("A member at its stream limit", () => {
     } finally {
       flood.destroy();
       await server.close();
-      await world.end();
+      await fixture.end();
     }
   });
 });

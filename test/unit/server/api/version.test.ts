@@ -10,11 +10,11 @@ describe("Versions", () => {
     }
   });
 
-  it("name the newest cluster version by the etcd release whose API is served", () => {
+  it("include a newest cluster version that matches the etcd API version", () => {
     assert.equal(clusterVersions.at(-1), ETCD_API_VERSION.replace(/\d+$/, "0"));
   });
 
-  it("name the product's version as package.json does", () => {
+  it("include a product version that matches package.json", () => {
     const manifest = JSON.parse(readFileSync(new URL("../../../../package.json", import.meta.url), "utf8"));
     assert.equal(PRODUCT_VERSION, manifest.version);
   });

@@ -1,149 +1,165 @@
 import assert from "node:assert/strict";
 import { httpRoutes } from "../../../../src/codec/index.ts";
-import { AuthWorld, BAD_TOKEN, DENIED, doorNames, failureOf, NO_USER, spanOf } from "./auth-fixture.ts";
-import { base64, type Door, Failure, type Headers, type Json, methodOf, published, routes } from "./doors.ts";
+import { AuthFixture, BAD_TOKEN, clientNames, DENIED, failureOf, NO_USER, spanOf } from "./auth-fixture.ts";
+import {
+  type ApiClient,
+  base64,
+  Failure,
+  type Headers,
+  type Json,
+  methodOf,
+  published,
+  routes,
+} from "./doors.ts";
 import {
   type Case,
+  type ClusterState,
   callers,
   casesOf,
-  type Facts,
+  expectedRejection,
   grantsOf,
   keys,
   leaseOfKey,
   may,
-  refusalFor,
   secretOf,
 } from "./who-may-call-oracle.ts";
 
-const world = new AuthWorld();
+const fixture = new AuthFixture();
 const everything = spanOf("\0", "\0");
 const headersOf = new Map<string, Headers>();
-const facts: { -readonly [Name in keyof Facts]: string } = {
+const cluster: { -readonly [Name in keyof ClusterState]: string } = {
   revision: "",
   memberId: "",
   learnerId: "",
   freeUrl: "",
 };
 
-/** A token that was given an hour ago, and has not been used since. */
+/** Returns a token that was issued an hour ago and has not been used since. */
 async function expiredToken(): Promise<Headers> {
   const { now } = Date;
   Date.now = () => now() - 3_600_000;
   try {
-    return await world.signIn("root");
+    return await fixture.authenticate("root");
   } finally {
     Date.now = now;
   }
 }
 
-/** A token that was good for everything, and is known to the server as that, before `change`. */
+/** Returns a root token that the server has cached and that the RPC `change` has then invalidated. */
 async function outdatedToken(change: string): Promise<Headers> {
-  await failureOf(world.root("Auth/UserDelete", { name: change }));
-  await world.addUser(change, []);
-  await world.root("Auth/UserGrantRole", { user: change, role: "root" });
-  const headers = await world.signIn(change);
-  await world.doors.gRPC.ask(`Auth/${change}`, { name: change, password: "other" }, headers);
+  await failureOf(fixture.root("Auth/UserDelete", { name: change }));
+  await fixture.addUser(change, []);
+  await fixture.root("Auth/UserGrantRole", { user: change, role: "root" });
+  const headers = await fixture.authenticate(change);
+  await fixture.clients.gRPC.invoke(`Auth/${change}`, { name: change, password: "other" }, headers);
   return headers;
 }
 
-async function signAllIn(): Promise<void> {
-  for (const user of [...Object.keys(grantsOf), "root"]) headersOf.set(user, await world.signIn(user));
-  const strangers = headersOf.get("stranger")?.["authorization"] ?? "";
+async function authenticateAll(): Promise<void> {
+  for (const user of [...Object.keys(grantsOf), "root"])
+    headersOf.set(user, await fixture.authenticate(user));
+  const userToken = headersOf.get("unprivileged")?.["authorization"] ?? "";
   const root = Buffer.from("root").toString("base64url");
   headersOf
-    .set("nobody", {})
+    .set("anonymous", {})
     .set("made up", { authorization: "abcdefghijklmnop.7" })
-    .set("forged", { authorization: strangers.replace(/^[^.]*/, root) })
+    .set("forged", { authorization: userToken.replace(/^[^.]*/, root) })
     .set("expired", await expiredToken())
     .set("of an earlier password", await outdatedToken("UserChangePassword"))
     .set("of a removed user", await outdatedToken("UserDelete"));
 }
 
 async function restoreKeys(): Promise<void> {
-  const { leases = [] } = await world.root("Lease/LeaseLeases");
+  const { leases = [] } = await fixture.root("Lease/LeaseLeases");
   const [wanted, there] = [["1", "2", "3", "4"], leases.map(({ ID }: Json) => ID) as string[]];
   await Promise.all([
-    world.root("KV/DeleteRange", everything),
-    ...there.filter((ID) => !wanted.includes(ID)).map((ID) => world.root("Lease/LeaseRevoke", { ID })),
+    fixture.root("KV/DeleteRange", everything),
+    ...there.filter((ID) => !wanted.includes(ID)).map((ID) => fixture.root("Lease/LeaseRevoke", { ID })),
     ...wanted
       .filter((ID) => !there.includes(ID))
-      .map((ID) => world.root("Lease/LeaseGrant", { ID, TTL: 600 })),
+      .map((ID) => fixture.root("Lease/LeaseGrant", { ID, TTL: 600 })),
   ]);
   const success = keys.map((key) => ({
     request_put: { key: base64(key), value: base64(secretOf(key)), lease: leaseOfKey[key] },
   }));
-  facts.revision = (await world.root("KV/Txn", { success }))["header"].revision;
+  cluster.revision = (await fixture.root("KV/Txn", { success }))["header"].revision;
 }
 
 async function restoreUsers(): Promise<void> {
-  if ((await world.root("Auth/AuthStatus"))["enabled"] !== true) {
-    await world.enable();
-    await signAllIn();
+  if ((await fixture.root("Auth/AuthStatus"))["enabled"] !== true) {
+    await fixture.enable();
+    await authenticateAll();
   }
-  for (const name of ["new", "spare"]) await failureOf(world.root("Auth/UserDelete", { name }));
-  for (const role of ["new", "spare0"]) await failureOf(world.root("Auth/RoleDelete", { role }));
-  await world.addUser("spare", [["READ", "z"]]);
+  for (const name of ["new", "spare"]) await failureOf(fixture.root("Auth/UserDelete", { name }));
+  for (const role of ["new", "spare0"]) await failureOf(fixture.root("Auth/RoleDelete", { role }));
+  await fixture.addUser("spare", [["READ", "z"]]);
 }
 
 let learners = 10;
 
 async function restoreMembers(): Promise<void> {
-  const { header, members } = await world.root("Cluster/MemberList");
-  facts.memberId = header.member_id;
-  for (const { ID, isLearner } of members) if (isLearner) await world.root("Cluster/MemberRemove", { ID });
-  // An id is made of the URL and the second, and none is given twice.
+  const { header, members } = await fixture.root("Cluster/MemberList");
+  cluster.memberId = header.member_id;
+  for (const { ID, isLearner } of members) if (isLearner) await fixture.root("Cluster/MemberRemove", { ID });
+  // Use a new URL each time, because a member id is derived from the URL and the current second, and ids
+  // cannot be reused.
   const learner = { peerURLs: [`http://127.0.0.1:${++learners}`], isLearner: true };
-  facts.learnerId = (await world.root("Cluster/MemberAdd", learner))["member"].ID;
-  facts.freeUrl = `http://127.0.0.1:${++learners}`;
+  cluster.learnerId = (await fixture.root("Cluster/MemberAdd", learner))["member"].ID;
+  cluster.freeUrl = `http://127.0.0.1:${++learners}`;
 }
 
 const changesNothing = (rpc: string): boolean =>
   methodOf(rpc).responseStream ||
   /\/Range$|Get$|List$|Status$|Authenticate$|Check$|TimeToLive$|Leases$|\/Leader$/.test(rpc);
 
-/** Undoes what a call that was let in has done. */
+/** Undoes the effects of an authorized call. */
 async function restoreAfter(rpc: string): Promise<void> {
   if (rpc.startsWith("Auth/")) await restoreUsers();
   else if (rpc.startsWith("Cluster/")) await restoreMembers();
   else if (rpc.startsWith("Maintenance/"))
-    await world.root("Maintenance/Alarm", {
+    await fixture.root("Maintenance/Alarm", {
       action: "DEACTIVATE",
-      memberID: facts.memberId,
+      memberID: cluster.memberId,
       alarm: "NOSPACE",
     });
   else await restoreKeys();
 }
 
-/** All that calls can change. Revisions only rise, so nothing is changed and changed back unseen. */
+/**
+ * Returns all state that calls can change. Revisions only increase, so a change that was reverted is still
+ * visible.
+ */
 function state(): Promise<unknown> {
-  const before = { ...everything, revision: Number(facts.revision) - 1 };
+  const before = { ...everything, revision: Number(cluster.revision) - 1 };
   return Promise.all([
-    world.root("KV/Range", everything),
-    failureOf(world.root("KV/Range", before)),
-    world.root("Lease/LeaseLeases").then(({ leases }) => leases.map(({ ID }: Json) => ID).toSorted()),
-    world.root("Auth/AuthStatus"),
-    world.root("Cluster/MemberList"),
-    world.root("Maintenance/Alarm"),
+    fixture.root("KV/Range", everything),
+    failureOf(fixture.root("KV/Range", before)),
+    fixture.root("Lease/LeaseLeases").then(({ leases }) => leases.map(({ ID }: Json) => ID).toSorted()),
+    fixture.root("Auth/AuthStatus"),
+    fixture.root("Cluster/MemberList"),
+    fixture.root("Maintenance/Alarm"),
   ]);
 }
 
-/** Streams without an end are read until they have told something. */
-async function outcomeOf(door: Door, rpc: string, request: Json, caller: string) {
-  const call = door.open(rpc, request, headersOf.get(caller) as Headers);
-  const answers: Json[] = [];
+/**
+ * Makes a call and collects its responses. An endless stream is read until its first response with content.
+ */
+async function outcomeOf(client: ApiClient, rpc: string, request: Json, caller: string) {
+  const call = client.open(rpc, request, headersOf.get(caller) as Headers);
+  const responses: Json[] = [];
   const read = async (): Promise<void> => {
-    for await (const answer of call.answers) {
-      answers.push(answer);
-      if (answer["canceled"]) throw watchFailure(answer["cancel_reason"]);
-      if (/Watch$|KeepAlive$|Observe$/.test(rpc) && !answer["created"]) return;
+    for await (const response of call.responses) {
+      responses.push(response);
+      if (response["canceled"]) throw watchFailure(response["cancel_reason"]);
+      if (/Watch$|KeepAlive$|Observe$/.test(rpc) && !response["created"]) return;
     }
   };
   const failure = await failureOf(read());
   if (methodOf(rpc).responseStream) call.close();
-  return { answers, failure };
+  return { answers: responses, failure };
 }
 
-/** A watch is refused in an answer, with the code by its name. */
+/** Converts a watch's cancel reason, which names the status code, to a Failure. */
 function watchFailure(reason: string): Failure {
   const [, name = "", text] = /^rpc error: code = (\w+) desc = (.*)$/.exec(reason) ?? [];
   return new Failure({ InvalidArgument: 3, PermissionDenied: 7, Unauthenticated: 16 }[name], text ?? reason);
@@ -154,48 +170,49 @@ function textsIn(value: unknown): string[] {
   return typeof value === "object" && value !== null ? Object.values(value).flatMap(textsIn) : [];
 }
 
-/** The keys whose name or value stands anywhere in it. */
+/** Returns the keys whose name or value appears anywhere in the outcome. */
 function keysIn(outcome: unknown): string[] {
   const text = textsIn(outcome).join("\n");
   return keys.filter((key) => text.includes(key) || text.includes(secretOf(key)));
 }
 
-async function check(door: Door, rpc: string, asked: Case, caller: string): Promise<void> {
-  const what = `${caller}: ${JSON.stringify(asked.request)}`;
-  const outcome = await outcomeOf(door, rpc, asked.request, caller);
-  const told = keysIn(outcome);
+async function check(client: ApiClient, rpc: string, testCase: Case, caller: string): Promise<void> {
+  const what = `${caller}: ${JSON.stringify(testCase.request)}`;
+  const outcome = await outcomeOf(client, rpc, testCase.request, caller);
+  const revealed = keysIn(outcome);
   assert.deepEqual(
-    told.filter((key) => !may(caller, "READ", [key])),
+    revealed.filter((key) => !may(caller, "READ", [key])),
     [],
     `leaked to ${what}`,
   );
-  const refusal = refusalFor(caller, asked);
-  if (refusal === undefined && asked.fails !== undefined) assert.match(outcome.failure ?? "", asked.fails);
-  else assert.equal(outcome.failure, refusal, `${what}: ${outcome.failure}, not ${refusal}`);
-  if (refusal !== undefined)
-    assert.ok(told.length === 0 && outcome.answers.every((each) => each["canceled"]));
-  else if (asked.tells) assert.notDeepEqual(told, [], `nothing was told to ${what}`);
+  const rejection = expectedRejection(caller, testCase);
+  if (rejection === undefined && testCase.fails !== undefined)
+    assert.match(outcome.failure ?? "", testCase.fails);
+  else assert.equal(outcome.failure, rejection, `${what}: ${outcome.failure}, not ${rejection}`);
+  if (rejection !== undefined)
+    assert.ok(revealed.length === 0 && outcome.answers.every((each) => each["canceled"]));
+  else if (testCase.returnsData) assert.notDeepEqual(revealed, [], `no key or value was returned to ${what}`);
 }
 
-/** Advisories that are about one RPC. */
+/** Security advisories that concern a single RPC. */
 const advisories: Readonly<Record<string, string>> = {
   "KV/Txn": " (CVE-2026-44283, GHSA-x35m-3gp4-4fh5, CVE-2026-33343, GHSA-rfx7-8w68-q57q)",
   "Lease/LeaseTimeToLive": " (CVE-2023-32082)",
 };
 
-describe("Who may call what, once authentication is on (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () => {
+describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () => {
   before(async function () {
     this.timeout(60_000);
-    await world.start({ "max-learners": 2 });
-    for (const [user, grants] of Object.entries(grantsOf)) await world.addUser(user, grants);
-    await signAllIn();
+    await fixture.start({ "max-learners": 2 });
+    for (const [user, grants] of Object.entries(grantsOf)) await fixture.addUser(user, grants);
+    await authenticateAll();
     await restoreUsers();
     await restoreKeys();
     await restoreMembers();
   });
-  after(() => world.end());
+  after(() => fixture.end());
 
-  it("is written down for every RPC of proto/, and for all that the gateway has", () => {
+  it("has test cases for every RPC in proto/ and every gateway route", () => {
     assert.deepEqual(Object.keys(casesOf).toSorted(), [...published.keys()].toSorted());
     assert.deepEqual(
       new Set(Object.keys(routes).map((rpc) => methodOf(rpc).path)),
@@ -204,58 +221,65 @@ describe("Who may call what, once authentication is on (CVE-2026-33413, GHSA-q8m
   });
 
   for (const [rpc, cases] of Object.entries(casesOf))
-    for (const name of rpc in routes ? doorNames : (["gRPC"] as const))
-      it(`${rpc} over ${name} does and tells what each caller is granted, and no more${advisories[rpc] ?? ""}`, async () => {
-        const door = world.doors[name];
-        for (const at of cases(facts).keys()) {
-          const asked = (): Case => cases(facts)[at] as Case;
-          const refused = callers.filter((caller) => refusalFor(caller, asked()) !== undefined);
+    for (const name of rpc in routes ? clientNames : (["gRPC"] as const))
+      it(`${rpc} over ${name} changes and reveals only what each caller has permission for${advisories[rpc] ?? ""}`, async () => {
+        const client = fixture.clients[name];
+        for (const at of cases(cluster).keys()) {
+          const testCase = (): Case => cases(cluster)[at] as Case;
+          const rejected = callers.filter((caller) => expectedRejection(caller, testCase()) !== undefined);
           const before = await state();
-          await Promise.all(refused.map((caller) => check(door, rpc, asked(), caller)));
-          assert.deepEqual(await state(), before, "what was refused has changed nothing");
-          const admitted = callers.filter((caller) => !refused.includes(caller));
+          await Promise.all(rejected.map((caller) => check(client, rpc, testCase(), caller)));
+          assert.deepEqual(await state(), before, "a rejected call changed the state");
+          const authorized = callers.filter((caller) => !rejected.includes(caller));
           if (changesNothing(rpc))
-            await Promise.all(admitted.map((caller) => check(door, rpc, asked(), caller)));
+            await Promise.all(authorized.map((caller) => check(client, rpc, testCase(), caller)));
           else
-            for (const caller of admitted) {
-              await check(door, rpc, asked(), caller);
+            for (const caller of authorized) {
+              await check(client, rpc, testCase(), caller);
               await restoreAfter(rpc);
             }
         }
       });
 
-  it("is the same whichever header carries the token (etcd PR 21935)", async () => {
+  it("gives the same result for every header that can carry the token (etcd PR 21935)", async () => {
     const carriers = [
       ["gRPC", "token", ""],
       ["gRPC", "authorization", "Bearer "],
       ["the gateway", "authorization", "Bearer "],
       ["the gateway", "grpc-metadata-token", ""],
     ] as const;
-    for (const [door, header, scheme] of carriers)
-      for (const [caller, refusal] of Object.entries({
+    for (const [client, header, scheme] of carriers)
+      for (const [caller, rejection] of Object.entries({
         single: undefined,
         outside: DENIED,
         forged: BAD_TOKEN,
       })) {
         const headers = { [header]: `${scheme}${headersOf.get(caller)?.["authorization"]}` };
-        assert.equal(await failureOf(world.doors[door].ask("KV/Range", spanOf("a/key"), headers)), refusal);
+        assert.equal(
+          await failureOf(fixture.clients[client].invoke("KV/Range", spanOf("a/key"), headers)),
+          rejection,
+        );
       }
   });
 
-  it("is nothing for a user without a password who gives one, or none (etcd PR 11418)", async () => {
-    for (const door of Object.values(world.doors)) {
+  it("rejects any login of a user that was created with no_password (etcd PR 11418)", async () => {
+    for (const client of Object.values(fixture.clients)) {
       const user = { name: "new", password: "given", options: { no_password: true } };
-      await door.ask("Auth/UserAdd", user, world.rootHeaders);
+      await client.invoke("Auth/UserAdd", user, fixture.rootHeaders);
       for (const password of ["", "given"])
-        await assert.rejects(door.ask("Auth/Authenticate", { name: "new", password }), /no password user/);
+        await assert.rejects(
+          client.invoke("Auth/Authenticate", { name: "new", password }),
+          /no password user/,
+        );
       await restoreUsers();
     }
   });
 
-  it("is not got around by another spelling of the method's path (CVE-2026-33186, GHSA-hrxh-6v49-42gf)", async () => {
+  it("cannot be bypassed with a variant spelling of the method path (CVE-2026-33186, GHSA-hrxh-6v49-42gf)", async () => {
     const { path } = methodOf("Auth/UserList");
-    const ask = (spelled: string) => world.doors.gRPC.ask("Auth/UserList", {}, { ":path": spelled });
-    assert.equal(await failureOf(ask(path)), NO_USER);
+    const callPath = (spelled: string) =>
+      fixture.clients.gRPC.invoke("Auth/UserList", {}, { ":path": spelled });
+    assert.equal(await failureOf(callPath(path)), NO_USER);
     const escaped = path.replace("U", "%55");
     for (const other of [
       path.slice(1),
@@ -267,7 +291,7 @@ describe("Who may call what, once authentication is on (CVE-2026-33413, GHSA-q8m
       path.toLowerCase(),
     ])
       await assert.rejects(
-        ask(other),
+        callPath(other),
         /^Error: (12 |3 etcdserver: user name is empty)|NGHTTP2_PROTOCOL_ERROR/,
         other,
       );

@@ -24,7 +24,7 @@ describe("FairQueue", () => {
     assert.equal(drain(queueOf("ax1 ax2 ax3 ay1 bx1 bx2"), true), "ax1 bx1 ay1 bx2 ax2 ax3");
   });
 
-  it("stays with a group until its turn is ended", () => {
+  it("keeps taking from the same group until endTurn is called", () => {
     assert.equal(drain(queueOf("ax1 bx1 ay1 ax2"), false), "ax1 ax2 ay1 bx1");
   });
 

@@ -12,7 +12,7 @@ describe("Passwords", () => {
   });
   afterEach(() => passwords.close());
 
-  it("are right or wrong by their hash, and a changed hash counts at once", async () => {
+  it("accepts only the password that matches the given hash, and rejects new passwords over 72 bytes", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     assert.match(hash, /^\$2[aby]\$04\$.{53}$/);
     assert.equal(await passwords.isRight("alice", "secret", hash, from("a:1")), true);
@@ -25,7 +25,7 @@ describe("Passwords", () => {
     await assert.rejects(passwords.hash("x".repeat(73), from("a:1")), /exceeds 72 bytes/);
   });
 
-  it("never keep others waiting while they are hashed", async () => {
+  it("does not block the event loop while hashing", async () => {
     const slow = new Passwords(12);
     await slow.hash("warm", from("a:1"));
     let longestMs = 0;
@@ -57,7 +57,7 @@ describe("Passwords", () => {
       Array.from({ length: count }, (_, i) => passwords.isRight("alice", `guess ${i}`, hash, callOf(i)));
 
     for (const password of ["secret", "wrong"]) {
-      it(`share one bcrypt run among 500 identical checks from one host (${password})`, async () => {
+      it(`shares one bcrypt run among 500 identical checks from one host (${password})`, async () => {
         const checks = Array.from({ length: 500 }, (_, port) =>
           passwords.isRight("alice", password, hash, from(`a:${port}`)),
         );
@@ -66,7 +66,7 @@ describe("Passwords", () => {
       });
     }
 
-    it("confirm a cached password only after bcrypt has run for each earlier guess (etcd issue 13768)", async () => {
+    it("confirms a cached password only after bcrypt has run for each earlier guess (etcd issue 13768)", async () => {
       await passwords.isRight("alice", "secret", hash, from("b:1"));
       const guesses = guess(30, () => from("a:1"));
       const last = passwords.isRight("alice", "secret", hash, from("a:1")).then(bcryptRuns);
@@ -81,7 +81,7 @@ describe("Passwords", () => {
       ["another connection of the same host", () => "a:2", true],
       ["many connections of the same host, for another user", (i: number) => `a:${i}`, false],
     ] as const) {
-      it(`accept the right password after one turn while 300 guesses wait from ${source}`, async () => {
+      it(`accepts the right password after only one of 300 queued guesses from ${source}`, async () => {
         const own = isSameUser ? hash : await passwords.hash("secret", from("a:1"));
         let finished = 0;
         for (const each of guess(300, (i) => from(peerOf(i)))) each.then(() => finished++).catch(() => {});
@@ -90,7 +90,7 @@ describe("Passwords", () => {
       });
     }
 
-    it("drop cancelled checks that are still waiting, and finish the one that has begun", async () => {
+    it("drops cancelled checks that are still queued, and finishes the running check", async () => {
       const call = from("a:1");
       const guesses = guess(100, () => call);
       call.isCancelled = true;
@@ -100,7 +100,7 @@ describe("Passwords", () => {
     });
   });
 
-  it("are never those of a hash that is none, or that would take hours, and others get their answer", async () => {
+  it("matches no password against a malformed or excessively costly hash, and keeps serving other checks", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     const rest = hash.slice(7);
     const bad = [
@@ -111,15 +111,15 @@ describe("Passwords", () => {
       `$3b$04$${rest}`,
       `$2b$04$${"é".repeat(53)}`,
     ];
-    const answers = bad.map((each) => passwords.isRight("alice", "secret", each, from("a:1")));
+    const results = bad.map((each) => passwords.isRight("alice", "secret", each, from("a:1")));
     assert.equal(await passwords.isRight("alice", "secret", hash, from("b:1")), true);
     assert.deepEqual(
-      await Promise.all(answers),
+      await Promise.all(results),
       bad.map(() => false),
     );
   });
 
-  it("take as long to refuse for nobody as for a user, whatever the cost of hashes", async () => {
+  it("uses the configured cost for an unknown user, so that timing does not reveal which users exist", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     let guesses = 0;
     const timed = async (against: string): Promise<number> => {
@@ -129,12 +129,12 @@ describe("Passwords", () => {
       return performance.now() - startMs;
     };
     await timed(hash);
-    const [ofUserMs, ofNobodyMs] = [await timed(hash), await timed("")];
-    // A hash of the usual cost takes 64 times as long as these.
-    assert.ok(ofNobodyMs < 10 * ofUserMs, `${ofNobodyMs} and ${ofUserMs} ms`);
+    const [knownUserMs, unknownUserMs] = [await timed(hash), await timed("")];
+    // A hash of the default cost would take 64 times as long as these.
+    assert.ok(unknownUserMs < 10 * knownUserMs, `${unknownUserMs} and ${knownUserMs} ms`);
   });
 
-  it("are wrong if they are a megabyte long, without waiting for a turn", async () => {
+  it("rejects a megabyte-long password without queueing it", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     const waiting = passwords.hash("x", from("a:1"));
     assert.equal(

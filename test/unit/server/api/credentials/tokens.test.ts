@@ -54,8 +54,8 @@ const kinds: Readonly<Record<string, (clock: SystemClock) => Tokens>> = {
 };
 
 for (const [kind, create] of Object.entries(kinds)) {
-  describe(`Tokens of the kind ${kind}`, () => {
-    it("tell any member whom they were given to", async () => {
+  describe(`${kind} tokens`, () => {
+    it("identify their user on a member that did not issue them", async () => {
       const token = await create(new SystemClock()).issue(caller);
       const elsewhere = create(new SystemClock());
       assert.equal(elsewhere.findCached(token), undefined);
@@ -63,7 +63,7 @@ for (const [kind, create] of Object.entries(kinds)) {
       assert.deepEqual(elsewhere.findCached(token), caller);
     });
 
-    it("are no good when a byte is another, or after their time", async () => {
+    it("are rejected if modified, malformed or expired", async () => {
       const clock = new SetClock();
       const tokens = create(clock);
       const token = await tokens.issue(caller);
@@ -86,7 +86,7 @@ for (const [kind, create] of Object.entries(kinds)) {
 }
 
 describe("Simple tokens", () => {
-  it("live as long as they are used, and end with their key", async () => {
+  it("stay valid while they are used, and become invalid when the signing key changes", async () => {
     const clock = new SetClock();
     const users = usersWith();
     const tokens = new SimpleTokens(users, clock, TTL_MS);
@@ -127,7 +127,7 @@ describe("Simple tokens", () => {
 });
 
 describe("JSON Web Tokens", () => {
-  it("of another algorithm or another key are none of ours (JWT algorithm confusion)", async () => {
+  it("are rejected if signed with another algorithm or key (JWT algorithm confusion)", async () => {
     const clock = new SystemClock();
     const ours = jwt("RS256", pairOf(rsa), clock);
     for (const theirs of [
@@ -143,7 +143,7 @@ describe("JSON Web Tokens", () => {
     assert.equal(await ours.verify(`${unsigned}.`), undefined);
   });
 
-  it("are no good, though rightly signed, where a claim is missing or of another type (etcd PR 15676, CVE-2025-30204)", async () => {
+  it("are rejected despite a valid signature if a claim is missing or has the wrong type (etcd PR 15676, CVE-2025-30204)", async () => {
     const tokens = jwt("HS256", secret, new SystemClock());
     const signed = (claims: unknown): string => {
       const text = [{ alg: "HS256" }, claims]
@@ -168,7 +168,7 @@ describe("JSON Web Tokens", () => {
       assert.equal(await tokens.verify(token), undefined);
   });
 
-  it("are not given out where there is a public key alone", async () => {
+  it("can be verified but not issued with only a public key", async () => {
     const { publicKey } = pairOf(rsa);
     const verifying = jwt("RS256", { publicKey, privateKey: undefined }, new SystemClock());
     const token = await jwt("RS256", pairOf(rsa), new SystemClock()).issue(caller);
@@ -176,7 +176,7 @@ describe("JSON Web Tokens", () => {
     await assert.rejects(verifying.issue(caller), /verify-only key/);
   });
 
-  it("need keys that can be read and belong together", () => {
+  it("fail to initialize if the keys are missing, unparsable or mismatched", () => {
     const clock = new SystemClock();
     const noKeys = { publicKey: undefined, privateKey: undefined };
     for (const keys of [
@@ -189,8 +189,8 @@ describe("JSON Web Tokens", () => {
   });
 });
 
-describe("Tokens that a member knows", () => {
-  it("are tokensCachedMax at most: the one that came first goes", () => {
+describe("TokenCache", () => {
+  it("evicts the oldest token beyond tokensCachedMax, and omits expired tokens", () => {
     const known = new TokenCache();
     for (let at = 0; at <= limits.tokensCachedMax; at++) known.add(String(at), { caller, expiresAtMs: 1 });
     assert.equal(known.get("0", 0), undefined);

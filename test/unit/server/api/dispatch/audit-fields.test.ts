@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describeRequest } from "../../../../../src/server/api/dispatch/audit-fields.ts";
 
-describe("A request in the audit log", () => {
+describe("describeRequest", () => {
   const show = (request: object, isNameKey = false): unknown => describeRequest(request, isNameKey).json;
 
-  it("has snake_case fields, and neither defaults nor values", () => {
+  it("uses snake_case field names and omits default fields and stored values", () => {
     const compare = [{ key: "k", target: 3, union: { case: "value", value: "secret" } }];
     const request = { key: "a", rangeEnd: "", value: "secret", lease: 7n, prevKv: true };
     assert.deepEqual(show({ compare, success: [{ case: "put", request }], failure: [] }), {

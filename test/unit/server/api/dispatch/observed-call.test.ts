@@ -5,7 +5,7 @@ import { FakeApi } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 import { rangeRequest, watchCreate } from "../requests.ts";
 
-describe("An observed call", () => {
+describe("observedCall", () => {
   const node = new FakeNode();
   const seen: string[] = [];
   const api = new FakeApi(node, {
@@ -19,7 +19,7 @@ describe("An observed call", () => {
   });
   after(() => node.watchHub.close());
 
-  it("is told of as it begins, and with its code when it ends, whatever it answers", async () => {
+  it("reports the start and the status code of both successful and failed calls", async () => {
     await api.call("/etcdserverpb.KV/Range", encodeRangeRequest(rangeRequest("a")));
     await api.rejects("/etcdserverpb.KV/Range", encodeRangeRequest(rangeRequest("")), "emptyKey");
     const path = "/etcdserverpb.KV/Range";
@@ -31,7 +31,7 @@ describe("An observed call", () => {
     ]);
   });
 
-  it("ends once where it is a stream that its caller leaves", () => {
+  it("reports the end of a stream once when the client cancels it", () => {
     const path = "/etcdserverpb.Watch/Watch";
     const stream = api.open(path);
     stream.receive(encodeWatchRequest({ case: "create", request: watchCreate("k") }));

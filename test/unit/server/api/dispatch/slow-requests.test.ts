@@ -4,10 +4,10 @@ import { type LogFields, silentLogger } from "../../../../../src/lib/logger.ts";
 import { withSlowRequestLog } from "../../../../../src/server/api/dispatch/slow-requests.ts";
 import { ManualClock } from "../../watch/watch-fixture.ts";
 
-describe("Slow requests", () => {
-  it("are told with what they were, ten a second at most, and streams are none", () => {
+describe("withSlowRequestLog", () => {
+  it("logs slow unary calls at most ten times per second and ignores streams", () => {
     const clock = new ManualClock();
-    const told: LogFields[] = [];
+    const logged: LogFields[] = [];
     const handled: string[] = [];
     const observer = withSlowRequestLog(
       { started() {}, received() {}, sent() {}, handled: (path) => handled.push(path) },
@@ -19,7 +19,7 @@ describe("Slow requests", () => {
           ...silentLogger,
           warn(message, fields = {}) {
             assert.equal(message, "request stats");
-            told.push(fields);
+            logged.push(fields);
           },
         },
       },
@@ -34,7 +34,7 @@ describe("Slow requests", () => {
     }
     clock.advance(100);
     observer.handled("/Txn", grpcCode.unavailable, 500);
-    assert.deepEqual(told, [
+    assert.deepEqual(logged, [
       { method: "/Put", status: "ok", tookMs: 300, slowOnesBefore: 0 },
       { method: "/Txn", status: "unavailable", tookMs: 500, slowOnesBefore: 1 },
     ]);

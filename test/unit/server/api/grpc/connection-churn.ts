@@ -1,4 +1,7 @@
-/** Has connections come to a transport and go, four at a time, and prints by how much the old part of the heap grew, in bytes. */
+/**
+ * Child process of grpc-server.test.ts. It opens and closes connections, four at a time, and prints how much
+ * V8's old space grew, in bytes.
+ */
 import { Duplex } from "node:stream";
 import { setImmediate as turnEnd } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
@@ -6,7 +9,7 @@ import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
 import { transportOptions } from "../../../../contract/transport-suite.ts";
 
 const AT_A_TIME = 4;
-const TURNS = 1_600;
+const ITERATIONS = 1_600;
 
 const oldBytes = (): number => {
   const spaces = getHeapSpaceStatistics();
@@ -16,7 +19,7 @@ const oldBytes = (): number => {
 const transport = new GrpcServer(new Map(), transportOptions);
 let last: Duplex[] = [];
 
-async function comeAndGo(): Promise<void> {
+async function replaceConnections(): Promise<void> {
   const sockets = Array.from({ length: AT_A_TIME }, () => {
     const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
     transport.connect(socket, "peer");
@@ -27,11 +30,11 @@ async function comeAndGo(): Promise<void> {
   last = sockets;
 }
 
-for (let i = 0; i < TURNS; i++) await comeAndGo(); // what it keeps them in grows old
+for (let i = 0; i < ITERATIONS; i++) await replaceConnections(); // Warm up, so that the server's tables reach old space.
 const before = oldBytes();
 let most = before;
-for (let i = 0; i < TURNS; i++) {
-  await comeAndGo();
+for (let i = 0; i < ITERATIONS; i++) {
+  await replaceConnections();
   most = Math.max(most, oldBytes());
 }
 await transport.close(0);

@@ -1,3 +1,8 @@
+/**
+ * A scripted HTTP/2 client and frame builders, for testing the gRPC server frame by frame without real
+ * sockets or timers.
+ */
+
 import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
@@ -28,7 +33,7 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** A socket whose writes arrive at once, or never while it is stuck. */
+/** A socket whose writes complete immediately or, while `isStuck`, only after `release`. */
 export class PeerSocket extends Duplex {
   isStuck = false;
   readonly written: Buffer[] = [];
@@ -38,7 +43,7 @@ export class PeerSocket extends Duplex {
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {
     const take = () => {
-      // A copy: chunks of the output are used again.
+      // Copy the chunk, because the write buffer reuses it.
       this.written.push(Buffer.from(chunk));
       done();
     };
@@ -69,18 +74,18 @@ export const defaults: TransportOptions = {
 };
 
 /**
- * The other end of a connection, frame by frame, on a clock and a socket that stand still between two calls: what a
- * frame is answered with is what `send` returns.
+ * The client end of one connection to a `GrpcServer`. The clock and the socket advance only when the test
+ * drives them, so `send` returns exactly the frames that its input caused.
  */
 export class FramePeer {
   readonly clock = new SimClock();
   readonly socket = new PeerSocket();
   readonly transport: GrpcServer;
-  /** What the handlers of /t.T/Chat and /t.T/Stream were given, in the order of the calls. */
+  /** The streams that the handlers of /t.T/Chat and /t.T/Stream received, in call order. */
   readonly chats: DuplexStream[] = [];
   readonly streams: ServerStream[] = [];
-  /** What answers the calls of /t.T/Late. */
-  readonly late: ((answer: Buffer) => void)[] = [];
+  /** Functions that complete the calls of /t.T/Late. */
+  readonly late: ((response: Buffer) => void)[] = [];
   readonly #decoder = new HpackDecoder({ tableBytesMax: 4_096, listBytesMax: 65_536, fieldsMax: 256 });
   #unread = Buffer.alloc(0);
 
@@ -88,7 +93,10 @@ export class FramePeer {
     const methods = new Map<string, MethodHandler>([
       ["/t.T/Echo", { kind: "unary", handle: (request) => request }],
       ["/t.T/Never", { kind: "unary", handle: () => new Promise<Buffer>(() => {}) }],
-      ["/t.T/Late", { kind: "unary", handle: () => new Promise<Buffer>((answer) => this.late.push(answer)) }],
+      [
+        "/t.T/Late",
+        { kind: "unary", handle: () => new Promise<Buffer>((response) => this.late.push(response)) },
+      ],
       [
         "/t.T/Pour",
         {
@@ -120,12 +128,15 @@ export class FramePeer {
     this.clock.runDeferred();
   }
 
-  /** The preface, and SETTINGS; returns what the server says first and its answer. */
+  /** Sends the connection preface and SETTINGS, and returns the frames that the server has written. */
   open(settings: readonly (readonly [id: number, value: number])[] = []): string[] {
     return this.send(PREFACE, settingsFrame(settings));
   }
 
-  /** Delivers the bytes in one chunk; returns what was written up to the end of the turn. */
+  /**
+   * Delivers the bytes as one chunk, and returns the frames written until the end of the event-loop
+   * iteration.
+   */
   send(...parts: Buffer[]): string[] {
     this.socket.emit("data", Buffer.concat(parts));
     return this.read();
@@ -153,12 +164,17 @@ export class FramePeer {
     return frames;
   }
 
-  /** Header fields of a frame; every HEADERS frame has to be given to it, in order. */
+  /**
+   * Decodes the fields of a HEADERS frame. HPACK is stateful, so every HEADERS frame must be passed in order.
+   */
   fieldsOf(frame: Frame): readonly string[] {
     return this.#decoder.decode(frame.payload, 0, frame.payload.length).fields;
   }
 
-  /** Lets streams of Node do what they put off, such as `drain` and `close`. */
+  /**
+   * Lets Node's streams emit their deferred events, such as `drain` and `close`, and returns the frames
+   * written meanwhile.
+   */
   async settle(): Promise<string[]> {
     const names: string[] = [];
     for (let i = 0; i < 5; i++) {
@@ -168,7 +184,7 @@ export class FramePeer {
     return names;
   }
 
-  /** Whether the server has ended the connection, in whatever way. */
+  /** Whether the server has ended or destroyed the socket. */
   get isOver(): boolean {
     return this.socket.destroyed || this.socket.writableEnded;
   }
@@ -204,12 +220,12 @@ export function headersFrame(stream: number, fields: readonly string[], flags = 
   return frame(frameType.headers, frameFlag.endHeaders | flags, stream, headerBlock(fields));
 }
 
-/** A gRPC message with its prefix. */
+/** Returns a gRPC message with its length prefix. */
 export function messageOf(payload: Buffer): Buffer {
   return Buffer.concat([Buffer.from([0]), uint32(payload.length), payload]);
 }
 
-/** HEADERS and one message; END_STREAM with it unless told otherwise. */
+/** Returns a HEADERS frame and a DATA frame with one message. By default the DATA frame has END_STREAM. */
 export function callOf(
   stream: number,
   method: string,
@@ -222,7 +238,7 @@ export function callOf(
   ]);
 }
 
-/** Bytes of which each place can be told from its neighbours. */
+/** Returns a byte pattern in which neighbouring positions differ. */
 export function contentOf(length: number): Buffer {
   const bytes = Buffer.alloc(length);
   for (let i = 0; i < length; i++) bytes[i] = (i * 31 + (i >>> 8)) & 0xff;
@@ -239,7 +255,10 @@ function codeName(code: number): string {
   return name.replaceAll(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
 }
 
-/** "DATA 1 100 END", "RST_STREAM 1 CANCEL", "GOAWAY 1 NO_ERROR", "SETTINGS ACK". */
+/**
+ * Formats a frame for assertions, such as "DATA 1 100 END", "RST_STREAM 1 CANCEL", "GOAWAY 1 NO_ERROR" or
+ * "SETTINGS ACK".
+ */
 function nameOf({ type, flags, stream, payload }: Frame): string {
   const words: (string | number)[] = [typeNames[type] ?? `type ${type}`];
   if (type === frameType.settings || type === frameType.ping) {

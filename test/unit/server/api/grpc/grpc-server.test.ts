@@ -24,20 +24,21 @@ import { authority, certificate } from "../../../tls/tls-fixture.ts";
 
 const run = promisify(execFile);
 
-describeTransport("Our own HTTP/2", createGrpcServer);
+describeTransport("GrpcServer", createGrpcServer);
 
-describe("Our own HTTP/2, as connections come and go", () => {
-  it("lets V8 collect those that are gone while they are young, however long it has served", async function () {
+describe("GrpcServer under connection churn", () => {
+  it("lets V8 collect closed connections in the young generation", async function () {
     this.timeout(60_000);
-    // In a process of its own: what V8 has learned from a thousand calls at once is where to put what grows old.
+    // Use a new process, because earlier tests with many concurrent calls may have taught V8 to allocate
+    // these objects in old space.
     const churn = fileURLToPath(new URL("connection-churn.ts", import.meta.url));
     const { stdout } = await run(process.execPath, ["--import", "tsx", churn]);
-    assert.ok(Number(stdout) < 2_000_000, `${stdout} bytes of 6,400 connections grew old`);
+    assert.ok(Number(stdout) < 2_000_000, `old space grew by ${stdout} bytes over 6,400 connections`);
   });
 });
 
-describe("Our own HTTP/2, when it closes", () => {
-  it("answers writes that were begun, though the grace is over", async () => {
+describe("GrpcServer.close", () => {
+  it("responds to writes in flight even after the grace period", async () => {
     const [begun, written] = [createDeferred<void>(), createDeferred<void>()];
     const handle = async (): Promise<Buffer> => {
       begun.resolve();
@@ -50,7 +51,7 @@ describe("Our own HTTP/2, when it closes", () => {
     );
     const client = new Client(`127.0.0.1:${await transport.listen()}`, credentials.createInsecure());
     const same = (bytes: Buffer): Buffer => bytes;
-    const answer = new Promise<Buffer | undefined>((resolve, reject) => {
+    const response = new Promise<Buffer | undefined>((resolve, reject) => {
       client.makeUnaryRequest("/t.T/Write", same, same, Buffer.alloc(0), (error, bytes) =>
         error === null ? resolve(bytes) : reject(error),
       );
@@ -60,14 +61,14 @@ describe("Our own HTTP/2, when it closes", () => {
       written.resolve();
       await new Promise((resolve) => setImmediate(resolve));
     });
-    assert.equal(String(await answer), "written");
+    assert.equal(String(await response), "written");
     client.close();
     await closing;
   });
 });
 
-describe("Our own HTTP/2, on a port that serves HTTP/1.1 too", () => {
-  it("hands on connections whose client has shut down its side, and closes none of them before it has its answer", async () => {
+describe("GrpcServer on a port that also serves HTTP/1.1", () => {
+  it("keeps a half-closed HTTP/1.1 connection open during shutdown until it has its response", async () => {
     const http = createServer(async (_req, res) => {
       await delay(200);
       res.end("late");
@@ -79,15 +80,15 @@ describe("Our own HTTP/2, on a port that serves HTTP/1.1 too", () => {
     client.end("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     await once(http, "request");
     const closing = transport.close(10_000);
-    let answer = "";
-    for await (const chunk of client) answer += String(chunk);
-    assert.match(answer, /late$/);
+    let response = "";
+    for await (const chunk of client) response += String(chunk);
+    assert.match(response, /late$/);
     await closing;
   });
 });
 
-describe("Our own HTTP/2, where clients show certificates", () => {
-  it("tells its handlers the common name in each, and of none where nobody has to show one", async () => {
+describe("GrpcServer with client certificates", () => {
+  it("passes the certificate's common name to handlers only if client certificates are required", async () => {
     const [ca, other] = [await authority("CA"), await certificate("alice")];
     const pair = await certificate("server", { issuer: ca });
     const names: (string | undefined)[] = [];
@@ -113,14 +114,14 @@ describe("Our own HTTP/2, where clients show certificates", () => {
   });
 });
 
-describe("Our own HTTP/2, where there is room for no more connections", () => {
-  it("closes an idle one that does not go when it is asked to", async () => {
-    const roomClock = new SimClock();
-    const room = new ConnectionLimiter(4, roomClock, transportOptions.log);
-    const transport = createGrpcServer(new Map(), { ...transportOptions, connectionLimiter: room });
+describe("GrpcServer at the connection limit", () => {
+  it("destroys an idle connection that ignores GOAWAY", async () => {
+    const limiterClock = new SimClock();
+    const limiter = new ConnectionLimiter(4, limiterClock, transportOptions.log);
+    const transport = createGrpcServer(new Map(), { ...transportOptions, connectionLimiter: limiter });
     const port = await transport.listen();
     const sockets: Socket[] = [];
-    /** Whether the server speaks to a new client, who hears of no goodbye. */
+    /** Connects a client that ignores GOAWAY, and returns whether the server responds to it. */
     const isServed = async (): Promise<boolean> => {
       const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: true });
       sockets.push(socket.on("error", () => {}));
@@ -133,7 +134,7 @@ describe("Our own HTTP/2, where there is room for no more connections", () => {
     try {
       for (let i = 0; i < 4; i++) assert.equal(await isServed(), true);
       assert.equal(await isServed(), false);
-      roomClock.advance(1_000);
+      limiterClock.advance(1_000);
       assert.equal(await isServed(), false);
       assert.equal(await isServed(), true);
     } finally {
@@ -142,13 +143,13 @@ describe("Our own HTTP/2, where there is room for no more connections", () => {
     }
   });
 
-  it("closes none that still takes an answer", async () => {
-    const roomClock = new SimClock();
-    const room = new ConnectionLimiter(1, roomClock, transportOptions.log);
+  it("does not close a connection that still has a response to write", async () => {
+    const limiterClock = new SimClock();
+    const limiter = new ConnectionLimiter(1, limiterClock, transportOptions.log);
     const part = Buffer.alloc(500_000);
     const handle = (): Buffer => part;
     const methods: MethodTable = new Map([["/t.T/Read", { kind: "unary", handle }]]);
-    const transport = createGrpcServer(methods, { ...transportOptions, connectionLimiter: room });
+    const transport = createGrpcServer(methods, { ...transportOptions, connectionLimiter: limiter });
     const port = await transport.listen();
     const socket = connect(port, "127.0.0.1");
     const [near, far] = duplexPair();
@@ -158,10 +159,11 @@ describe("Our own HTTP/2, where there is room for no more connections", () => {
       settings: { initialWindowSize: 2 ** 31 - 1 },
     });
     client.setLocalWindowSize(2 ** 31 - 1);
-    let [asked, read] = [0, 0];
+    let [requested, read] = [0, 0];
     const before = responseBudget.bytes;
-    // Until the system takes no more: the last answer is whole, and some of it still in the process.
-    for (; responseBudget.bytes === before; asked++) {
+    // Call until the kernel's buffer is full, so that the last response is complete but partly still in this
+    // process.
+    for (; responseBudget.bytes === before; requested++) {
       const call = client.request({
         ":method": "POST",
         ":path": "/t.T/Read",
@@ -176,36 +178,36 @@ describe("Our own HTTP/2, where there is room for no more connections", () => {
     for (let i = 0; i < 3; i++) {
       const refused = connect(port, "127.0.0.1").on("error", () => {});
       await new Promise((resolve) => refused.resume().once("close", resolve));
-      roomClock.advance(1_000);
+      limiterClock.advance(1_000);
     }
     socket.pipe(far);
     socket.on("error", () => {});
-    for (let i = 0; i < 500 && read < asked * part.length; i++) await delay(20);
+    for (let i = 0; i < 500 && read < requested * part.length; i++) await delay(20);
     client.destroy();
     socket.destroy();
     await transport.close(0);
-    assert.equal(read, asked * (part.length + 5));
+    assert.equal(read, requested * (part.length + 5));
   });
 });
 
-/** No time passes: whatever has to wait for some waits for ever. */
+/** A clock whose one-shot timers never fire, so any deliberate delay makes the test hang. */
 class StillClock extends SystemClock {
   override after(): Timer {
     return { cancel() {} };
   }
 }
 
-describe("Our own HTTP/2, beside a peer that breaks the protocol on connection after connection", () => {
+describe("GrpcServer with a client that violates the protocol on many connections", () => {
   const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
   const tlsFile = (name: string): Buffer =>
     readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));
   const cases = {
-    "with frames that nobody may send": Buffer.concat([PREFACE, settings, Buffer.alloc(9, 0xff)]),
-    "by going away in the middle of a frame": Buffer.concat([PREFACE, settings.subarray(0, 5)]),
-    "with plain HTTP on the port for TLS": Buffer.from("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
+    "with invalid frames": Buffer.concat([PREFACE, settings, Buffer.alloc(9, 0xff)]),
+    "by disconnecting in the middle of a frame": Buffer.concat([PREFACE, settings.subarray(0, 5)]),
+    "with plaintext HTTP on the TLS port": Buffer.from("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
   };
   for (const [how, bytes] of Object.entries(cases)) {
-    it(`keeps nobody else from the same address waiting: ${how}`, async () => {
+    it(`does not delay other clients from the same address after violations ${how}`, async () => {
       const tls = {
         rules: { isClientCertRequired: false },
         material: { cert: tlsFile("localhost.cert.pem"), key: tlsFile("localhost.key.pem") },
@@ -224,10 +226,10 @@ describe("Our own HTTP/2, beside a peer that breaks the protocol on connection a
         socket.end(bytes);
         await once(socket, "close");
       }
-      const sound = connect(plain, "127.0.0.1");
-      sound.write(Buffer.concat([PREFACE, settings]));
-      await once(sound, "data");
-      sound.destroy();
+      const wellBehaved = connect(plain, "127.0.0.1");
+      wellBehaved.write(Buffer.concat([PREFACE, settings]));
+      await once(wellBehaved, "data");
+      wellBehaved.destroy();
       await transport.close(0);
     });
   }

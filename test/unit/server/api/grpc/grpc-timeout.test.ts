@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { timeoutMsOf } from "../../../../../src/server/api/grpc/grpc-timeout.ts";
 
 describe("timeoutMsOf", () => {
-  it("knows all six units", () => {
+  it("parses all six units", () => {
     assert.equal(timeoutMsOf("2H"), 7_200_000);
     assert.equal(timeoutMsOf("3M"), 180_000);
     assert.equal(timeoutMsOf("4S"), 4_000);
@@ -13,14 +13,14 @@ describe("timeoutMsOf", () => {
     assert.equal(timeoutMsOf("00000001m"), 1);
   });
 
-  it("takes a timeout longer than a timer as none", () => {
+  it("treats a timeout that is too long for a timer as no timeout", () => {
     assert.equal(timeoutMsOf("99999999H"), undefined);
     assert.equal(timeoutMsOf("2147483S"), 2_147_483_000);
     assert.equal(timeoutMsOf("2147484S"), undefined);
     assert.equal(timeoutMsOf("99999999m"), 99_999_999);
   });
 
-  it("tells what is no timeout", () => {
+  it("reports invalid syntax as malformed", () => {
     for (const text of [
       "",
       "S",

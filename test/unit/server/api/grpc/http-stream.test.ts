@@ -17,7 +17,7 @@ async function bodyOf(stream: IncomingMessage | ClientHttp2Stream): Promise<Buff
   return Buffer.concat(chunks);
 }
 
-async function answerOf(stream: ClientHttp2Stream): Promise<{ headers: Headers; body: Buffer }> {
+async function responseOf(stream: ClientHttp2Stream): Promise<{ headers: Headers; body: Buffer }> {
   const [headers] = (await once(stream, "response")) as [Headers];
   return { headers, body: await bodyOf(stream) };
 }
@@ -40,11 +40,11 @@ describe("HttpStream", () => {
   }
 
   async function assertServes(): Promise<void> {
-    const { headers } = await answerOf(session.request({ ":path": "/alive" }));
+    const { headers } = await responseOf(session.request({ ":path": "/alive" }));
     assert.equal(headers[":status"], 200);
   }
 
-  /** So many round trips: whatever was on its way has arrived. */
+  /** Makes enough round trips for all data in flight to arrive. */
   async function settle(): Promise<void> {
     for (let i = 0; i < 20; i++) await assertServes();
   }
@@ -55,7 +55,7 @@ describe("HttpStream", () => {
     http.closeAllConnections();
   });
 
-  it("gives a GET to the application with its headers, and its answer to the client", async () => {
+  it("forwards a GET with its headers to the HTTP server and returns the response", async () => {
     await start((request, response) => {
       assert.equal(request.socket.remoteAddress, "127.0.0.1");
       response.writeHead(207, { "X-One": "1", "Set-Cookie": ["a=1", "b=2"] });
@@ -64,7 +64,7 @@ describe("HttpStream", () => {
         JSON.stringify({ method, url, host: headers.host, x: headers["x-asked"], te: headers.te }),
       );
     });
-    const { headers, body } = await answerOf(
+    const { headers, body } = await responseOf(
       session.request({ ":path": "/a?b=c%20d", ":authority": "there:1", "x-asked": "yes", te: "trailers" }),
     );
     assert.equal(headers[":status"], 207);
@@ -77,7 +77,7 @@ describe("HttpStream", () => {
     });
   });
 
-  it("gives a body to the application, with its length or without", async () => {
+  it("forwards a request body with or without content-length", async () => {
     await start(async (request, response) => {
       const body = await bodyOf(request);
       response.setHeader("x-length", request.headers["content-length"] ?? "none");
@@ -90,20 +90,20 @@ describe("HttpStream", () => {
         ...(length === undefined ? {} : { "content-length": length }),
       });
       stream.end(content);
-      const { headers, body } = await answerOf(stream);
+      const { headers, body } = await responseOf(stream);
       assert.equal(headers["x-length"], length ?? "none");
       assert.ok(body.equals(contentOf(300_000).reverse()));
     }
   });
 
-  it("answers HEAD with the length of the body and without the body", async () => {
+  it("responds to HEAD with content-length and no body", async () => {
     await start((_request, response) => response.writeHead(200, { "content-length": 1_234 }).end());
-    const { headers, body } = await answerOf(session.request({ ":path": "/", ":method": "HEAD" }));
+    const { headers, body } = await responseOf(session.request({ ":path": "/", ":method": "HEAD" }));
     assert.equal(headers["content-length"], "1234");
     assert.equal(body.length, 0);
   });
 
-  it("reads no more of a large answer than the client takes, and delivers all of it", async () => {
+  it("applies backpressure to a large response and delivers all of it", async () => {
     const piece = contentOf(65_536);
     const pieces = 256;
     let written = 0;
@@ -132,16 +132,16 @@ describe("HttpStream", () => {
     }
   });
 
-  it("takes no more of a large body than the application reads", async () => {
-    const asked = createDeferred<IncomingMessage>();
+  it("applies backpressure to a large request body that the handler does not read", async () => {
+    const received = createDeferred<IncomingMessage>();
     await start(async (request, response) => {
-      asked.resolve(request);
+      received.resolve(request);
       request.on("end", () => response.end("read"));
     });
     const stream = session.request({ ":path": "/", ":method": "POST" });
     const total = 4_194_304;
     stream.end(Buffer.alloc(total));
-    const request = await asked.promise;
+    const request = await received.promise;
     await settle();
     assert.equal(stream.writableFinished, false);
     await assertServes();
@@ -149,14 +149,14 @@ describe("HttpStream", () => {
     request.on("data", (chunk: Buffer) => {
       read += chunk.length;
     });
-    const { body } = await answerOf(stream);
+    const { body } = await responseOf(stream);
     assert.equal(body.toString(), "read");
     assert.equal(read, total);
   });
 
-  it("refuses CONNECT", async () => {
+  it("rejects CONNECT", async () => {
     await start((_request, response) => response.end());
-    const peer = new FramePeer({ onHttp1: () => assert.fail("nothing is to be served") });
+    const peer = new FramePeer({ onHttp1: () => assert.fail("the request must not reach the HTTP server") });
     peer.open();
     const fields = [":method", "CONNECT", ":scheme", "http", ":path", "/", ":authority", "there:1"];
     const names = peer.send(headersFrame(1, fields));
@@ -168,7 +168,7 @@ describe("HttpStream", () => {
     await assertServes();
   });
 
-  it("answers 400 to a path that HTTP/1.1 cannot have, and serves on", async () => {
+  it("responds with 400 to a path that is invalid in HTTP/1.1, and keeps serving", async () => {
     await start((_request, response) => response.end());
     const peer = new FramePeer({ onHttp1: () => {} });
     peer.open();
@@ -180,7 +180,7 @@ describe("HttpStream", () => {
     await assertServes();
   });
 
-  it("takes the authority from `host` where there is no other", async () => {
+  it("uses the host header if :authority is absent", async () => {
     await start((request, response) => response.end(request.headers.host));
     const peer = new FramePeer({ onHttp1: (socket) => http.emit("connection", socket) });
     peer.open();
@@ -199,7 +199,7 @@ describe("HttpStream", () => {
     peer.socket.destroy();
   });
 
-  it("serves a GET once it is known to be sound to its end", async () => {
+  it("serves a GET only after the request has ended without error", async () => {
     let served = 0;
     const server = createServer((_request, response) => {
       served++;
@@ -220,7 +220,7 @@ describe("HttpStream", () => {
     server.closeAllConnections();
   });
 
-  it("ends an answer with its request, which may turn out malformed before, or http2ResponseHoldMsMax later", async () => {
+  it("delays the END_STREAM of an early response until the request ends or http2ResponseHoldMsMax has passed", async () => {
     const server = createServer((_request, response) => response.end("early"));
     const peer = new FramePeer({ onHttp1: (socket) => server.emit("connection", socket) });
     peer.open();
@@ -232,15 +232,15 @@ describe("HttpStream", () => {
       }
       return found;
     };
-    const answer = (stream: number): string[] => [`HEADERS ${stream}`, `DATA ${stream} 5`];
+    const responseFrames = (stream: number): string[] => [`HEADERS ${stream}`, `DATA ${stream} 5`];
     peer.send(headersFrame(1, fields), dataFrame(1, contentOf(4)));
-    assert.deepEqual(await wait(answer(1)), answer(1));
+    assert.deepEqual(await wait(responseFrames(1)), responseFrames(1));
     assert.deepEqual(peer.send(headersFrame(1, [":method", "POST"])), ["RST_STREAM 1 PROTOCOL_ERROR"]);
     peer.send(headersFrame(3, fields), dataFrame(3, contentOf(4)));
-    assert.deepEqual(await wait(answer(3)), answer(3));
+    assert.deepEqual(await wait(responseFrames(3)), responseFrames(3));
     assert.deepEqual(peer.send(dataFrame(3, contentOf(0), frameFlag.endStream)), ["DATA 3 0 END"]);
     peer.send(headersFrame(5, fields), dataFrame(5, contentOf(4)));
-    assert.deepEqual(await wait(answer(5)), answer(5));
+    assert.deepEqual(await wait(responseFrames(5)), responseFrames(5));
     peer.clock.advance(limits.http2ResponseHoldMsMax - 1);
     assert.deepEqual(peer.read(), []);
     peer.clock.advance(1);
@@ -249,7 +249,7 @@ describe("HttpStream", () => {
     server.closeAllConnections();
   });
 
-  it("tells the application that the client has gone, and serves on", async () => {
+  it("closes the handler's response when the client cancels, and keeps serving", async () => {
     const closed = createDeferred<void>();
     await start((_request, response) => {
       response.on("close", () => closed.resolve());
@@ -262,7 +262,7 @@ describe("HttpStream", () => {
     await assertServes();
   });
 
-  it("breaks off a stream whose answer was broken off, and serves on", async () => {
+  it("resets the stream when the handler destroys its response, and keeps serving", async () => {
     await start((request, response) => {
       if (request.url === "/early") response.destroy();
       else response.write("a beginning", () => response.destroy());
@@ -277,7 +277,7 @@ describe("HttpStream", () => {
     await assertServes();
   });
 
-  it("gives the connection back what was sent of a body that nobody reads, when its stream is over", async () => {
+  it("returns connection credit for an unread request body when its stream is reset", async () => {
     await start(() => {});
     const peer = new FramePeer({ onHttp1: (socket) => http.emit("connection", socket) });
     peer.open();
@@ -299,7 +299,7 @@ describe("HttpStream", () => {
     assert.ok(credit > 10_485_760 - 2_097_152, `${credit} of 10485760`);
   });
 
-  it("holds no more than http2PlainRequestsMax requests in the application, resets or not", async () => {
+  it("never has more than http2PlainRequestsMax requests in handlers when the client keeps resetting them", async () => {
     let open = 0;
     let highest = 0;
     const server = createServer((_request, response) => {

@@ -13,8 +13,8 @@ import type { MethodHandler, Transport } from "../../../../../src/server/api/tra
 import { transportOptions } from "../../../../contract/transport-suite.ts";
 import { until } from "../fake-call.ts";
 
-/** What is looked at every five seconds is looked at every 100 ms, so a peer that is busy for so long counts as gone. */
-class HastyClock extends SystemClock {
+/** Runs periodic timers 50 times as fast, so that slow readers are detected within a fraction of a second. */
+class FastClock extends SystemClock {
   override every(periodMs: number, fn: () => void): Timer {
     return super.every(periodMs / 50, fn);
   }
@@ -22,7 +22,7 @@ class HastyClock extends SystemClock {
 
 const MEBIBYTE = 1 << 20;
 
-describe("The memory that the connections of a member share", () => {
+describe("Memory budgets shared by all connections", () => {
   let transport: Transport | undefined;
   const sessions: ClientHttp2Session[] = [];
 
@@ -62,12 +62,12 @@ describe("The memory that the connections of a member share", () => {
     return stream;
   }
 
-  it("is decompressedRequestBytesMax for compressed requests that are opened: more of them wait, and all are answered", async () => {
-    const answered = createDeferred<Buffer>();
+  it("delays compressed requests beyond decompressedRequestBytesMax and eventually serves them all", async () => {
+    const responded = createDeferred<Buffer>();
     let received = 0;
     const handle = () => {
       received++;
-      return answered.promise;
+      return responded.promise;
     };
     await start({ kind: "unary", handle }, 4 * MEBIBYTE);
     const from = await session();
@@ -81,39 +81,39 @@ describe("The memory that the connections of a member share", () => {
     await until(() => received === limits.decompressedRequestBytesMax / (4 * MEBIBYTE));
     await delay(100);
     assert.equal(received, 8);
-    answered.resolve(Buffer.alloc(0));
+    responded.resolve(Buffer.alloc(0));
     await until(() => ended === 20);
     assert.equal(received, 20);
   });
 
-  it("is unreadResponseBytesMax for answers: beyond it, who reads nothing loses his connection, with most of it first", async () => {
-    // What other tests of this process have left with peers that they made up.
+  it("closes the non-reading connection with the largest backlog when unreadResponseBytesMax is exceeded", async () => {
+    // Clear what the fake connections of other tests have left in the process-wide budget.
     responseBudget.add(-responseBudget.bytes);
-    const answer = Buffer.alloc(limits.unreadResponseBytesMax / 6);
+    const response = Buffer.alloc(limits.unreadResponseBytesMax / 6);
     await start(
-      { kind: "unary", handle: (request) => (request.length === 0 ? answer : request) },
+      { kind: "unary", handle: (request) => (request.length === 0 ? response : request) },
       1_000,
-      new HastyClock(),
+      new FastClock(),
     );
-    const [small, large, sound] = [await session(), await session(), await session()];
-    const ask = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
-    for (let i = 0; i < 3; i++) ask(small);
-    for (let i = 0; i < 2; i++) ask(large);
-    await until(() => responseBudget.bytes > 4.9 * answer.length);
+    const [small, large, wellBehaved] = [await session(), await session(), await session()];
+    const sendRequest = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
+    for (let i = 0; i < 3; i++) sendRequest(small);
+    for (let i = 0; i < 2; i++) sendRequest(large);
+    await until(() => responseBudget.bytes > 4.9 * response.length);
     assert.ok(!large.destroyed && !responseBudget.isFull);
-    for (let i = 0; i < 2; i++) ask(large);
+    for (let i = 0; i < 2; i++) sendRequest(large);
     await until(() => large.destroyed);
     assert.equal(small.destroyed, false);
-    const echo = call(sound, Buffer.from("hello"));
+    const echo = call(wellBehaved, Buffer.from("hello"));
     echo.end();
     assert.equal(String((await once(echo, "data"))[0]).slice(5), "hello");
     assert.equal(responseBudget.isFull, false);
   });
 
-  it("is not taken from a client that reads slowly, unless others have waited for it", async () => {
+  it("closes a slowly reading connection only after another response has waited for the budget", async () => {
     responseBudget.add(-responseBudget.bytes);
-    const answer = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
-    await start({ kind: "unary", handle: () => answer }, 1_000, new HastyClock());
+    const response = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
+    await start({ kind: "unary", handle: () => response }, 1_000, new FastClock());
     const slow = await session();
     const list = call(slow, Buffer.alloc(0));
     list.end();
@@ -125,12 +125,12 @@ describe("The memory that the connections of a member share", () => {
     });
     await until(() => readBytes > 2 * MEBIBYTE);
     assert.ok(responseBudget.isFull && !slow.destroyed);
-    const room = responseBudget.waitForCapacity();
+    const capacity = responseBudget.waitForCapacity();
     await until(() => slow.destroyed);
-    await room;
+    await capacity;
   });
 
-  it("keeps a client with answers unread from more of them only until others have let go of it", async () => {
+  it("resumes the requests of a client with unread responses when other connections release the budget", async () => {
     responseBudget.add(-responseBudget.bytes);
     const list = Buffer.alloc(MEBIBYTE);
     await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);
@@ -139,29 +139,29 @@ describe("The memory that the connections of a member share", () => {
     await until(() => responseBudget.bytes > 0);
     responseBudget.add(limits.unreadResponseBytesMax);
     const echo = call(from, Buffer.from("hello"));
-    const answered = once(echo, "data").then(([answer]) => String(answer).slice(5));
+    const responded = once(echo, "data").then(([response]) => String(response).slice(5));
     echo.end();
-    assert.equal(await Promise.race([answered, delay(50, "waits")]), "waits");
+    assert.equal(await Promise.race([responded, delay(50, "waits")]), "waits");
     responseBudget.add(-limits.unreadResponseBytesMax);
-    assert.equal(await Promise.race([answered, delay(5_000, "waits for ever")]), "hello");
+    assert.equal(await Promise.race([responded, delay(5_000, "timed out")]), "hello");
   });
 
-  it("is unfinishedRequestBytesMax for messages that do not end: who has sent most of them is let go", async () => {
+  it("closes the connection with the most partial message bytes when unfinishedRequestBytesMax is exceeded", async () => {
     const most = Buffer.alloc(60_000_000);
     const some = Buffer.alloc((limits.unfinishedRequestBytesMax - most.length) / 3);
     await start({ kind: "unary", handle: () => Buffer.alloc(0) }, most.length + 1);
     const heavy = await session();
-    let isLetGo = false;
+    let isClosed = false;
     const heaviest = call(heavy, most, 0, most.length + 1).resume();
     heaviest.on("close", () => {
-      isLetGo = true;
+      isClosed = true;
     });
-    // All of it has left, and what was sent after it is answered: the member has it.
+    // Once the data is written and a later PING is acknowledged, the server has received all of it.
     await until(() => heaviest.writableLength === 0);
     await promisify(heavy.ping.bind(heavy) as (callback: (error: Error | null) => void) => boolean)();
     const others: ClientHttp2Stream[] = [];
     for (let i = 0; i < 4; i++) others.push(call(await session(), some, 0, some.length + 1));
-    await until(() => isLetGo);
+    await until(() => isClosed);
     const last = others.at(-1) as ClientHttp2Stream;
     last.end(Buffer.alloc(1));
     last.resume();

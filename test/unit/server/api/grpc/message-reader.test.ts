@@ -5,13 +5,13 @@ import { contentOf, messageOf, uint32 } from "./frame-peer.ts";
 
 const BYTES_MAX = 10_000;
 
-/** Keeps what is delivered: as it was then, and the view itself. */
+/** Records each delivered message both as a copy and as the original view. */
 class Sink implements MessageSink {
   readonly copies: Buffer[] = [];
   readonly views: Buffer[] = [];
   readonly compressed: boolean[] = [];
-  readonly refused: number[] = [];
-  crowded = 0;
+  readonly oversized: number[] = [];
+  overBudget = 0;
   keptBytes = 0;
   keptBytesHighest = 0;
   keptBytesMax = Number.POSITIVE_INFINITY;
@@ -25,11 +25,11 @@ class Sink implements MessageSink {
   }
 
   rejectOversized(bytes: number): void {
-    this.refused.push(bytes);
+    this.oversized.push(bytes);
   }
 
   rejectOverBudget(): void {
-    this.crowded++;
+    this.overBudget++;
   }
 
   trackPartialBytes(bytes: number): boolean {
@@ -51,7 +51,7 @@ const chunkLengths = fc.array(fc.oneof(fc.integer({ min: 1, max: 8 }), fc.intege
   maxLength: 15,
 });
 
-/** Messages of different content for each place. */
+/** Returns messages of the given lengths, each with different content. */
 const messagesOf = (lengths: readonly number[]): Buffer[] =>
   lengths.map((length, i) => contentOf(length + i).subarray(i));
 
@@ -65,14 +65,14 @@ function* chunksOf(messages: readonly Buffer[], chunkLengths: readonly number[])
 }
 
 describe("MessageReader", () => {
-  it("cuts the same messages out of any chunks, leaves them as they were and keeps nothing in the end", () => {
+  it("yields the same messages for arbitrary chunks, never overwrites them, and releases its buffer", () => {
     fc.assert(
       fc.property(lengths, chunkLengths, (lengths, chunkLengths) => {
         const { sink, reader } = createReader();
         const messages = messagesOf(lengths);
         let pushed = 0;
         for (const chunk of chunksOf(messages, chunkLengths)) {
-          // Somewhere inside a larger buffer, as in a frame.
+          // Embed the chunk in a larger buffer, as a frame's payload is.
           const source = Buffer.concat([Buffer.alloc(3, 0xff), chunk, Buffer.alloc(2, 0xff)]);
           reader.push(source, 3, 3 + chunk.length);
           pushed += chunk.length;
@@ -88,7 +88,7 @@ describe("MessageReader", () => {
     );
   });
 
-  it("delivers nothing while it is paused, and everything in order when it goes on", () => {
+  it("delivers nothing while paused, and everything in order after resuming", () => {
     const pauses = fc.array(fc.boolean(), { minLength: 1, maxLength: 10 });
     fc.assert(
       fc.property(lengths, chunkLengths, pauses, pauses, (lengths, chunkLengths, inside, outside) => {
@@ -98,13 +98,13 @@ describe("MessageReader", () => {
           assert.equal(reader.isPaused, false);
           reader.isPaused = inside[sink.copies.length % inside.length]!;
         };
-        let turn = 0;
+        let step = 0;
         for (const chunk of chunksOf(messages, chunkLengths)) {
           const before = sink.copies.length;
           const wasPaused = reader.isPaused;
           push(reader, Buffer.from(chunk));
           if (wasPaused) assert.equal(sink.copies.length, before);
-          if (outside[turn++ % outside.length]) reader.resume();
+          if (outside[step++ % outside.length]) reader.resume();
         }
         while (reader.isPaused) reader.resume();
         assert.deepEqual(sink.views, messages);
@@ -115,7 +115,7 @@ describe("MessageReader", () => {
     );
   });
 
-  it("may be paused and resumed by the message it delivers", () => {
+  it("can be paused and resumed while it delivers a message", () => {
     const { sink, reader } = createReader();
     sink.onMessage = () => {
       reader.isPaused = true;
@@ -128,24 +128,24 @@ describe("MessageReader", () => {
     assert.deepEqual(sink.views, messages);
   });
 
-  it("takes a message of the limit and refuses a longer one by its prefix, whatever follows", () => {
+  it("accepts a message at the size limit, and stops at the prefix of a larger one", () => {
     const { sink, reader } = createReader();
     push(reader, messageOf(contentOf(BYTES_MAX)));
     push(reader, Buffer.concat([Buffer.from([0]), uint32(BYTES_MAX + 1), messageOf(contentOf(1))]));
     push(reader, messageOf(contentOf(2)));
-    assert.deepEqual(sink.refused, [BYTES_MAX + 1]);
+    assert.deepEqual(sink.oversized, [BYTES_MAX + 1]);
     assert.equal(sink.copies.length, 1);
     assert.equal(sink.keptBytes, 0);
   });
 
-  it("refuses a declared length over the limit also when its prefix comes byte by byte", () => {
+  it("rejects an oversized message whose prefix arrives byte by byte", () => {
     const { sink, reader } = createReader();
     for (const byte of [0, 0xff, 0xff, 0xff, 0xff, 1, 2]) push(reader, Buffer.from([byte]));
-    assert.deepEqual(sink.refused, [4_294_967_295]);
+    assert.deepEqual(sink.oversized, [4_294_967_295]);
     assert.equal(sink.keptBytes, 0);
   });
 
-  it("keeps memory for what has arrived, not for what was declared (CVE-2024-37168, GHSA-7v5v-9h63-cj86)", () => {
+  it("allocates for the bytes received, not for the declared length (CVE-2024-37168, GHSA-7v5v-9h63-cj86)", () => {
     const { sink, reader } = createReader();
     push(reader, Buffer.concat([Buffer.from([0]), uint32(BYTES_MAX), contentOf(95)]));
     assert.ok(sink.keptBytes <= 256);
@@ -156,25 +156,25 @@ describe("MessageReader", () => {
     assert.ok(sink.keptBytesHighest <= BYTES_MAX + 5);
   });
 
-  it("gives up a message that it may not keep", () => {
+  it("stops if a partial message exceeds the memory budget", () => {
     const { sink, reader } = createReader();
     sink.keptBytesMax = 1_000;
     push(reader, messageOf(contentOf(2_000)).subarray(0, 900));
-    assert.deepEqual(sink.refused, []);
+    assert.deepEqual(sink.oversized, []);
     push(reader, contentOf(200));
-    assert.deepEqual([sink.crowded, sink.refused], [1, []]);
+    assert.deepEqual([sink.overBudget, sink.oversized], [1, []]);
     assert.equal(sink.keptBytes, 0);
     push(reader, messageOf(contentOf(1)));
     assert.deepEqual(sink.copies, []);
   });
 
-  it("says which messages are compressed", () => {
+  it("reports the compressed flag of each message", () => {
     const { sink, reader } = createReader();
     push(reader, Buffer.from([1, 0, 0, 0, 1, 9, 0, 0, 0, 0, 0]));
     assert.deepEqual(sink.compressed, [true, false]);
   });
 
-  it("delivers and keeps nothing once it was stopped, by a message too", () => {
+  it("delivers nothing and releases its buffer if it is stopped during a delivery", () => {
     const { sink, reader } = createReader();
     push(reader, messageOf(contentOf(50)).subarray(0, 20));
     assert.ok(sink.keptBytes > 0);

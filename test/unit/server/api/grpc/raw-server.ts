@@ -1,3 +1,5 @@
+/** A minimal HTTP/2 server for testing the HPACK encoder and decoder against Node's HTTP/2 client. */
+
 import { once } from "node:events";
 import {
   type ClientHttp2Session,
@@ -15,8 +17,8 @@ const frame = { headers: 1, settings: 4 } as const;
 const flag = { ack: 1, endStream: 1, endHeaders: 4, padded: 8, priority: 0x20 } as const;
 const HEADER_TABLE_SIZE = 1;
 
-/** Writes the answer to the call with this number, and returns its header blocks. */
-export type Answer = (encoder: ResponseHeaderEncoder, call: number) => readonly Buffer[];
+/** Returns the header blocks of the response to the call with this number. */
+export type Responder = (encoder: ResponseHeaderEncoder, call: number) => readonly Buffer[];
 
 export interface Exchange {
   readonly request: HeaderList;
@@ -25,19 +27,16 @@ export interface Exchange {
 }
 
 export interface NodeClient {
-  /** One call after the other. */
+  /** Makes one call. Calls must not overlap. */
   call(headers: OutgoingHttpHeaders): Promise<Exchange>;
-  /** Offers the server a table of that size for its answers. */
+  /** Advertises a new header table size for responses. */
   settings(headerTableSize: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/**
- * A client of node:http2 and a server that knows no more of HTTP/2 than it needs: both compressors of header blocks
- * under test meet another implementation.
- */
+/** Starts the minimal server and returns a `node:http2` client that is connected to it. */
 export async function connectNodeClient(
-  answer: Answer,
+  respond: Responder,
   settings: { headerTableSize?: number } = {},
 ): Promise<NodeClient> {
   const requests: HeaderList[] = [];
@@ -45,7 +44,7 @@ export async function connectNodeClient(
   const server = createServer((socket) => {
     socket.setNoDelay(true);
     sockets.push(socket);
-    serve(socket, answer, requests);
+    serve(socket, respond, requests);
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -90,7 +89,7 @@ function callOn(
   });
 }
 
-function serve(socket: Socket, answer: Answer, requests: HeaderList[]): void {
+function serve(socket: Socket, respond: Responder, requests: HeaderList[]): void {
   const decoder = new HpackDecoder({ tableBytesMax: 4_096, listBytesMax: 65_536, fieldsMax: 100 });
   const encoder = new ResponseHeaderEncoder();
   let unread = Buffer.alloc(0);
@@ -120,7 +119,7 @@ function serve(socket: Socket, answer: Answer, requests: HeaderList[]): void {
         const start = ((flags & flag.padded) === 0 ? 0 : 1) + ((flags & flag.priority) === 0 ? 0 : 5);
         const padding = (flags & flag.padded) === 0 ? 0 : payload[0]!;
         requests.push(decoder.decode(payload, start, payload.length - padding));
-        const blocks = answer(encoder, requests.length - 1);
+        const blocks = respond(encoder, requests.length - 1);
         for (const [i, block] of blocks.entries()) {
           const isLast = i === blocks.length - 1;
           socket.write(

@@ -1,18 +1,20 @@
+/** A simple HPACK encoder that produces input for the decoder's tests. */
+
 import { huffmanEncode } from "../../../../../src/server/api/grpc/hpack/huffman.ts";
 import { staticNames, staticValues } from "../../../../../src/server/api/grpc/hpack/static-table.ts";
 
 export type Field = readonly [name: string, value: string];
 
-/** How a field is to be written. An index is used when there is one, so that every kind of reference comes up. */
-export interface Manner {
+/** The representation to use for a field. An index is used only if the tables contain a match. */
+export interface Representation {
   readonly kind: "indexed" | "withIndexing" | "withoutIndexing" | "neverIndexed";
   readonly isNameIndexed: boolean;
   readonly isHuffman: boolean;
 }
 
-/** An encoder as plain as can be, which does as it is told. */
+/** An unoptimized encoder that writes each field in the requested representation. */
 export class ReferenceEncoder {
-  /** Newest first. */
+  /** The dynamic table, newest entry first. */
   table: Field[] = [];
   bytesMax = 4_096;
 
@@ -22,25 +24,27 @@ export class ReferenceEncoder {
     return integer(0x20, 5, bytesMax);
   }
 
-  encode([name, value]: Field, manner: Manner): Buffer {
+  encode([name, value]: Field, representation: Representation): Buffer {
     const all = [
       ...staticNames.slice(1).map((name, i): Field => [name, staticValues[i + 1]!]),
       ...this.table,
     ];
     const index = 1 + all.findIndex((field) => field[0] === name && field[1] === value);
-    if (manner.kind === "indexed" && index > 0) return integer(0x80, 7, index);
+    if (representation.kind === "indexed" && index > 0) return integer(0x80, 7, index);
 
-    const nameIndex = manner.isNameIndexed ? 1 + all.findIndex((field) => field[0] === name) : 0;
+    const nameIndex = representation.isNameIndexed ? 1 + all.findIndex((field) => field[0] === name) : 0;
     const [first, bits] =
-      manner.kind === "withIndexing" ? [0x40, 6] : [manner.kind === "neverIndexed" ? 0x10 : 0, 4];
-    if (manner.kind === "withIndexing") {
+      representation.kind === "withIndexing"
+        ? [0x40, 6]
+        : [representation.kind === "neverIndexed" ? 0x10 : 0, 4];
+    if (representation.kind === "withIndexing") {
       this.table.unshift([name, value]);
       this.#evict();
     }
     return Buffer.concat([
       integer(first, bits, nameIndex),
-      nameIndex === 0 ? string(name, manner.isHuffman) : Buffer.alloc(0),
-      string(value, manner.isHuffman),
+      nameIndex === 0 ? string(name, representation.isHuffman) : Buffer.alloc(0),
+      string(value, representation.isHuffman),
     ]);
   }
 

@@ -15,10 +15,10 @@ import {
 import type { MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-suite.ts";
 
-describe("The room for connections of clients", () => {
+describe("ConnectionLimiter", () => {
   const warnings: string[] = [];
   const log = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-  let room: ConnectionLimiter;
+  let limiter: ConnectionLimiter;
   let server: Server;
   let served: Socket[];
   const clients: Socket[] = [];
@@ -26,12 +26,12 @@ describe("The room for connections of clients", () => {
   beforeEach(async () => {
     warnings.length = 0;
     served = [];
-    room = new ConnectionLimiter(4, new SystemClock(), log);
+    limiter = new ConnectionLimiter(4, new SystemClock(), log);
     server = createServer((socket) => {
       served.push(socket.on("error", () => {}));
       socket.on("data", (bytes) => socket.write(bytes));
     });
-    room.attach(server);
+    limiter.attach(server);
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   });
   afterEach(() => {
@@ -39,7 +39,10 @@ describe("The room for connections of clients", () => {
     server.close();
   });
 
-  /** Resolves once the server has decided what becomes of it. */
+  /**
+   * Connects, optionally sends some text, and resolves once the server has accepted or rejected the
+   * connection.
+   */
   const open = async (says = ""): Promise<Socket> => {
     const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
     clients.push(client.on("error", () => {}));
@@ -51,7 +54,7 @@ describe("The room for connections of clients", () => {
     return client;
   };
 
-  it("gives the place of the oldest silent one to who comes when there is none left", async () => {
+  it("replaces the oldest connection that has sent nothing when the limit is reached", async () => {
     const speaks = await open("a");
     const silent = [await open(), await open(), await open()];
     const late = await open("b");
@@ -65,24 +68,24 @@ describe("The room for connections of clients", () => {
     assert.equal(warnings.length, 1);
   });
 
-  it("refuses who comes when all have spoken, and asks for those that nobody uses", async () => {
+  it("rejects a new connection and reclaims idle ones if all connections have sent data", async () => {
     let reclaims = 0;
-    room.onFull(() => {
+    limiter.onFull(() => {
       reclaims++;
       served[0]?.destroy();
     });
     for (const word of ["a", "b", "c", "d"]) await open(word);
-    const refused = await open("e");
+    const rejected = await open("e");
     await delay(20);
-    assert.ok(refused.closed);
+    assert.ok(rejected.closed);
     assert.equal(served.length, 4);
     assert.equal(reclaims, 1);
     assert.equal((await open("f")).closed, false);
     assert.equal((await open("g")).closed, true);
-    assert.equal(reclaims, 1, "once a second");
+    assert.equal(reclaims, 1, "reclaiming must run at most once per second");
   });
 
-  it("is made by clients of HTTP/2 without a call, when others come, and by nobody who waits for something", async () => {
+  it("makes the gRPC server close idle connections, but not those with an open call", async () => {
     const clock = new SystemClock();
     const small = new ConnectionLimiter(3, clock, log);
     const methods: MethodTable = new Map([["/a.B/Wait", { kind: "duplex", handle: () => {} }]]);
@@ -100,12 +103,12 @@ describe("The room for connections of clients", () => {
     waits.request(head).on("error", () => {});
     const idle = [await session(), await session()];
     await delay(50);
-    const refused = await session();
+    const rejected = await session();
     if (idle[0]?.closed === false) await once(idle[0], "close");
     await delay(50);
     const late = await session();
     assert.deepEqual(
-      [waits, refused, late].map((each) => each.closed),
+      [waits, rejected, late].map((each) => each.closed),
       [false, true, false],
     );
     for (const each of sessions) each.destroy();
@@ -117,7 +120,7 @@ describe("The room for connections of clients", () => {
     assert.equal(metricsConnectionsMax(256), 32);
   });
 
-  it("leaves descriptorsReserved to the member, or half of what there is", () => {
+  it("reserves descriptorsReserved for the member, but at most half of the descriptors", () => {
     assert.equal(clientConnectionsMax(20_000), 20_000 - limits.descriptorsReserved);
     assert.equal(clientConnectionsMax(256), 128);
     assert.equal(clientConnectionsMax(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);

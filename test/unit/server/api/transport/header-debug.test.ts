@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { headerDebugText, isHeaderDebugOn } from "../../../../../src/server/api/transport/header-debug.ts";
 
 describe("GODEBUG=http2debug=2", () => {
-  it("shows what a call names itself by as Go does, each in a line of its own", () => {
+  it("prints each pseudo-header on its own line in Go's format", () => {
     assert.deepEqual(
       ["http2debug=2", "gctrace=1,http2debug=2", "http2debug=1", undefined].map(isHeaderDebugOn),
       [true, true, false, false],

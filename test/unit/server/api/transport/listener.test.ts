@@ -32,12 +32,12 @@ describe("The listener of a TLS port", () => {
     });
   }
 
-  it("leaves nothing on a closed socket that listens to it: V8 may keep the socket for long", async () => {
-    let told: (socket: Socket) => void = () => {};
+  it("removes the event listeners of a closed socket, so that it keeps nothing alive", async () => {
+    let notify: (socket: Socket) => void = () => {};
     const accepted = new Promise<Socket>((resolve) => {
-      told = resolve;
+      notify = resolve;
     });
-    const listeners = new Listeners({ ...transportOptions, tls }, (socket) => told(socket));
+    const listeners = new Listeners({ ...transportOptions, tls }, (socket) => notify(socket));
     const port = await listeners.listen();
     const client = connectTls({ port, host: "127.0.0.1", servername: "localhost", ca: cert });
     client.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
@@ -51,19 +51,19 @@ describe("The listener of a TLS port", () => {
     listeners.stopAccepting();
     assert.deepEqual(seen, ["close"]);
     assert.deepEqual(socket.eventNames(), ["error"]);
-    socket.emit("error", new Error("a late one ends no process"));
+    socket.emit("error", new Error("a late error must not crash the process"));
   });
 });
 
-describe("A connection of HTTP/1.1 at the port of gRPC", () => {
-  it("is read from no faster than the body of its request is", async () => {
-    let told: (request: IncomingMessage) => void = () => {};
-    const asked = new Promise<IncomingMessage>((resolve) => {
-      told = resolve;
+describe("An HTTP/1.1 connection on the gRPC port", () => {
+  it("is not read faster than its handler consumes the request body", async () => {
+    let notify: (request: IncomingMessage) => void = () => {};
+    const received = new Promise<IncomingMessage>((resolve) => {
+      notify = resolve;
     });
     const server = createServer((request) => {
       request.on("data", () => request.pause());
-      told(request);
+      notify(request);
     });
     const onHttp1 = (socket: Duplex) => server.emit("connection", socket);
     const listeners = new Listeners({ ...transportOptions, onHttp1 }, () => {});
@@ -71,7 +71,7 @@ describe("A connection of HTTP/1.1 at the port of gRPC", () => {
     const piece = Buffer.concat([Buffer.from("4000\r\n"), Buffer.alloc(0x4000), Buffer.from("\r\n")]);
     client.write("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (let i = 0; i < 2_000; i++) client.write(piece);
-    const request = await asked;
+    const request = await received;
     await sleep(300);
     const keptBytes = request.readableLength;
     client.destroy();

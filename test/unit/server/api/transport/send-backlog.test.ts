@@ -14,7 +14,7 @@ function backlog(): { backlog: SendBacklog; drains: () => number } {
 }
 
 describe("SendBacklog", () => {
-  it("has room until it holds bytesMax or messagesMax", () => {
+  it("has capacity until it holds bytesMax or messagesMax", () => {
     const { backlog: byBytes } = backlog();
     byBytes.add(bytesMax - 1);
     assert.equal(byBytes.hasCapacity(), true);
@@ -25,7 +25,7 @@ describe("SendBacklog", () => {
     assert.equal(byMessages.hasCapacity(), false);
   });
 
-  it("calls back once when it is half empty again, and only after it had no room", () => {
+  it("calls onDrain once at half of the limit, and only after hasCapacity returned false", () => {
     const { backlog: queue, drains } = backlog();
     queue.add(bytesMax / 2);
     queue.remove(bytesMax / 2, false);
@@ -40,7 +40,7 @@ describe("SendBacklog", () => {
     assert.deepEqual([queue.bytes, queue.messages], [bytesMax / 4, 1]);
   });
 
-  it("calls nobody back when the stream is over", () => {
+  it("does not call onDrain after the stream has ended", () => {
     const { backlog: queue, drains } = backlog();
     queue.add(bytesMax);
     assert.equal(queue.hasCapacity(), false);

@@ -13,7 +13,7 @@ import { startServer } from "../../../../../src/server/server.ts";
 import { freePorts } from "../../../../support/harness/ports.ts";
 import { ServerWorld, tlsFile } from "../../server-fixture.ts";
 
-/** A connection to a port that is about to be open. */
+/** Connects to a port, retrying until it is open. */
 async function reach(port: number): Promise<Socket> {
   for (let tries = 0; ; tries++) {
     const socket = dial(port, "127.0.0.1");
@@ -27,31 +27,31 @@ async function reach(port: number): Promise<Socket> {
   }
 }
 
-describe("Clients that come before a member can serve", () => {
-  let world: ServerWorld;
+describe("Clients that connect while a member is starting", () => {
+  let fixture: ServerWorld;
   let port: number;
-  /** Of the members a and b, neither of which is a quorum. */
+  /** Returns the flags of member a or b. Neither is a quorum by itself. */
   let flagsOf: (name: "a" | "b") => Record<string, string>;
 
   beforeEach(async () => {
-    world = new ServerWorld();
+    fixture = new ServerWorld();
     const [client, a, b] = (await freePorts(3)) as [number, number, number];
     const urls = { a: `http://127.0.0.1:${a}`, b: `http://127.0.0.1:${b}` };
     port = client;
     flagsOf = (name) => ({
       name,
-      "data-dir": join(world.folder, name),
+      "data-dir": join(fixture.folder, name),
       "listen-peer-urls": urls[name],
       "initial-advertise-peer-urls": urls[name],
       "initial-cluster": `a=${urls.a},b=${urls.b}`,
     });
   });
-  afterEach(() => world.end());
+  afterEach(() => fixture.end());
 
   for (const scheme of ["http", "https"]) {
-    it(`wait at its port, and are answered on the same connection when there is a quorum: ${scheme}`, async () => {
+    it(`wait, and get a response on the same connection once there is a quorum: ${scheme}`, async () => {
       const tls = scheme === "https" ? { "cert-file": tlsFile("cert"), "key-file": tlsFile("key") } : {};
-      const first = world.start({
+      const first = fixture.start({
         ...flagsOf("a"),
         ...tls,
         "listen-client-urls": `${scheme}://127.0.0.1:${port}`,
@@ -60,17 +60,20 @@ describe("Clients that come before a member can serve", () => {
       const ca = readFileSync(tlsFile("cert"));
       const socket = scheme === "https" ? dialTls({ socket: tcp, ca, servername: "localhost" }) : tcp;
       socket.write("GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-      const answer = socket.toArray();
-      assert.equal(await Promise.race([answer, sleep(100, "waits")]), "waits");
-      await Promise.all([first, world.start(flagsOf("b"))]);
-      assert.match((await answer).join(""), /^HTTP\/1.1 200 .*"health":"true"/s);
+      const response = socket.toArray();
+      assert.equal(await Promise.race([response, sleep(100, "waits")]), "waits");
+      await Promise.all([first, fixture.start(flagsOf("b"))]);
+      assert.match((await response).join(""), /^HTTP\/1.1 200 .*"health":"true"/s);
     });
   }
 
   it("get liveness, local health and metrics from a metrics URL without a quorum, as on etcd", async () => {
-    const giveUp = new AbortController();
+    const controller = new AbortController();
     const url = `http://127.0.0.1:${port}`;
-    const start = startServer(world.config({ ...flagsOf("a"), "listen-metrics-urls": url }), giveUp.signal);
+    const start = startServer(
+      fixture.config({ ...flagsOf("a"), "listen-metrics-urls": url }),
+      controller.signal,
+    );
     const get = async (path: string): Promise<string> => {
       const response = await fetch(url + path);
       return `${response.status} ${await response.text()}`;
@@ -82,37 +85,37 @@ describe("Clients that come before a member can serve", () => {
       assert.match(await get("/health"), /^503 .*RAFT NO LEADER/);
       assert.match(await get("/metrics"), /^200 .*^etcd_server_has_leader 0$/ms);
     } finally {
-      giveUp.abort();
+      controller.abort();
       await assert.rejects(start, { code: "stopped" });
     }
     await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
   });
 
-  it("are let go, and the port is free again, when the start is given up", async () => {
-    const giveUp = new AbortController();
-    const config = world.config({ ...flagsOf("a"), "listen-client-urls": `http://127.0.0.1:${port}` });
-    const start = startServer(config, giveUp.signal);
+  it("are disconnected, and the port is released, if startup is aborted", async () => {
+    const controller = new AbortController();
+    const config = fixture.config({ ...flagsOf("a"), "listen-client-urls": `http://127.0.0.1:${port}` });
+    const start = startServer(config, controller.signal);
     const closed = once(await reach(port), "close");
-    giveUp.abort();
+    controller.abort();
     await assert.rejects(start, { code: "stopped" });
     await closed;
     await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
   });
 
-  it("wait for startWaitMsMax at most: a write that was given up is not done hours later", async () => {
+  it("are disconnected after startWaitMsMax, so that an abandoned write cannot run much later", async () => {
     const clock = new (class extends SystemClock {
       override after(delayMs: number, fn: () => void): Timer {
         return super.after(delayMs === limits.startWaitMsMax ? 10 : delayMs, fn);
       }
     })();
-    const early = await StartupListener.open(
+    const listener = await StartupListener.open(
       { host: "127.0.0.1", port },
       new ConnectionLimiter(10, clock, silentLogger),
       clock,
     );
     await once(await reach(port), "close");
-    const server = createServer(() => assert.fail("it was handed over"));
-    await early!.transferTo(server, assert.fail);
+    const server = createServer(() => assert.fail("an expired connection was transferred to the server"));
+    await listener!.transferTo(server, assert.fail);
     server.close();
   });
 });

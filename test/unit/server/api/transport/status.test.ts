@@ -13,14 +13,14 @@ import { type Logger, silentLogger } from "../../../../../src/lib/logger.ts";
 import { toStatus } from "../../../../../src/server/api/transport/status.ts";
 
 describe("toStatus", () => {
-  it("gives each row of the error table its code and text", () => {
+  it("maps each RequestError to the code and text in the error table", () => {
     for (const name of Object.keys(errorTable) as ErrorName[]) {
       const { code, text } = toStatus(new RequestError(name), silentLogger);
       assert.deepEqual({ code, text }, { code: errorTable[name].grpc, text: errorTable[name].text });
     }
   });
 
-  it("says that nothing was changed where an alarm has refused it, which the code leaves open", () => {
+  it("marks only alarm errors as not applied", () => {
     const unapplied = (Object.keys(errorTable) as ErrorName[]).filter(
       (name) => toStatus(new RequestError(name), silentLogger).isUnapplied,
     );
@@ -32,14 +32,14 @@ describe("toStatus", () => {
     assert.deepEqual(toStatus(error, silentLogger), { code: grpcCode.unimplemented, text: "not here" });
   });
 
-  it("words undecodable requests as grpc-go does", () => {
+  it("uses grpc-go's text for a request that cannot be decoded", () => {
     assert.deepEqual(toStatus(new DecodeError("a varint is cut short"), silentLogger), {
       code: grpcCode.internal,
       text: "grpc: error unmarshalling request: a varint is cut short",
     });
   });
 
-  it("answers 'server stopped' when the disk fails, without its details", () => {
+  it("returns 'server stopped' for a storage failure and hides its details", () => {
     const error = new StorageFailure("fsync of wal 7 failed", "replace the disk");
     assert.deepEqual(toStatus(error, silentLogger), {
       code: grpcCode.unavailable,
@@ -47,7 +47,7 @@ describe("toStatus", () => {
     });
   });
 
-  it("gives the first line of anything else, well-formed, and the whole to the log", () => {
+  it("returns the well-formed first line of an unexpected error and logs the whole error", () => {
     const logged: unknown[] = [];
     const log: Logger = { ...silentLogger, error: (_message, fields) => logged.push(fields?.["error"]) };
     const error = new TypeError("odd \ud800 thing\n    at secret.ts:1");
@@ -58,7 +58,7 @@ describe("toStatus", () => {
     assert.deepEqual(toStatus("text", log), { code: grpcCode.unknown, text: "text" });
   });
 
-  it("does not make an answer of a broken invariant", () => {
+  it("rethrows an AssertionError", () => {
     assert.throws(() => toStatus(new AssertionError("W2"), silentLogger), AssertionError);
   });
 });

@@ -7,7 +7,7 @@ const add = (cache: BlockCache<string>, text: string) =>
   cache.add(block(`.${text}..`), 1, 1 + text.length, `result of ${text}`);
 
 describe("BlockCache", () => {
-  it("finds a block by its bytes, wherever they lie", () => {
+  it("finds a block by its content, at any offset in the buffer", () => {
     const cache = new BlockCache<string>();
     assert.equal(find(cache, "abc"), undefined);
     for (const text of ["abc", "abd", "ab", ""]) add(cache, text);
@@ -35,7 +35,7 @@ describe("BlockCache", () => {
     assert.equal(find(cache, "xxx"), undefined);
   });
 
-  it("takes blocks of up to 64 bytes", () => {
+  it("caches only blocks of up to 64 bytes", () => {
     const cache = new BlockCache<string>();
     for (const length of [64, 65, 256, 320]) {
       const text = "x".repeat(length);
@@ -44,7 +44,7 @@ describe("BlockCache", () => {
     }
   });
 
-  it("knows nothing after it was cleared", () => {
+  it("finds no earlier block after clear", () => {
     const cache = new BlockCache<string>();
     cache.clear();
     for (let i = 0; i < 10; i++) add(cache, `block ${i}`);

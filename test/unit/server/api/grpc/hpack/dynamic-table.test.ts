@@ -17,7 +17,7 @@ function entriesOf(table: DynamicTable): Entry[] {
 }
 
 describe("DynamicTable", () => {
-  it("holds what a plain list would, after any insertions and sizes", () => {
+  it("matches a plain list model after any sequence of insertions and resizes", () => {
     const text = fc.nat(60).map((length) => "x".repeat(length));
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.tuple(text, text) },
@@ -46,7 +46,7 @@ describe("DynamicTable", () => {
     );
   });
 
-  it("is emptied by an entry larger than itself, and goes on", () => {
+  it("is emptied by an entry larger than the table, and remains usable", () => {
     const table = new DynamicTable(100, 100);
     table.insert("a", "1");
     table.insert("b", "2".repeat(68));
@@ -62,7 +62,7 @@ describe("DynamicTable", () => {
     assert.equal(table.sizeBytes, 4_096);
   });
 
-  it("may have no room at all", () => {
+  it("stores nothing if its size is 0", () => {
     const table = new DynamicTable(0, 0);
     table.insert("a", "1");
     assert.equal(table.count, 0);

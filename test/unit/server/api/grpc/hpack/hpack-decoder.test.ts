@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type HeaderList, HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import { HpackError } from "../../../../../../src/server/api/grpc/hpack/hpack-error.ts";
-import { type Field, integer, type Manner, ReferenceEncoder, sizeOf, string } from "../reference-encoder.ts";
+import {
+  type Field,
+  integer,
+  ReferenceEncoder,
+  type Representation,
+  sizeOf,
+  string,
+} from "../reference-encoder.ts";
 
 const options = { tableBytesMax: 4_096, listBytesMax: 65_536, fieldsMax: 200 };
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ""), "hex");
@@ -11,7 +18,7 @@ const decode = (decoder: HpackDecoder, ...blocks: Buffer[]): HeaderList => {
   const block = Buffer.concat(blocks);
   return decoder.decode(block, 0, block.length);
 };
-const refuse = (decoder: HpackDecoder, ...blocks: Buffer[]): void =>
+const assertRejects = (decoder: HpackDecoder, ...blocks: Buffer[]): void =>
   assert.throws(() => decode(decoder, ...blocks), HpackError);
 
 const text = fc.oneof(
@@ -19,14 +26,14 @@ const text = fc.oneof(
   fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes).toString("latin1")),
   fc.nat(400).map((length) => "z".repeat(length)),
 );
-const manner = fc.record<Manner>({
+const representation = fc.record<Representation>({
   kind: fc.constantFrom("indexed", "indexed", "withIndexing", "withoutIndexing", "neverIndexed"),
   isNameIndexed: fc.boolean(),
   isHuffman: fc.boolean(),
 });
 const block = fc.record({
   sizes: fc.array(fc.nat(600), { maxLength: 2 }),
-  fields: fc.array(fc.tuple(fc.tuple(text, text), manner), { maxLength: 12 }),
+  fields: fc.array(fc.tuple(fc.tuple(text, text), representation), { maxLength: 12 }),
 });
 const blocks = fc.array(block, { maxLength: 12 });
 
@@ -36,7 +43,7 @@ function encodeBlock(
 ): Buffer {
   return Buffer.concat([
     ...sizes.map((bytesMax) => encoder.resize(bytesMax)),
-    ...fields.map(([field, manner]) => encoder.encode(field, manner)),
+    ...fields.map(([field, representation]) => encoder.encode(field, representation)),
   ]);
 }
 
@@ -145,11 +152,11 @@ describe("HpackDecoder", () => {
         assert.equal(list.isTooLarge, false);
       }
       // C.5.3 and C.6.3 have evicted down to three entries.
-      if (bytesMax === 256) refuse(decoder, hex("c1"));
+      if (bytesMax === 256) assertRejects(decoder, hex("c1"));
     });
   }
 
-  it("decodes what an encoder has written, in whatever manner, and keeps its table in step", () => {
+  it("decodes every representation that the reference encoder writes, and keeps its table in sync", () => {
     fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
@@ -169,7 +176,7 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("keeps its table in step also through lists that are too large", () => {
+  it("keeps its table in sync even if header lists exceed the limits", () => {
     fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
@@ -182,7 +189,7 @@ describe("HpackDecoder", () => {
           assert.equal(list.isTooLarge, sizeBytes > 300 || fields.length > 5);
           assert.deepEqual(list.fields, list.isTooLarge ? [] : fields.flat());
         }
-        // Read by a decoder of the same past that takes the lists of one field.
+        // Only entries within the list size limit can be read back.
         const probe = encoder.table.filter((field) => sizeOf(field) <= 300);
         assert.deepEqual(
           tableOf(decoder, encoder.table.length).filter((field) => field.length > 0),
@@ -193,7 +200,7 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("refuses or decodes every beginning of a block", () => {
+  it("decodes or throws HpackError for a truncated block", () => {
     fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
@@ -203,7 +210,7 @@ describe("HpackDecoder", () => {
           for (let end = 0; end < bytes.length; end += Math.ceil(bytes.length / 50)) {
             const decoder = createDecoder();
             for (const block of before) decode(decoder, block);
-            decodeOrRefuse(decoder, bytes.subarray(0, end));
+            tryDecode(decoder, bytes.subarray(0, end));
           }
           before.push(bytes);
         }
@@ -212,7 +219,7 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("refuses or decodes whatever bytes it is given", () => {
+  it("decodes or throws HpackError for arbitrary bytes", () => {
     const byte = fc.oneof(
       fc.integer({ min: 0, max: 255 }),
       fc.constantFrom(0x00, 0x10, 0x20, 0x3f, 0x40, 0x7f, 0x80, 0x81, 0x82, 0xbe, 0xff),
@@ -221,7 +228,7 @@ describe("HpackDecoder", () => {
       fc.property(fc.array(fc.array(byte, { maxLength: 60 }), { maxLength: 5 }), (blocks) => {
         const decoder = createDecoder({ listBytesMax: 500 });
         for (const bytes of blocks) {
-          if (!decodeOrRefuse(decoder, Buffer.from(bytes))) return;
+          if (!tryDecode(decoder, Buffer.from(bytes))) return;
         }
       }),
       { numRuns: 3_000 },
@@ -239,7 +246,7 @@ describe("HpackDecoder", () => {
     assert.deepEqual(createDecoder().decode(literal, 0, literal.length).fields, ["name", "value"]);
   });
 
-  describe("refuses", () => {
+  describe("rejects", () => {
     const cases: [name: string, block: string][] = [
       ["the index 0", "80"],
       ["an index beyond the static table when the dynamic one is empty", "be"],
@@ -250,25 +257,25 @@ describe("HpackDecoder", () => {
       ["a string of 2 GiB", "00 7f 80 ff ff ff 07 61"],
       ["a block that ends before a value", "00 01 61"],
       ["a block that ends inside an integer", "ff 80"],
-      ["an integer of six bytes more", "ff 80 80 80 80 80 00"],
+      ["an integer with six continuation bytes", "ff 80 80 80 80 80 00"],
       ["an integer above 2^31", "ff 80 ff ff ff 08"],
       ["an integer above 2^32", "ff 80 80 80 80 10"],
-      ["a name with a Huffman code that is not one", "00 81 00 01 61"],
-      ["a value with EOS", "00 01 61 84 ff ff ff ff"],
-      ["a table size after a field", "82 20"],
-      ["three table sizes", "20 20 20 82"],
-      ["a table size above the offered one", "3f e2 1f"],
+      ["a name with an invalid Huffman encoding", "00 81 00 01 61"],
+      ["a value that contains EOS", "00 01 61 84 ff ff ff ff"],
+      ["a table size update after a field", "82 20"],
+      ["three table size updates", "20 20 20 82"],
+      ["a table size update above the advertised limit", "3f e2 1f"],
     ];
-    for (const [name, bytes] of cases) it(name, () => refuse(createDecoder(), hex(bytes)));
+    for (const [name, bytes] of cases) it(name, () => assertRejects(createDecoder(), hex(bytes)));
 
-    it("an index that was evicted", () => {
+    it("the index of an evicted entry", () => {
       const decoder = createDecoder();
       decode(decoder, hex("40 01 61 01 62"));
       assert.deepEqual(decode(decoder, hex("be")).fields, ["a", "b"]);
-      refuse(decoder, hex("20 be"));
+      assertRejects(decoder, hex("20 be"));
     });
 
-    it("damage also in fields of a list that is too large", () => {
+    it("invalid fields even after the list has exceeded the limits", () => {
       for (const bytes of [
         "80",
         "be",
@@ -279,27 +286,27 @@ describe("HpackDecoder", () => {
       ]) {
         const decoder = createDecoder({ fieldsMax: 1 });
         assert.equal(decode(decoder, hex("82 82")).isTooLarge, true);
-        refuse(decoder, hex(`82 82 ${bytes}`));
+        assertRejects(decoder, hex(`82 82 ${bytes}`));
       }
     });
   });
 
   describe("accepts", () => {
-    it("integers with zeros at their end, up to five bytes", () => {
+    it("integers that are padded with zeros to five continuation bytes", () => {
       assert.deepEqual(
         decode(createDecoder(), hex("00 01 61 7f 80 80 80 80 00"), Buffer.alloc(127, "v")).fields,
         ["a", "v".repeat(127)],
       );
     });
 
-    it("the offered table size, and two sizes in one block", () => {
+    it("the advertised table size, and two size updates in one block", () => {
       assert.deepEqual(decode(createDecoder(), hex("20 3f e1 1f 82")).fields, [":method", "GET"]);
       const larger = createDecoder({ tableBytesMax: 8_192 });
       decode(larger, integer(0x20, 5, 8_192));
-      refuse(larger, integer(0x20, 5, 8_193));
+      assertRejects(larger, integer(0x20, 5, 8_193));
     });
 
-    it("a literal with an empty name, for the caller to judge", () => {
+    it("a literal with an empty name, leaving validation to the caller", () => {
       assert.deepEqual(decode(createDecoder(), hex("00 00 01 61")).fields, ["", "a"]);
       assert.deepEqual(decode(createDecoder(), hex("40 80 80")).fields, ["", ""]);
     });
@@ -309,32 +316,32 @@ describe("HpackDecoder", () => {
       decode(decoder, hex("40 01 61 01 62"));
       const value = "v".repeat(4_096);
       assert.deepEqual(decode(decoder, hex("40 01 63"), string(value, false)).fields, ["c", value]);
-      refuse(decoder, hex("be"));
+      assertRejects(decoder, hex("be"));
     });
 
-    it("a name from the entry that it evicts", () => {
+    it("a literal whose name refers to the entry that its insertion evicts", () => {
       const decoder = createDecoder();
       const [name, value] = ["n".repeat(2_000), "v".repeat(2_000)];
       decode(decoder, hex("40"), string(name, false), string("", false));
       const list = decode(decoder, hex("7e"), string(value, true));
       assert.deepEqual(list.fields, [name, value]);
       assert.deepEqual(decode(decoder, hex("be")).fields, [name, value]);
-      refuse(decoder, hex("bf"));
+      assertRejects(decoder, hex("bf"));
     });
 
-    it("references into a table of the initial size until the peer announces another, whatever is offered", () => {
+    it("references into a table of the initial size until the client sends a size update, regardless of the advertised size", () => {
       for (const tableBytesMax of [0, 8_192]) {
         const decoder = createDecoder({ tableBytesMax });
         decode(decoder, hex("40"), string("a", false), string("v".repeat(4_000), false));
         assert.equal(decode(decoder, hex("be")).fields[1]?.length, 4_000);
         decode(decoder, hex("40"), string("b", false), string("v".repeat(100), false));
-        refuse(decoder, hex("bf"));
+        assertRejects(decoder, hex("bf"));
       }
     });
   });
 
-  describe("takes lists", () => {
-    it("up to listBytesMax and fieldsMax, and says so beyond", () => {
+  describe("list limits", () => {
+    it("marks a list as too large only above listBytesMax or fieldsMax", () => {
       const field = Buffer.concat([hex("00"), string("n", false), string("v".repeat(67), false)]);
       const isTooLarge = (limits: Partial<typeof options>, count: number) => {
         const list = decode(createDecoder(limits), ...Array.from({ length: count }, () => field));
@@ -353,7 +360,7 @@ describe("HpackDecoder", () => {
       assert.deepEqual([isTooLarge({ fieldsMax: 3 }, 4), isTooLarge({ fieldsMax: 0 }, 0)], [true, false]);
     });
 
-    it("of thousands of references to a large field as too large, and keeps nothing of them", () => {
+    it("marks a million references to a large field as too large without allocating memory for them", () => {
       const decoder = createDecoder();
       const value = "v".repeat(4_000);
       decode(decoder, hex("40 01 61"), string(value, false));
@@ -367,7 +374,7 @@ describe("HpackDecoder", () => {
       assert.deepEqual(decode(decoder, hex("be")).fields, ["a", value]);
     });
 
-    it("with literals that name a large field thousands of times as too large, and keeps the table in step", () => {
+    it("marks many literals that refer to a long name as too large, and keeps the table in sync", () => {
       const decoder = createDecoder();
       const name = "n".repeat(2_000);
       decode(decoder, hex("40"), string(name, false), hex("00"));
@@ -375,18 +382,18 @@ describe("HpackDecoder", () => {
       assert.equal(list.isTooLarge, true);
       assert.equal(list.sizeBytes, 2_032 * 100_000);
       assert.deepEqual(decode(decoder, hex("bf")).fields, [name, ""]);
-      refuse(decoder, hex("c0"));
+      assertRejects(decoder, hex("c0"));
     });
   });
 
-  describe("gives the same list again", () => {
+  describe("block cache", () => {
     const warm = (): HpackDecoder => {
       const decoder = createDecoder();
       decode(decoder, hex("40 01 61 01 62"));
       return decoder;
     };
 
-    it("for the same bytes, with what its caller has hung on it", () => {
+    it("returns the same list, including its parsed form, for the same bytes", () => {
       const decoder = warm();
       const list = decode(decoder, hex("82 86 be"));
       list.parsed = "GET";
@@ -400,18 +407,18 @@ describe("HpackDecoder", () => {
       assert.equal(list.parsed, "GET");
     });
 
-    it("for literals that leave the table alone", () => {
+    it("caches a block with literals that do not change the table", () => {
       const decoder = warm();
       const block = hex("82 04 0c 2f73 616d 706c 652f 7061 7468");
       assert.equal(decode(decoder, block), decode(decoder, block));
     });
 
-    it("also when it is too large", () => {
+    it("caches a list that is too large", () => {
       const decoder = createDecoder({ fieldsMax: 1 });
       assert.equal(decode(decoder, hex("82 82")), decode(decoder, hex("82 82")));
     });
 
-    it("but not after a field has entered the table", () => {
+    it("is cleared when a field is added to the table", () => {
       const decoder = warm();
       const list = decode(decoder, hex("be"));
       decode(decoder, hex("40 01 63 01 64"));
@@ -419,21 +426,21 @@ describe("HpackDecoder", () => {
       assert.deepEqual(list.fields, ["a", "b"]);
     });
 
-    it("but not after the table's size has changed", () => {
+    it("is cleared when the table is resized", () => {
       const decoder = warm();
       decode(decoder, hex("be"));
       decode(decoder, hex("20"));
-      refuse(decoder, hex("be"));
+      assertRejects(decoder, hex("be"));
     });
 
-    it("but not after a field too large for the table has emptied it", () => {
+    it("is cleared when an oversized field empties the table", () => {
       const decoder = warm();
       decode(decoder, hex("be"));
       decode(decoder, hex("40 01 63"), string("v".repeat(5_000), false));
-      refuse(decoder, hex("be"));
+      assertRejects(decoder, hex("be"));
     });
 
-    it("but never for a block that changes the table, or has a field that no one is to keep", () => {
+    it("does not cache a block that changes the table or has a never-indexed field", () => {
       const decoder = warm();
       for (const bytes of ["40 01 61 01 62", "20 82", "82 10 01 61 01 62"]) {
         assert.notEqual(decode(decoder, hex(bytes)), decode(decoder, hex(bytes)));
@@ -442,7 +449,10 @@ describe("HpackDecoder", () => {
   });
 });
 
-/** The entries of the decoder's table, newest first; an empty one when it is too large for a list. */
+/**
+ * Returns the entries of the decoder's table, newest first. An entry that exceeds the list size limit is
+ * returned as an empty list.
+ */
 function tableOf(decoder: HpackDecoder, count: number): Field[] {
   return Array.from(
     { length: count },
@@ -450,7 +460,7 @@ function tableOf(decoder: HpackDecoder, count: number): Field[] {
   );
 }
 
-function decodeOrRefuse(decoder: HpackDecoder, block: Buffer): boolean {
+function tryDecode(decoder: HpackDecoder, block: Buffer): boolean {
   try {
     const list = decode(decoder, block);
     assert.equal(list.fields.length % 2, 0);

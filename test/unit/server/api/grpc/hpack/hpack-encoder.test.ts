@@ -10,7 +10,7 @@ const grpcHeaders = [":status", "200", "content-type", "application/grpc"];
 const okTrailers = ["grpc-status", "0", "grpc-message", ""];
 const contentTypeLiteral = `5f10${Buffer.from("application/grpc").toString("hex")}`;
 
-/** What a method writes, which stays within `boundBytes`. */
+/** Returns the bytes that `write` produces, and asserts that they stay within `boundBytes`. */
 function blockOf(write: (target: Buffer, offset: number) => number, boundBytes: number): Buffer {
   const target = Buffer.alloc(3 + boundBytes, 0xee);
   const end = write(target, 3);
@@ -44,7 +44,7 @@ const warm = (): ResponseHeaderEncoder => {
 };
 
 describe("ResponseHeaderEncoder", () => {
-  it("says what every call repeats once, and then in a byte for each field", () => {
+  it("writes the fields of a successful response as literals once, then as one byte each", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
     assert.deepEqual(decoded(decoder, headersOf(encoder)), grpcHeaders);
@@ -57,7 +57,7 @@ describe("ResponseHeaderEncoder", () => {
     }
   });
 
-  it("does so when trailers come first too", () => {
+  it("indexes those fields correctly if trailers are written before headers", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
     for (let i = 0; i < 2; i++) {
@@ -68,7 +68,7 @@ describe("ResponseHeaderEncoder", () => {
     assert.deepEqual([hex(trailersOf(encoder)), hex(headersOf(encoder))], ["c0bf", "88be"]);
   });
 
-  it("writes any other list as literals that enter no table", () => {
+  it("writes any other list without adding to the dynamic table", () => {
     const encoder = new ResponseHeaderEncoder();
     assert.equal(hex(fieldsOf(encoder, [":status", "404"])), "8d");
     assert.equal(hex(fieldsOf(encoder, [":status", "415"])), "0803343135");
@@ -96,7 +96,7 @@ describe("ResponseHeaderEncoder", () => {
     fc.oneof(fc.nat(5_000), fc.constantFrom(0, 147, 148, 149, 4_096)),
   );
 
-  it("is understood after any blocks and sizes of the peer's table", () => {
+  it("produces decodable blocks for any sequence of lists and table size changes", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const encoder = new ResponseHeaderEncoder();
@@ -112,8 +112,8 @@ describe("ResponseHeaderEncoder", () => {
     );
   });
 
-  describe("when the peer's table changes", () => {
-    it("says nothing of a larger one", () => {
+  describe("when the client's table size changes", () => {
+    it("sends no size update for a larger table", () => {
       for (const bytes of [4_096, 65_536, 2 ** 32 - 1]) {
         const encoder = warm();
         encoder.setTableBytesMax(bytes);
@@ -121,7 +121,7 @@ describe("ResponseHeaderEncoder", () => {
       }
     });
 
-    it("acknowledges a smaller one at the start of the next block, once, and goes on", () => {
+    it("sends one size update at the start of the next block for a smaller table", () => {
       for (const [bytes, update] of [
         [4_095, "3fe01f"],
         [148, "3f75"],
@@ -133,7 +133,7 @@ describe("ResponseHeaderEncoder", () => {
       }
     });
 
-    it("acknowledges the smallest one of several, and stays with it", () => {
+    it("uses the smallest of several sizes and ignores later increases", () => {
       const encoder = warm();
       for (const bytes of [1_000, 200, 4_096]) encoder.setTableBytesMax(bytes);
       assert.equal(hex(trailersOf(encoder)), "3fa901bfbe");
@@ -141,7 +141,7 @@ describe("ResponseHeaderEncoder", () => {
       assert.equal(hex(trailersOf(encoder)), "bfbe");
     });
 
-    it("gives up the table for good when it cannot hold all three fields, even for a moment", () => {
+    it("stops using the table permanently once it is too small for all three fields", () => {
       for (const sizes of [[147], [0], [100, 4_096], [1_000, 0, 200]]) {
         const encoder = warm();
         const decoder = createDecoder(4_096);
@@ -159,7 +159,7 @@ describe("ResponseHeaderEncoder", () => {
       }
     });
 
-    it("acknowledges it in whichever block is next", () => {
+    it("sends the size update in the next block of any kind", () => {
       const encoders = [0, 1, 2].map(() => warm());
       for (const encoder of encoders) encoder.setTableBytesMax(200);
       const blocks = [
@@ -171,26 +171,26 @@ describe("ResponseHeaderEncoder", () => {
     });
   });
 
-  it("stops rather than write a block that its buffer cuts off", () => {
+  it("throws AssertionError instead of truncating a block that does not fit in its buffer", () => {
     const fields = ["grpc-message", "m".repeat(100)];
     const length = fieldsOf(new ResponseHeaderEncoder(), fields).length;
-    for (let room = 0; room < length; room++) {
+    for (let sizeBytes = 0; sizeBytes < length; sizeBytes++) {
       assert.throws(
-        () => new ResponseHeaderEncoder().writeFields(Buffer.alloc(room), 0, fields),
+        () => new ResponseHeaderEncoder().writeFields(Buffer.alloc(sizeBytes), 0, fields),
         AssertionError,
       );
     }
     const first = headersOf(new ResponseHeaderEncoder()).length;
-    for (let room = 0; room < first; room++) {
+    for (let sizeBytes = 0; sizeBytes < first; sizeBytes++) {
       assert.throws(
-        () => new ResponseHeaderEncoder().writeGrpcHeaders(Buffer.alloc(room), 0),
+        () => new ResponseHeaderEncoder().writeGrpcHeaders(Buffer.alloc(sizeBytes), 0),
         AssertionError,
       );
     }
   });
 
   describe("with a client of node:http2", () => {
-    const answer = (encoder: ResponseHeaderEncoder, call: number): readonly Buffer[] =>
+    const respond = (encoder: ResponseHeaderEncoder, call: number): readonly Buffer[] =>
       call % 4 === 3
         ? [fieldsOf(encoder, [...grpcHeaders, "grpc-status", "5", "grpc-message", `no call ${call}`])]
         : [headersOf(encoder), trailersOf(encoder)];
@@ -203,12 +203,12 @@ describe("ResponseHeaderEncoder", () => {
       { headerTableSize: 150 },
       { headerTableSize: 65_536 },
     ]) {
-      it(`is understood, and understands it, with settings ${JSON.stringify(settings)}`, async () => {
-        const client = await connectNodeClient(answer, settings);
+      it(`exchanges header blocks in both directions with settings ${JSON.stringify(settings)}`, async () => {
+        const client = await connectNodeClient(respond, settings);
         const lists = new Set();
         try {
           for (let call = 0; call < 40; call++) {
-            // The table of answers shrinks and grows on the way.
+            // Shrink and grow the table for responses during the test.
             if (call > 0 && call % 10 === 0) await client.settings([4_096, 1_000, 100, 8_192][call / 10]!);
             const sent = {
               ":method": "POST",
@@ -234,7 +234,7 @@ describe("ResponseHeaderEncoder", () => {
         } finally {
           await client.close();
         }
-        // Calls like the ones before them cost a look at the cache.
+        // Repeated requests must be served from the block cache.
         assert.ok(lists.size < 25, `${lists.size} lists`);
       });
     }

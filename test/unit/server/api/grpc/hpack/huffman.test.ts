@@ -10,7 +10,7 @@ import {
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(" ", ""), "hex");
 const decode = (bytes: Buffer): string => huffmanDecode(bytes, 0, bytes.length);
 
-/** `bits` as bytes, filled up with ones. */
+/** Converts a string of bits to bytes, padded with ones. */
 function bytesOf(bits: string): Buffer {
   const whole = bits.padEnd(Math.ceil(bits.length / 8) * 8, "1");
   return Buffer.from((whole.match(/.{8}/g) ?? []).map((byte) => Number.parseInt(byte, 2)));
@@ -18,7 +18,7 @@ function bytesOf(bits: string): Buffer {
 
 const latin1 = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString("latin1"));
 
-describe("Huffman codes of HPACK", () => {
+describe("HPACK Huffman coding", () => {
   const examples: [text: string, code: string][] = [
     ["www.example.com", "f1e3 c2e5 f23a 6ba0 ab90 f4ff"],
     ["no-cache", "a8eb 1064 9cbf"],
@@ -31,13 +31,13 @@ describe("Huffman codes of HPACK", () => {
     ["", ""],
   ];
   for (const [text, code] of examples) {
-    it(`are those of RFC 7541 appendix C for ${JSON.stringify(text)}`, () => {
+    it(`matches RFC 7541 appendix C for ${JSON.stringify(text)}`, () => {
       assert.equal(decode(hex(code)), text);
       assert.deepEqual(huffmanEncode(text), hex(code));
     });
   }
 
-  it("are those of RFC 7541 appendix B for symbols of every kind", () => {
+  it("matches RFC 7541 appendix B for a sample of short and long codes", () => {
     const symbols: [symbol: number, code: number, bits: number][] = [
       [0, 0x1ff8, 13],
       [1, 0x7fffd8, 23],
@@ -60,7 +60,7 @@ describe("Huffman codes of HPACK", () => {
     }
   });
 
-  it("come back as the bytes they were made of", () => {
+  it("round-trips any latin1 string", () => {
     const whole = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
     for (const text of [whole, "e".repeat(5_000), whole.repeat(64)]) {
       const bytes = huffmanEncode(text);
@@ -77,10 +77,10 @@ describe("Huffman codes of HPACK", () => {
     );
   });
 
-  it("may end with up to seven ones, and with nothing else", () => {
+  it("accepts only padding of up to seven one-bits", () => {
     assert.equal(decode(bytesOf("00000")), "0");
     for (let ones = 0; ones <= 7; ones++) {
-      // Codes of five bits and of six, so that every length of padding comes up.
+      // Mix five-bit and six-bit codes to produce every padding length.
       const sixes = (16 - ones) % 5;
       const fives = Array.from({ length: 8 }, (_, count) => count).find(
         (count) => (count * 5 + sixes * 6 + ones) % 8 === 0,
@@ -94,14 +94,14 @@ describe("Huffman codes of HPACK", () => {
     }
   });
 
-  it("hold no EOS", () => {
+  it("rejects a string that contains EOS", () => {
     const eos = "1".repeat(30);
     for (const bits of [eos, `00000${eos}`, `${eos}00000`, "1".repeat(32), "1".repeat(64)]) {
       assert.throws(() => decode(bytesOf(bits)), HpackError, bits);
     }
   });
 
-  it("are decoded or refused, whatever the bytes", () => {
+  it("decodes or throws HpackError for arbitrary bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (array) => {
         const bytes = Buffer.from(array);
@@ -113,7 +113,7 @@ describe("Huffman codes of HPACK", () => {
           assert.throws(() => huffmanDecodedLength(bytes, 0, bytes.length), HpackError);
           return;
         }
-        // There is one code for a text.
+        // Each string has exactly one valid encoding.
         assert.deepEqual(huffmanEncode(text), bytes);
       }),
       { numRuns: 1_000 },

@@ -6,8 +6,8 @@ import {
   staticValues,
 } from "../../../../../../src/server/api/grpc/hpack/static-table.ts";
 
-describe("the static table of HPACK", () => {
-  it("has the 61 entries of RFC 7541 appendix A, from index 1 on", () => {
+describe("HPACK static table", () => {
+  it("has the 61 entries of RFC 7541 appendix A, starting at index 1", () => {
     assert.equal(STATIC_COUNT, 61);
     assert.equal(staticNames.length, 62);
     assert.equal(staticValues.length, 62);
@@ -28,7 +28,7 @@ describe("the static table of HPACK", () => {
     }
   });
 
-  it("finds the first entry of a name", () => {
+  it("maps each name to its lowest index", () => {
     assert.equal(staticIndexOf.get(":status"), 8);
     assert.equal(staticIndexOf.get("www-authenticate"), 61);
     assert.equal(staticIndexOf.get("grpc-status"), undefined);

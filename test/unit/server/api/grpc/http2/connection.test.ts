@@ -39,7 +39,7 @@ const echoed = (stream: number, bytes = 5): string[] => [
 const unknownFrame = (): Buffer => frameOf(0x42, 0, 0, nothing);
 const timesOf = (count: number, frame: Buffer): Buffer => Buffer.alloc(count * frame.length, frame);
 
-/** A peer that has said its first words. */
+/** Returns a client that has sent the connection preface and its SETTINGS. */
 function opened(
   options: ConstructorParameters<typeof FramePeer>[0] = {},
   settings: Parameters<FramePeer["open"]>[0] = [],
@@ -54,15 +54,15 @@ function assertServes(peer: FramePeer, stream: number): void {
 }
 
 describe("Connection", () => {
-  describe("at its beginning", () => {
-    it("says its settings and its window before it is asked", () => {
+  describe("connection preface", () => {
+    it("sends SETTINGS and WINDOW_UPDATE without waiting for the client", () => {
       const peer = new FramePeer();
       assert.deepEqual(peer.read(), ["SETTINGS", "WINDOW_UPDATE 0 4128769"]);
       assert.deepEqual(peer.open(), ["SETTINGS ACK"]);
       assertServes(peer, 1);
     });
 
-    it("goes away from a peer whose first frame is not SETTINGS", () => {
+    it("sends GOAWAY if the client's first frame is not SETTINGS", () => {
       for (const frame of [pingFrame(), settingsAck(), callOf(1, "Echo", nothing)]) {
         const peer = new FramePeer();
         peer.read();
@@ -72,8 +72,8 @@ describe("Connection", () => {
     });
   });
 
-  describe("its share of a turn", () => {
-    /** A peer whose calls take a tenth of what a connection may take of a turn, each. */
+  describe("time slicing", () => {
+    /** Returns a client whose calls each take a tenth of a connection's time slice. */
     function slowPeer(): { peer: FramePeer; started: () => number } {
       let started = 0;
       const observer = {
@@ -92,11 +92,11 @@ describe("Connection", () => {
     const streams = Array.from({ length: calls }, (_, number) => 1 + 2 * number);
     const together = Buffer.concat(streams.map((stream) => callOf(stream, "Echo", nothing)));
 
-    it("ends after limits.http2TimeSliceMsMax: the rest of what came waits for the next, and more is not read", () => {
+    it("pauses the socket after limits.http2TimeSliceMsMax and processes the remaining frames in later iterations", () => {
       const { peer, started } = slowPeer();
       peer.socket.emit("data", together);
-      // The clock is looked at every 16 frames, which are eight calls.
-      assert.ok(started() >= 10 && started() <= 10 + 16, `${started()} calls in the first turn`);
+      // The clock is read every 16 frames, which is eight calls.
+      assert.ok(started() >= 10 && started() <= 10 + 16, `${started()} calls in the first iteration`);
       assert.equal(peer.socket.isPaused(), true);
       assert.deepEqual(
         peer.read(),
@@ -105,14 +105,14 @@ describe("Connection", () => {
       assert.equal(peer.socket.isPaused(), false);
     });
 
-    it("is over before the answers to others are written, which come before its next", () => {
+    it("writes the responses of other connections before resuming a paused connection", () => {
       const { peer, started } = slowPeer();
       const other = new PeerSocket();
       peer.transport.connect(other, "peer:2");
       peer.clock.runDeferred();
       const startedAtWrites: number[] = [];
       other.write = () => startedAtWrites.push(started()) > 0;
-      // Without answers of its own, which would have all others written with them.
+      // These calls get no response, because a response would schedule a flush for all connections.
       peer.socket.emit("data", Buffer.concat(streams.map((stream) => callOf(stream, "Never", nothing))));
       const before = started();
       other.emit("data", Buffer.concat([PREFACE, settingsFrame([]), callOf(1, "Echo", nothing)]));
@@ -121,7 +121,7 @@ describe("Connection", () => {
       assert.equal(started(), calls + 1);
     });
 
-    it("resets no answered call whose end is in the rest: real clients send it in a frame of its own", () => {
+    it("does not reset a completed call whose separate END_STREAM frame is in the unprocessed input", () => {
       const { peer } = slowPeer();
       const begun = streams.map((stream) => callOf(stream, "Echo", nothing, 0));
       const ends = streams.map((stream) => dataFrame(stream, nothing, frameFlag.endStream));
@@ -132,7 +132,7 @@ describe("Connection", () => {
       );
     });
 
-    it("may end with the connection: nothing of the rest is looked at", () => {
+    it("discards the unprocessed input if the socket is destroyed during the pause", () => {
       const { peer, started } = slowPeer();
       peer.socket.emit("data", together);
       const before = started();
@@ -142,15 +142,15 @@ describe("Connection", () => {
       assert.equal(started(), before);
     });
 
-    it("does not keep a violation in the rest from ending the connection", () => {
+    it("closes the connection for a protocol error in the deferred input", () => {
       const { peer } = slowPeer();
       peer.socket.emit("data", Buffer.concat([together, dataFrame(0, nothing)]));
       assert.equal(peer.read().at(-1), `GOAWAY ${streams.at(-1)} PROTOCOL_ERROR`);
     });
   });
 
-  describe("settings", () => {
-    it("are acknowledged before anything that they allow is written", () => {
+  describe("SETTINGS", () => {
+    it("is acknowledged before any DATA that it allows is sent", () => {
       const peer = opened({}, [[initialWindowSize, 0]]);
       assert.deepEqual(peer.send(callOf(1, "Echo", contentOf(10))), ["HEADERS 1"]);
       assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 100]])), [
@@ -160,7 +160,7 @@ describe("Connection", () => {
       ]);
     });
 
-    it("that take a window below zero while its stream waits for the connection's keep it silent until it is positive", () => {
+    it("can make a stream's window negative, which blocks the stream until the window is positive", () => {
       const peer = opened({}, [[initialWindowSize, 200_000]]);
       assert.deepEqual(peer.send(callOf(1, "Pour", uint32(100_000))), [
         "HEADERS 1",
@@ -177,7 +177,7 @@ describe("Connection", () => {
       ]);
     });
 
-    it("that overflow a stream's window end the connection (CVE-2026-21714)", () => {
+    it("closes the connection if it overflows a stream's window (CVE-2026-21714)", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing), windowUpdate(1, 2_147_483_647 - 65_535));
       assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 65_536]])), [
@@ -186,8 +186,8 @@ describe("Connection", () => {
     });
   });
 
-  describe("a frame on a closed stream", () => {
-    it("behind the peer's own reset is answered with STREAM_CLOSED, and the connection goes on", () => {
+  describe("a frame on a stream that is not open", () => {
+    it("is a STREAM_CLOSED stream error after the client's RST_STREAM", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing, 0), resetFrame(1));
       assert.deepEqual(peer.send(dataFrame(1, contentOf(10))), ["RST_STREAM 1 STREAM_CLOSED"]);
@@ -197,7 +197,7 @@ describe("Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("behind END_STREAM on both sides ends the connection", () => {
+    it("is a connection error after END_STREAM in both directions", () => {
       for (const frame of [dataFrame(1, nothing), headersFrame(1, ["x", "y"], frameFlag.endStream)]) {
         const peer = opened();
         assertServes(peer, 1);
@@ -206,7 +206,7 @@ describe("Connection", () => {
       }
     });
 
-    it("behind our own reset is ignored", () => {
+    it("is ignored after the server's RST_STREAM", () => {
       const peer = opened();
       const short = headersFrame(1, requestFields("/t.T/Echo", "content-length", "3"));
       assert.deepEqual(peer.send(short, dataFrame(1, contentOf(4))), ["RST_STREAM 1 PROTOCOL_ERROR"]);
@@ -215,7 +215,7 @@ describe("Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("is ignored when it is DATA and a thousand streams have been refused since", () => {
+    it("is ignored if it is DATA for one of a thousand refused streams", () => {
       const peer = opened({ concurrentStreamsMax: 1 });
       peer.send(callOf(1, "Never", nothing));
       const ids = Array.from({ length: 1_000 }, (_, i) => 3 + 2 * i);
@@ -225,14 +225,14 @@ describe("Connection", () => {
       assert.equal(peer.isOver, false);
     });
 
-    it("behind the peer's END_STREAM, while the answer is open, is an error of the stream", () => {
+    it("is a stream error after the client's END_STREAM while the response is still open", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing));
       assert.deepEqual(peer.send(dataFrame(1, nothing)), ["RST_STREAM 1 STREAM_CLOSED"]);
       assertServes(peer, 3);
     });
 
-    it("that was never open is an error of the connection", () => {
+    it("is a connection error if the stream is idle", () => {
       for (const frame of [dataFrame(5, nothing), resetFrame(5), windowUpdate(5, 1), dataFrame(2, nothing)]) {
         const peer = opened();
         assertServes(peer, 3);
@@ -240,7 +240,7 @@ describe("Connection", () => {
       }
     });
 
-    it("gives its bytes back to the connection's window", () => {
+    it("returns its bytes to the connection's flow-control window", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing, 0), resetFrame(1));
       const given = Array.from({ length: 600 }, () => peer.send(dataFrame(1, contentOf(16_384)))).flat();
@@ -252,8 +252,8 @@ describe("Connection", () => {
     });
   });
 
-  describe("refuses", () => {
-    it("streams beyond concurrentStreamsMax, and takes more when one has ended", () => {
+  describe("rejects", () => {
+    it("streams beyond concurrentStreamsMax until another stream closes", () => {
       const peer = opened({ concurrentStreamsMax: 3 });
       for (const id of [1, 3, 5]) assert.deepEqual(peer.send(callOf(id, "Stream", nothing)), []);
       assert.deepEqual(peer.send(callOf(7, "Echo", nothing)), ["RST_STREAM 7 REFUSED_STREAM"]);
@@ -262,23 +262,23 @@ describe("Connection", () => {
       assertServes(peer, 11);
     });
 
-    it("headers above the limit, and goes on", () => {
+    it("headers above the size limit, without closing the connection", () => {
       const peer = opened({ headerBytesMax: 1_000 });
       const large = headersFrame(1, requestFields("/t.T/Echo", "x", "y".repeat(1_000)));
       assert.deepEqual(peer.send(large), ["RST_STREAM 1 ENHANCE_YOUR_CALM"]);
       assertServes(peer, 3);
     });
 
-    it("content types that only begin as gRPC's does, with 415 and the reason", () => {
+    it("content types that only start with application/grpc, with status 415", () => {
       for (const type of ["application/grpc-web+proto", "application/grpcx"]) {
         const peer = opened({ onHttp1: (socket: Duplex) => void socket.destroy() });
         const fields = requestFields("/t.T/Echo").map((field) =>
           field === "application/grpc" ? type : field,
         );
         peer.socket.emit("data", headersFrame(1, fields, frameFlag.endStream));
-        const [answer] = peer.frames();
+        const [response] = peer.frames();
         const text = `invalid gRPC request content-type "${type}"`;
-        assert.deepEqual(peer.fieldsOf(answer!), [
+        assert.deepEqual(peer.fieldsOf(response!), [
           ...[":status", "415", "content-type", "application/grpc"],
           ...["grpc-status", "3", "grpc-message", text],
         ]);
@@ -286,7 +286,7 @@ describe("Connection", () => {
       }
     });
 
-    it("a malformed request, and goes on", () => {
+    it("a malformed request, without closing the connection", () => {
       const peer = opened();
       assert.deepEqual(peer.send(headersFrame(1, [":method", "GET"], frameFlag.endStream)), [
         "RST_STREAM 1 PROTOCOL_ERROR",
@@ -299,7 +299,7 @@ describe("Connection", () => {
     const block = headerBlock(requestFields("/t.T/Echo"));
     const message = dataFrame(1, messageOf(nothing), frameFlag.endStream);
 
-    it("may come with padding and with a priority", () => {
+    it("may have padding and priority fields", () => {
       for (const padding of [0, 1, 255]) {
         const peer = opened();
         const [length, zeros] = [Buffer.from([padding]), Buffer.alloc(padding)];
@@ -312,7 +312,7 @@ describe("Connection", () => {
       }
     });
 
-    it("may have its headers in CONTINUATION frames, cut anywhere", () => {
+    it("may have its header block split over CONTINUATION frames at any offset", () => {
       for (let cut = 0; cut <= block.length; cut++) {
         const peer = opened();
         const parts = [
@@ -324,7 +324,7 @@ describe("Connection", () => {
       }
     });
 
-    it("may end with trailers, which have no pseudo-header fields and an END_STREAM", () => {
+    it("may end with trailers only if they are valid regular fields with END_STREAM", () => {
       const trailers = (fields: string[], flags: number = frameFlag.endStream) =>
         headersFrame(1, fields, flags);
       const chat = callOf(1, "Chat", nothing, 0);
@@ -337,7 +337,7 @@ describe("Connection", () => {
       }
     });
 
-    it("has as many bytes as its content-length says, or is broken off", () => {
+    it("is reset if its body does not match its content-length", () => {
       const headers = (length: number, flags = 0) =>
         headersFrame(1, requestFields("/t.T/Never", "content-length", String(length)), flags);
       const { endStream } = frameFlag;
@@ -356,7 +356,7 @@ describe("Connection", () => {
       }
     });
 
-    it("that depends on itself is refused, and so is a stream that is told to", () => {
+    it("is reset if HEADERS or PRIORITY makes its stream depend on itself", () => {
       const flags = frameFlag.priority | frameFlag.endHeaders;
       const own = Buffer.from([0, 0, 0, 1, 0]);
       const peer = opened();
@@ -371,23 +371,23 @@ describe("Connection", () => {
     });
   });
 
-  describe("limits", () => {
-    it("are none for frames that cost little: who sends many is served, and calls beside them go on", () => {
+  describe("resource limits", () => {
+    it("keeps serving a client that sends floods of cheap frames", () => {
       const upload = [":method", "POST", ":scheme", "http", ":path", "/upload", ":authority", "peer"];
       const begun = dataFrame(5, messageOf(contentOf(100_000)).subarray(0, 100));
       const floods: Record<string, Buffer> = {
-        "resets of a stream that is gone": resetFrame(1),
+        "resets of a closed stream": resetFrame(1),
         "cancelled calls": nothing,
         "SETTINGS with a new window each": Buffer.concat([
           settingsFrame([[initialWindowSize, 70_000]]),
           settingsFrame([[initialWindowSize, 65_535]]),
         ]),
         acknowledgements: settingsAck(),
-        "frames of no known type": unknownFrame(),
+        "frames of an unknown type": unknownFrame(),
         priorities: frameOf(frameType.priority, 0, 3, Buffer.alloc(5)),
         "empty DATA": dataFrame(3, nothing),
-        "a body in crumbs": dataFrame(7, Buffer.alloc(1)),
-        "windows in crumbs": Buffer.concat([windowUpdate(0, 1), windowUpdate(3, 1)]),
+        "an HTTP body in one-byte frames": dataFrame(7, Buffer.alloc(1)),
+        "one-byte window updates": Buffer.concat([windowUpdate(0, 1), windowUpdate(3, 1)]),
       };
       for (const [name, frame] of Object.entries(floods)) {
         const peer = opened({ onHttp1: (socket: Duplex) => void socket.resume() });
@@ -409,7 +409,7 @@ describe("Connection", () => {
       }
     });
 
-    it("end a connection that sends more than http2TinyFramesMax crumbs of a message, one after the other (CVE-2026-84304, h2-tiny-data)", () => {
+    it("closes a connection that sends more than http2TinyFramesMax consecutive tiny frames of a message (CVE-2026-84304, h2-tiny-data)", () => {
       const peer = opened();
       const begun = dataFrame(1, messageOf(contentOf(100_000)).subarray(0, 100));
       peer.send(headersFrame(1, requestFields("/t.T/Echo")), begun);
@@ -423,7 +423,7 @@ describe("Connection", () => {
       assert.equal(peer.send(dataFrame(1, Buffer.alloc(1))).at(-1), "GOAWAY 1 ENHANCE_YOUR_CALM");
     });
 
-    it("hold calls that their peer has given up, and that still run, to concurrentStreamsMax (CVE-2023-44487)", async () => {
+    it("counts reset calls toward concurrentStreamsMax while their handlers run (CVE-2023-44487)", async () => {
       const peer = opened({ concurrentStreamsMax: 2 });
       peer.send(callOf(1, "Late", nothing), resetFrame(1), callOf(3, "Never", nothing));
       assert.deepEqual(peer.send(callOf(5, "Echo", nothing)), ["RST_STREAM 5 REFUSED_STREAM"]);
@@ -432,7 +432,7 @@ describe("Connection", () => {
       assertServes(peer, 7);
     });
 
-    it("let small messages through, however many, also with their prefix in a frame of its own", () => {
+    it("accepts any number of small messages, even with the prefix in a separate frame", () => {
       const peer = opened();
       peer.send(headersFrame(1, requestFields("/t.T/Chat")));
       const message = messageOf(contentOf(10));
@@ -443,7 +443,7 @@ describe("Connection", () => {
       assert.equal(peer.isOver, false);
     });
 
-    it("read nothing more of a peer that asks and does not read, beyond http2ControlBytesMax, until it has read", async () => {
+    it("stops reading from a client with more than http2ControlBytesMax of unread control frames until it reads them", async () => {
       const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 7_200_000, timeoutMs: 20_000 } });
       peer.send(callOf(1, "Never", nothing));
       peer.socket.isStuck = true;
@@ -466,7 +466,7 @@ describe("Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("refuse the message with which http2PartialMessageBytesMax is exceeded, and it alone", () => {
+    it("rejects only the message that exceeds http2PartialMessageBytesMax", () => {
       const peer = opened({ messageBytesMax: 8_388_608 });
       const piece = contentOf(16_384);
       const sent = 7_340_032;
@@ -484,13 +484,13 @@ describe("Connection", () => {
       const refused = 1 + 2 * count;
       assert.deepEqual(begin(refused), [`HEADERS ${refused} END`, `RST_STREAM ${refused} NO_ERROR`]);
       assertServes(peer, refused + 2);
-      // What is over is not counted any more.
+      // Closed streams no longer count.
       peer.send(resetFrame(1), resetFrame(3));
       assert.deepEqual(begin(refused + 4), []);
       peer.socket.destroy();
     });
 
-    it("goes on with requests that waited once the peer has given up the answer before them", () => {
+    it("resumes paused requests when the client resets the stream whose response caused the backpressure", () => {
       const peer = opened({ messageBytesMax: 100_000_000 }, [[initialWindowSize, 0]]);
       peer.send(callOf(1, "Pour", uint32(limits.http2QueuedBytesMax - 5)));
       peer.send(callOf(3, "Echo", nothing));
@@ -498,12 +498,12 @@ describe("Connection", () => {
       assert.deepEqual(peer.send(resetFrame(1)), ["HEADERS 5"]);
     });
 
-    it("hold requests back while http2QueuedBytesMax is exceeded, until the peer takes some of it", () => {
+    it("pauses requests while http2QueuedBytesMax is exceeded, until the client reads", () => {
       const peer = opened({ messageBytesMax: 100_000_000 }, [[initialWindowSize, 0]]);
       const most = limits.http2QueuedBytesMax;
       peer.send(callOf(1, "Pour", uint32(most - 5)));
       assert.deepEqual(peer.send(callOf(3, "Echo", nothing)), ["HEADERS 3"]);
-      // One message beyond: now the next ones wait.
+      // That response exceeded the limit, so the next requests wait.
       assert.deepEqual(peer.send(callOf(5, "Echo", nothing)), []);
       assert.deepEqual(peer.send(headersFrame(7, requestFields("/t.T/Chat"))), []);
       assert.deepEqual(peer.send(dataFrame(7, messageOf(nothing))), []);
@@ -517,7 +517,7 @@ describe("Connection", () => {
       ]);
     });
 
-    it("refuse plain requests beyond http2PlainRequestsMax at a time", () => {
+    it("refuses concurrent non-gRPC requests beyond http2PlainRequestsMax", () => {
       const peer = opened({ onHttp1: () => {} });
       const get = (i: number) =>
         peer.send(
@@ -537,7 +537,7 @@ describe("Connection", () => {
       peer.socket.destroy();
     });
 
-    it("let go of a peer that takes nothing of what waits for http2StallMsMax, though it answers", () => {
+    it("closes a connection whose client sends frames but reads no response data for http2StallMsMax", () => {
       const peer = opened({}, [[initialWindowSize, 0]]);
       peer.send(callOf(1, "Pour", uint32(1_000)));
       const startMs = peer.clock.nowMs();
@@ -551,7 +551,7 @@ describe("Connection", () => {
       assert.deepEqual(peer.read(), ["GOAWAY 1 ENHANCE_YOUR_CALM stalled"]);
     });
 
-    it("leave alone a peer that takes a byte a minute, and one for which nothing waits, beyond http2StallMsMax", () => {
+    it("keeps a connection open beyond http2StallMsMax if it reads a byte per minute or has nothing to read", () => {
       const slow = opened({}, [[initialWindowSize, 0]]);
       slow.send(callOf(1, "Pour", uint32(1_000)));
       const idle = opened();
@@ -566,7 +566,7 @@ describe("Connection", () => {
   });
 
   describe("flow control", () => {
-    it("sends no more than both windows allow, and all of it in order in the end", () => {
+    it("never exceeds the stream or connection window, and eventually sends all data in order", () => {
       const windowOf = fc.oneof(fc.nat(100), fc.nat(70_000));
       const step = fc.oneof(
         fc.record({
@@ -635,7 +635,7 @@ describe("Connection", () => {
       );
     });
 
-    it("writes one frame, not a hundred, into a window that is given byte by byte in one read", () => {
+    it("sends one DATA frame for many small window updates that arrive together", () => {
       const peer = opened({}, [[initialWindowSize, 0]]);
       assert.deepEqual(peer.send(callOf(1, "Pour", uint32(70_000))), ["HEADERS 1"]);
       assert.deepEqual(peer.send(timesOf(100, windowUpdate(1, 1))), ["DATA 1 100"]);
@@ -643,15 +643,15 @@ describe("Connection", () => {
       assert.deepEqual(peer.send(timesOf(447, windowUpdate(0, 10))), ["DATA 1 4470", "HEADERS 1 END"]);
     });
 
-    it("lets streams that wait take turns", () => {
+    it("serves blocked streams round-robin", () => {
       const peer = opened({}, [[initialWindowSize, 1_000_000]]);
       peer.send(callOf(1, "Pour", uint32(65_530)));
       for (const id of [3, 5, 7]) peer.send(callOf(id, "Pour", uint32(40_000)));
-      const turn = ["DATA 3 16384", "DATA 5 16384", "DATA 7 16384"];
-      assert.deepEqual(peer.send(windowUpdate(0, 6 * 16_384)), [...turn, ...turn]);
+      const round = ["DATA 3 16384", "DATA 5 16384", "DATA 7 16384"];
+      assert.deepEqual(peer.send(windowUpdate(0, 6 * 16_384)), [...round, ...round]);
     });
 
-    it("gives credit for what was consumed, to the stream and to the connection", () => {
+    it("returns credit for consumed data to both the stream and the connection", () => {
       const peer = opened();
       peer.send(headersFrame(1, requestFields("/t.T/Never")), dataFrame(1, Buffer.from([0, 0, 0x3f, 0, 0])));
       const given: string[] = [];
@@ -666,22 +666,22 @@ describe("Connection", () => {
       assert.ok(creditOf(0) > sent - 2_097_152 && creditOf(0) <= sent);
     });
 
-    it("gives no credit while the handler has paused, and refuses more than the window", () => {
+    it("returns no credit while the handler is paused, and resets a stream that exceeds its window", () => {
       const peer = opened();
       peer.send(headersFrame(1, requestFields("/t.T/Chat")), windowUpdate(0, 1_000_000));
       peer.chats[0]!.pause();
       const piece = messageOf(contentOf(16_379));
       for (let i = 0; i < 16; i++) assert.deepEqual(peer.send(dataFrame(1, piece)), []);
       peer.chats[0]!.resume();
-      const answers = peer.read();
-      assert.ok(answers.includes("WINDOW_UPDATE 1 262144"), answers.join());
+      const frames = peer.read();
+      assert.ok(frames.includes("WINDOW_UPDATE 1 262144"), frames.join());
       peer.chats[0]!.pause();
       for (let i = 0; i < 16; i++) peer.send(dataFrame(1, piece));
       assert.deepEqual(peer.send(dataFrame(1, contentOf(1))), ["RST_STREAM 1 FLOW_CONTROL_ERROR"]);
       assertServes(peer, 3);
     });
 
-    it("gives the connection back what a pause has held of a stream that is over", () => {
+    it("returns the withheld connection credit when a paused stream is reset", () => {
       const peer = opened();
       const piece = messageOf(contentOf(16_379));
       const given: string[] = [];
@@ -697,7 +697,7 @@ describe("Connection", () => {
       ]);
     });
 
-    it("ends the connection at a window that overflows, and a stream at its own", () => {
+    it("treats a window overflow as a stream error for a stream and a connection error for the connection", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing));
       assert.deepEqual(peer.send(windowUpdate(1, 2_147_483_647)), ["RST_STREAM 1 FLOW_CONTROL_ERROR"]);
@@ -705,7 +705,7 @@ describe("Connection", () => {
     });
   });
 
-  it("is written to before others of the same turn when an answer to a call is on it", () => {
+  it("is flushed before connections that only carry stream messages if it has a complete response", () => {
     const watching = opened();
     assert.deepEqual(watching.send(callOf(1, "Chat", nothing, 0)), ["HEADERS 1", "DATA 1 5"]);
     const calling = new PeerSocket();
@@ -714,15 +714,15 @@ describe("Connection", () => {
     watching.clock.runDeferred();
     const order: string[] = [];
     watching.socket.written.push = () => order.push("events");
-    calling.written.push = () => order.push("answer");
+    calling.written.push = () => order.push("response");
     watching.chats[0]!.send(nothing);
     calling.emit("data", callOf(1, "Echo", nothing));
     watching.clock.runDeferred();
-    assert.deepEqual(order, ["answer", "events"]);
+    assert.deepEqual(order, ["response", "events"]);
   });
 
-  describe("the answer to a PING", () => {
-    it("comes within a millisecond, also to a peer that has no call open", () => {
+  describe("PING acknowledgement", () => {
+    it("is sent within a millisecond, with or without an open call", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
       peer.clock.advance(1);
@@ -732,7 +732,7 @@ describe("Connection", () => {
       assert.deepEqual(peer.read(), ["PING ACK"]);
     });
 
-    it("leaves with the answer to a call that comes before that, and only once", () => {
+    it("is sent once, together with a response that is ready earlier", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["PING ACK", ...echoed(1)]);
@@ -740,7 +740,7 @@ describe("Connection", () => {
       assert.deepEqual(peer.read(), []);
     });
 
-    it("does not wait when there are many of them", () => {
+    it("is not delayed if many acknowledgements are queued", () => {
       const peer = opened();
       const [first, ...rest] = peer.send(callOf(1, "Never", nothing), timesOf(100, pingFrame()));
       assert.equal(first, "PING ACK");
@@ -748,8 +748,8 @@ describe("Connection", () => {
     });
   });
 
-  describe("the end", () => {
-    it("leaves a peer that did wrong a second to read so, and takes 64 KiB of what it still sends", () => {
+  describe("closing", () => {
+    it("lingers for one second after a connection error, and reads only 64 KiB more", () => {
       const peer = opened();
       assert.deepEqual(peer.send(windowUpdate(0, 2_147_483_647)), ["GOAWAY 0 FLOW_CONTROL_ERROR"]);
       assert.deepEqual(peer.send(Buffer.alloc(65_536)), []);
@@ -762,7 +762,7 @@ describe("Connection", () => {
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("is graceful: streams that run are served, later ones refused, then the socket closes", async () => {
+    it("on a graceful shutdown serves open streams, refuses new ones, and waits for the client to close", async () => {
       const peer = opened();
       peer.send(headersFrame(1, requestFields("/t.T/Chat")));
       const closed = peer.transport.close(60_000);
@@ -773,24 +773,24 @@ describe("Connection", () => {
       assert.deepEqual(peer.send(dataFrame(1, nothing, frameFlag.endStream)), ["HEADERS 1 END"]);
       assert.equal(peer.socket.writableEnded, true);
       peer.clock.advance(30_000);
-      assert.equal(peer.socket.destroyed, false, "the peer may still be reading");
+      assert.equal(peer.socket.destroyed, false, "the client may still be reading");
       peer.socket.emit("end");
       await closed;
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("leaves answers that are whole at the end of the grace stopResponsesMsMax more, and gives up what has none", async () => {
+    it("after the grace period cancels unfinished calls and allows stopResponsesMsMax for sending complete responses", async () => {
       const peer = opened();
-      let told = 0;
+      let cancelled = 0;
       peer.send(callOf(1, "Pour", uint32(100_000)), callOf(3, "Stream", nothing));
-      peer.streams[0]?.context.onCancel(() => told++);
+      peer.streams[0]?.context.onCancel(() => cancelled++);
       let isClosed = false;
       const closed = peer.transport.close(1_000).then(() => {
         isClosed = true;
       });
       peer.clock.advance(1_000);
       await peer.settle();
-      assert.deepEqual([told, peer.isOver], [1, false]);
+      assert.deepEqual([cancelled, peer.isOver], [1, false]);
       assert.deepEqual(peer.send(windowUpdate(1, 100_000), windowUpdate(0, 100_000)).at(-1), "HEADERS 1 END");
       assert.deepEqual([peer.socket.writableEnded, peer.socket.destroyed], [true, false]);
       peer.clock.advance(limits.stopResponsesMsMax - 1);
@@ -801,7 +801,7 @@ describe("Connection", () => {
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("comes at the end of the grace to a peer that has said nothing, and for whom nothing waits", async () => {
+    it("closes at the end of the grace period if the client is silent and has nothing to read", async () => {
       const peer = opened();
       peer.send(callOf(1, "Stream", nothing));
       const closed = peer.transport.close(1_000);
@@ -810,18 +810,18 @@ describe("Connection", () => {
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("tells the handlers of all streams when the connection is lost", () => {
+    it("cancels the calls of all streams when the connection is lost", () => {
       const peer = opened();
       peer.send(callOf(1, "Chat", nothing, 0), callOf(3, "Stream", nothing));
-      let told = 0;
-      peer.chats[0]!.context.onCancel(() => told++);
-      peer.streams[0]!.context.onCancel(() => told++);
+      let cancelled = 0;
+      peer.chats[0]!.context.onCancel(() => cancelled++);
+      peer.streams[0]!.context.onCancel(() => cancelled++);
       peer.socket.emit("end");
-      assert.equal(told, 2);
+      assert.equal(cancelled, 2);
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("comes to a silent peer that leaves a ping unanswered for timeoutMs", () => {
+    it("closes if a silent client does not acknowledge a PING within timeoutMs", () => {
       const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 1_000, timeoutMs: 500 } });
       peer.clock.advance(1_000);
       assert.deepEqual(peer.read(), []);
@@ -833,7 +833,7 @@ describe("Connection", () => {
       assert.equal(peer.socket.destroyed, true);
     });
 
-    it("does not come to a peer that answers its pings", () => {
+    it("stays open while the client acknowledges PINGs", () => {
       const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 1_000, timeoutMs: 500 } });
       let pings = 0;
       for (let i = 0; i < 20; i++) {
@@ -846,14 +846,14 @@ describe("Connection", () => {
       assertServes(peer, 1);
     });
 
-    it("of a request that is answered before it is complete is a reset without error", () => {
+    it("resets a stream with NO_ERROR if its response ends before its request", () => {
       const peer = opened();
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing, 0)), [...echoed(1), "RST_STREAM 1 NO_ERROR"]);
       assert.deepEqual(peer.send(dataFrame(1, nothing, frameFlag.endStream)), []);
       assertServes(peer, 3);
     });
 
-    it("of a request that was answered early bears its trailers, hundreds of streams later too", () => {
+    it("ignores the trailers of a stream that got an early response, even hundreds of streams later", () => {
       const peer = opened();
       const streams = Array.from({ length: 300 }, (_, at) => 1 + 2 * at);
       for (const stream of streams) peer.send(callOf(stream, "Echo", nothing, 0));
@@ -865,7 +865,7 @@ describe("Connection", () => {
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["GOAWAY 601 PROTOCOL_ERROR"]);
     });
 
-    it("of a request whose END_STREAM comes in the same turn is no reset", () => {
+    it("does not reset a stream whose END_STREAM arrives in the same iteration as its request", () => {
       const peer = opened();
       assert.deepEqual(
         peer.send(callOf(1, "Echo", nothing, 0), dataFrame(1, nothing, frameFlag.endStream)),
@@ -874,7 +874,7 @@ describe("Connection", () => {
       assert.deepEqual(peer.send(dataFrame(1, nothing)), ["GOAWAY 1 STREAM_CLOSED"]);
     });
 
-    it("is told to a peer that pings too often", () => {
+    it("sends GOAWAY too_many_pings to a client that pings too often", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame(), pingFrame(), pingFrame()), []);
       peer.clock.advance(1);
@@ -882,22 +882,22 @@ describe("Connection", () => {
       assert.deepEqual(peer.send(pingFrame()), ["PING ACK", "GOAWAY 0 ENHANCE_YOUR_CALM too_many_pings"]);
     });
 
-    it("comes to a bad PRIORITY of a stream that has been answered, which resets one that has not", () => {
+    it("treats an invalid PRIORITY as a connection error on a closed stream and a stream error on an open one", () => {
       const bad: [Buffer, string][] = [
         [frameOf(frameType.priority, 0, 1, Buffer.alloc(4)), "FRAME_SIZE_ERROR"],
         [frameOf(frameType.priority, 0, 1, Buffer.from([0, 0, 0, 1, 0])), "PROTOCOL_ERROR"],
       ];
       for (const [frame, code] of bad) {
-        const answered = opened();
-        assert.deepEqual(answered.send(callOf(1, "Echo", nothing)), echoed(1));
-        assert.deepEqual(answered.send(frame), [`GOAWAY 1 ${code}`]);
+        const completed = opened();
+        assert.deepEqual(completed.send(callOf(1, "Echo", nothing)), echoed(1));
+        assert.deepEqual(completed.send(frame), [`GOAWAY 1 ${code}`]);
         const waiting = opened();
         assert.deepEqual(waiting.send(callOf(1, "Never", nothing), frame), [`RST_STREAM 1 ${code}`]);
         assertServes(waiting, 3);
       }
     });
 
-    it("comes to frames of a wrong size, and on a wrong stream", () => {
+    it("sends GOAWAY for frames with an invalid size, stream id or content", () => {
       const frames: [Buffer, string][] = [
         [frameOf(frameType.ping, 0, 0, Buffer.alloc(7)), "FRAME_SIZE_ERROR"],
         [frameOf(frameType.ping, 0, 1, Buffer.alloc(8)), "PROTOCOL_ERROR"],

@@ -34,7 +34,7 @@ const encoded = (frames: readonly Frame[]): Buffer =>
 const isError = (code: number) => (error: unknown) => error instanceof ConnectionError && error.code === code;
 
 describe("FrameReader", () => {
-  it("cuts the same frames out of every split of a stream in three", () => {
+  it("yields the same frames for every split of the input into three chunks", () => {
     const sent: Frame[] = [
       { type: 4, flags: 0, stream: 0, payload: Buffer.alloc(0) },
       { type: 1, flags: 0x25, stream: 2_147_483_647, payload: contentOf(7) },
@@ -52,7 +52,7 @@ describe("FrameReader", () => {
     }
   });
 
-  it("cuts the same frames out of any chunks, and their payloads stay as they were", () => {
+  it("yields the same frames for arbitrary chunks, and never overwrites their payloads", () => {
     const frame = fc.record<Frame>(
       {
         type: fc.nat(255),
@@ -82,13 +82,13 @@ describe("FrameReader", () => {
     );
   });
 
-  it("hands on the identifier of a stream without its reserved bit", () => {
+  it("clears the reserved bit of the stream id", () => {
     const { reader, frames } = createReader();
     reader.push(Buffer.concat([PREFACE, frameOf(0, 0, 0x8000_0005)]));
     assert.equal(frames[0]?.stream, 5);
   });
 
-  it("takes a frame of the largest size and refuses a larger one by its header alone", () => {
+  it("accepts a frame of the maximum size and rejects a larger one from its header alone", () => {
     const largest = frameOf(0, 0, 1, contentOf(FRAME_PAYLOAD_BYTES_MAX));
     const header = frameOf(0, 0, 1, contentOf(FRAME_PAYLOAD_BYTES_MAX + 1)).subarray(0, 9);
     for (const pieceBytes of [1, 5, 9]) {
@@ -102,7 +102,7 @@ describe("FrameReader", () => {
     }
   });
 
-  it("refuses another preface at its first wrong byte", () => {
+  it("rejects an invalid preface at the first wrong byte", () => {
     for (let wrong = 0; wrong < PREFACE.length; wrong++) {
       const preface = Buffer.from(PREFACE);
       preface[wrong]! ^= 1;
@@ -112,7 +112,7 @@ describe("FrameReader", () => {
     }
   });
 
-  it("looks at nothing once it was stopped, not even at the rest of a chunk", () => {
+  it("ignores all input after stop, including the rest of the current chunk", () => {
     const { reader, frames } = createReader(({ type }) => {
       if (type === 2) reader.stop();
     });
@@ -124,7 +124,7 @@ describe("FrameReader", () => {
     );
   });
 
-  it("cuts the same frames however often it is paused, none before it goes on", () => {
+  it("yields the same frames for any pattern of pauses", () => {
     const sent = [0, 5, 300, 1, 0].map((bytes, type) => ({
       type,
       flags: 0,
@@ -151,7 +151,7 @@ describe("FrameReader", () => {
     }
   });
 
-  it("lets what its sink throws through, and loses no frame before it", () => {
+  it("passes on an error from the sink after delivering the earlier frames", () => {
     const { reader, frames } = createReader(({ type }) => {
       if (type === 2) throw new ConnectionError(http2Error.internalError, "no");
     });

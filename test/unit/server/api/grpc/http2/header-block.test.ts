@@ -6,7 +6,7 @@ const isTooMuch = (error: unknown) =>
   error instanceof ConnectionError && error.code === http2Error.enhanceYourCalm;
 
 describe("HeaderBlock", () => {
-  it("puts the parts of a block together, as they were when they came", () => {
+  it("concatenates copies of its fragments", () => {
     const block = new HeaderBlock(3, true, false);
     const source = Buffer.from("..abc..de.");
     block.append(source, 2, 5, 100);
@@ -19,14 +19,14 @@ describe("HeaderBlock", () => {
     assert.equal(block.isSelfDependent, false);
   });
 
-  it("is not collected beyond four times the limit of its opened size", () => {
+  it("rejects more than four times the header list limit in compressed bytes", () => {
     const block = new HeaderBlock(1, false, false);
     for (let i = 0; i < 4; i++) block.append(Buffer.alloc(100), 0, 100, 100);
     assert.equal(block.bytes().length, 400);
     assert.throws(() => block.append(Buffer.alloc(1), 0, 1, 100), isTooMuch);
   });
 
-  it("is not collected beyond 64 frames, however small (CVE-2023-45288, CVE-2024-27983)", () => {
+  it("rejects more than 64 frames, even empty ones (CVE-2023-45288, CVE-2024-27983)", () => {
     const block = new HeaderBlock(1, false, false);
     for (let i = 0; i < 64; i++) block.append(Buffer.alloc(0), 0, 0, 100);
     assert.throws(() => block.append(Buffer.alloc(0), 0, 0, 100), isTooMuch);

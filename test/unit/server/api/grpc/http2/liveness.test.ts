@@ -14,7 +14,7 @@ function liveness(): { clock: SimClock; liveness: PeerLiveness; isGone: () => bo
 }
 
 describe("PeerLiveness", () => {
-  it("asks a peer that was silent for a whole sweep, once, and gives it up without an answer", () => {
+  it("pings a client once after a silent sweep interval, and reports it if the PING times out", () => {
     const { clock, liveness: peer, isGone } = liveness();
     assert.equal(peer.needsPing(), false);
     assert.equal(peer.needsPing(), true);
@@ -25,7 +25,7 @@ describe("PeerLiveness", () => {
     assert.equal(isGone(), true);
   });
 
-  it("takes whatever comes for an answer", () => {
+  it("accepts any received bytes in place of the PING acknowledgement", () => {
     const { clock, liveness: peer, isGone } = liveness();
     peer.needsPing();
     assert.equal(peer.needsPing(), true);
@@ -35,7 +35,7 @@ describe("PeerLiveness", () => {
     assert.equal(peer.needsPing(), false);
   });
 
-  it("gives nobody up once it is stopped", () => {
+  it("reports no timeout after stop", () => {
     const { clock, liveness: peer, isGone } = liveness();
     peer.needsPing();
     peer.needsPing();
@@ -44,9 +44,9 @@ describe("PeerLiveness", () => {
     assert.equal(isGone(), false);
   });
 
-  it("hears the answer that came while this process was held up for longer than its peer may take", () => {
+  it("reports no timeout if the acknowledgement arrived while this process was paused", () => {
     let peer: PeerLiveness | undefined;
-    // As a system does: timers first, then what has come, and then what the timers have put off.
+    // Mimic the event loop's order: timers, then I/O, then the callbacks that the timers deferred.
     const clock = new (class extends SimClock {
       override after(delayMs: number, fn: () => void): Timer {
         return super.after(delayMs, () => {
@@ -65,7 +65,7 @@ describe("PeerLiveness", () => {
     assert.equal(isGone, false);
   });
 
-  it("tells no stall for the time in which this process was held up itself", () => {
+  it("reports no stall for time during which this process was paused", () => {
     const { clock, liveness: peer } = liveness();
     for (const ms of [0, 0, limits.http2StallMsMax]) {
       clock.advance(ms);
@@ -73,7 +73,7 @@ describe("PeerLiveness", () => {
     }
   });
 
-  it("tells a stall when nothing of what waits has gone for http2StallMsMax", () => {
+  it("reports a stall when waiting output has made no progress for http2StallMsMax", () => {
     const { clock, liveness: peer } = liveness();
     const sweep = (afterMs: number): boolean => {
       clock.advance(afterMs);

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { ReceiveWindow } from "../../../../../../src/server/api/grpc/http2/receive-window.ts";
 
 describe("ReceiveWindow", () => {
-  it("takes what it is large, and not a byte more", () => {
+  it("accepts exactly as many bytes as its size", () => {
     const window = new ReceiveWindow(100);
     assert.equal(window.receive(60), true);
     assert.equal(window.receive(40), true);
@@ -11,7 +11,7 @@ describe("ReceiveWindow", () => {
     assert.equal(window.receive(1), false);
   });
 
-  it("gives credit in halves of itself", () => {
+  it("returns credit once half of the window has been consumed", () => {
     const window = new ReceiveWindow(100);
     window.receive(100);
     assert.equal(window.consume(49), 0);
@@ -20,7 +20,7 @@ describe("ReceiveWindow", () => {
     assert.equal(window.consume(49), 0);
   });
 
-  it("owes a peer less than half of itself when all is consumed, and takes exactly what it gave", () => {
+  it("withholds less than half of the window, and accepts no more than the credit it has given", () => {
     const step = fc.tuple(fc.boolean(), fc.nat(150));
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

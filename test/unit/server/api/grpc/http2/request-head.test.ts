@@ -8,7 +8,7 @@ const without = (name: string): string[] => {
 };
 
 describe("parseRequestHead", () => {
-  it("takes a request apart", () => {
+  it("extracts the pseudo-headers, gRPC headers and metadata", () => {
     const head = parseRequestHead([
       ...pseudo,
       ...["content-type", "application/grpc+proto", "te", "trailers", "grpc-timeout", "1S"],
@@ -28,7 +28,7 @@ describe("parseRequestHead", () => {
     assert.equal(head.metadata.has(":path"), false);
   });
 
-  it("needs no authority, nor any regular field", () => {
+  it("accepts a request without :authority and without regular fields", () => {
     const head = parseRequestHead(without(":authority"))!;
     assert.equal(head.authority, "");
     assert.equal(head.isGrpc, false);
@@ -37,13 +37,13 @@ describe("parseRequestHead", () => {
     assert.deepEqual(head.fields, []);
   });
 
-  it("takes pseudo-header fields in any order", () => {
+  it("accepts pseudo-header fields in any order", () => {
     const fields = [":path", "/", ":authority", "a", ":scheme", "https", ":method", "GET"];
     assert.equal(parseRequestHead(fields)?.path, "/");
   });
 
   for (const name of [":method", ":scheme", ":path"]) {
-    it(`refuses a request without ${name}, with an empty one and with two`, () => {
+    it(`rejects a missing, empty or repeated ${name}`, () => {
       assert.equal(parseRequestHead(without(name)), undefined);
       assert.equal(parseRequestHead([...without(name), name, ""]), undefined);
       assert.equal(parseRequestHead([...pseudo, name, "x"]), undefined);
@@ -51,13 +51,13 @@ describe("parseRequestHead", () => {
   }
 
   const malformed: [name: string, fields: string[]][] = [
-    ["a pseudo-header field behind a regular one", [...without(":path"), "x", "y", ":path", "/"]],
+    ["a pseudo-header field after a regular field", [...without(":path"), "x", "y", ":path", "/"]],
     ["an unknown pseudo-header field", [":status", "200", ...pseudo]],
-    ["two authorities", [...pseudo, ":authority", "there"]],
+    ["a repeated :authority", [...pseudo, ":authority", "there"]],
     ["a name in upper case", [...pseudo, "X", "y"]],
     ["an empty name", [...pseudo, "", "y"]],
     ["a name with a space", [...pseudo, "a b", "y"]],
-    ["a name beyond ASCII", [...pseudo, "\u00e4", "y"]],
+    ["a non-ASCII name", [...pseudo, "\u00e4", "y"]],
     ["a value with a line feed", [...pseudo, "x", "a\nb"]],
     ["a value with a carriage return", [...pseudo, "x", "a\rb"]],
     ["a value with a zero byte", [...pseudo, "x", "a\0b"]],
@@ -68,28 +68,28 @@ describe("parseRequestHead", () => {
     ["transfer-encoding", [...pseudo, "transfer-encoding", "chunked"]],
     ["upgrade", [...pseudo, "upgrade", "h2c"]],
     ["te with anything but trailers", [...pseudo, "te", "gzip"]],
-    ["a content-length that is no number", [...pseudo, "content-length", "1x"]],
+    ["a non-numeric content-length", [...pseudo, "content-length", "1x"]],
     ["a negative content-length", [...pseudo, "content-length", "-1"]],
     ["an empty content-length", [...pseudo, "content-length", ""]],
     ["two content-lengths that differ", [...pseudo, "content-length", "1", "content-length", "2"]],
   ];
   for (const [name, fields] of malformed) {
-    it(`refuses ${name}`, () => assert.equal(parseRequestHead(fields), undefined));
+    it(`rejects ${name}`, () => assert.equal(parseRequestHead(fields), undefined));
   }
 
-  it("takes the same content-length twice", () => {
+  it("accepts a repeated content-length with the same value", () => {
     const fields = [...pseudo, "content-length", "5", "content-length", "5"];
     assert.equal(parseRequestHead(fields)?.declaredBytes, 5);
   });
 });
 
 describe("areTrailers", () => {
-  it("takes regular fields, and none at all", () => {
+  it("accepts regular fields and an empty list", () => {
     assert.equal(areTrailers([]), true);
     assert.equal(areTrailers(["x", "y", "te", "Trailers"]), true);
   });
 
-  it("refuses pseudo-header fields and what no regular field may be", () => {
+  it("rejects pseudo-header fields and invalid regular fields", () => {
     for (const fields of [
       [":path", "/"],
       ["x", "y", ":status", "200"],

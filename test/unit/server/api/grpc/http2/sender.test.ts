@@ -24,7 +24,7 @@ function createSender() {
   const socket = new PeerSocket();
   const output = new WriteBuffer(socket);
   const sender = new Sender(output, () => {});
-  /** Type, flags and payload of what was written since the last call. */
+  /** Returns the frames written since the last call. */
   const written = (): { type: number; flags: number; payload: Buffer }[] => {
     sender.writeQueued();
     output.flush();
@@ -41,7 +41,7 @@ function createSender() {
 }
 
 describe("Sender", () => {
-  it("cuts a header block that is larger than a frame into CONTINUATION frames", () => {
+  it("splits a header block that is larger than a frame into CONTINUATION frames", () => {
     const { sender, written } = createSender();
     const state = new State(1, 65_535);
     const fields = [":status", "200", "x", "~\\".repeat(30_000), "y", "z"];
@@ -62,7 +62,7 @@ describe("Sender", () => {
     assert.equal(state.ends, 1);
   });
 
-  it("writes frames of 16,384 bytes at most, whatever the peer allows", () => {
+  it("limits frames to 16,384 bytes even if the client allows more", () => {
     const { sender, written } = createSender();
     const bytes = 8 * 16_384 + 1;
     const state = new State(1, bytes + 5);
@@ -105,7 +105,7 @@ describe("Sender", () => {
     assert.equal(sender.queuedBytes, 0);
   });
 
-  it("keeps nothing of a stream that is reset while the connection has no window", async () => {
+  it("keeps no reference to a stream that is reset while the connection window is empty", async () => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc") as () => void;
     const { sender, written } = createSender();
@@ -127,7 +127,7 @@ describe("Sender", () => {
     assert.deepEqual(waiting.taken, [65_536]);
   });
 
-  it("tells of each message that had to wait, once it has gone whole, and ends behind the last", () => {
+  it("reports each queued message once it is fully sent, and ends the stream after the last", () => {
     const { sender, written } = createSender();
     const state = new State(1, 15);
     assert.equal(sender.sendMessage(state, contentOf(10)), true);
@@ -153,7 +153,7 @@ describe("Sender", () => {
     );
   });
 
-  it("writes an answer in the same way in one go and in parts", () => {
+  it("writes a unary response of any size as headers, data and trailers", () => {
     for (const bytes of [0, 1, 4_096, 4_097, 16_379, 16_380, 40_000]) {
       const { sender, written } = createSender();
       const state = new State(1, 65_535);
@@ -173,7 +173,7 @@ describe("Sender", () => {
     }
   });
 
-  it("holds back what a socket that is full does not take, and goes on when it has room", () => {
+  it("queues data while the socket is congested and sends it after the socket drains", () => {
     const { sender, socket, output, written } = createSender();
     socket.isStuck = true;
     const state = new State(1, 2_147_483_647);
@@ -190,7 +190,7 @@ describe("Sender", () => {
     assert.equal(written().length, sent + 1);
   });
 
-  it("is told of windows that overflow", () => {
+  it("returns false when a window overflows", () => {
     const { sender } = createSender();
     const state = new State(1, 65_535);
     assert.equal(sender.addStreamWindow(state, 2_147_483_647 - 65_535), true);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ClosedStreams } from "../../../../../../src/server/api/grpc/http2/stream-table.ts";
 
 describe("ClosedStreams", () => {
-  it("tells how a stream came to its end", () => {
+  it("returns how a stream was closed", () => {
     const closed = new ClosedStreams();
     closed.add(1, "ended");
     closed.add(5, "resetByUs");
@@ -13,7 +13,7 @@ describe("ClosedStreams", () => {
     );
   });
 
-  it("remembers the last 256", () => {
+  it("remembers only the last 256 streams", () => {
     const closed = new ClosedStreams();
     for (let i = 0; i < 1_000; i++) closed.add(1 + 2 * i, i % 2 === 0 ? "ended" : "resetByUs");
     for (let i = 0; i < 1_000; i++) {
@@ -22,7 +22,7 @@ describe("ClosedStreams", () => {
     }
   });
 
-  it("knows nothing at first, nor a stream that was never there", () => {
+  it("returns undefined for any id while it is empty", () => {
     const closed = new ClosedStreams();
     for (const id of [0, 1, 3]) assert.equal(closed.find(id), undefined);
   });

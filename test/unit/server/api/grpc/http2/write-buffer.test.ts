@@ -11,8 +11,8 @@ function write(output: WriteBuffer, bytes: Buffer): void {
   output.offset = at + bytes.length;
 }
 
-describe("Output", () => {
-  it("writes small bytes and references in their order, over any flushes and a socket that is stuck at times", () => {
+describe("WriteBuffer", () => {
+  it("writes copied and referenced bytes in order for any sequence of flushes and socket stalls", () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant("write" as const), bytes: fc.oneof(fc.nat(50), fc.nat(16_384)) }),
       fc.record({ kind: fc.constant("reference" as const), bytes: fc.oneof(fc.nat(50), fc.nat(40_000)) }),
@@ -24,13 +24,13 @@ describe("Output", () => {
         const output = new WriteBuffer(socket);
         const model: Buffer[] = [];
         const total = (buffers: readonly Buffer[]) => buffers.reduce((sum, { length }) => sum + length, 0);
-        let turn = 0;
+        let fill = 0;
         for (const step of steps) {
           if (step === "flush") output.flush();
           else if (step === "stick") socket.isStuck = true;
           else if (step === "release") socket.release();
           else {
-            const bytes = Buffer.alloc(step.bytes, turn++);
+            const bytes = Buffer.alloc(step.bytes, fill++);
             model.push(bytes);
             if (step.kind === "write") write(output, bytes);
             else output.reference(bytes);
@@ -46,7 +46,7 @@ describe("Output", () => {
     );
   });
 
-  it("uses a chunk again when its bytes were taken", () => {
+  it("reuses a chunk after the socket has written it", () => {
     const output = new WriteBuffer(new PeerSocket());
     write(output, contentOf(10));
     const { chunk } = output;
@@ -55,7 +55,7 @@ describe("Output", () => {
     assert.equal(output.chunk, chunk);
   });
 
-  it("uses no chunk again that the socket still holds, not even for another connection", () => {
+  it("does not reuse a chunk that the socket still holds, even for another connection", () => {
     const stuck = new PeerSocket();
     stuck.isStuck = true;
     const output = new WriteBuffer(stuck);
@@ -73,7 +73,7 @@ describe("Output", () => {
     assert.equal(Buffer.concat(stuck.written).toString(), "a".repeat(50_000) + "b".repeat(100));
   });
 
-  it("writes nothing when there is nothing, and nothing that was discarded", () => {
+  it("writes nothing if it is empty or was discarded", () => {
     const socket = new PeerSocket();
     const output = new WriteBuffer(socket);
     output.flush();
@@ -86,7 +86,7 @@ describe("Output", () => {
     assert.equal(output.waitingBytes, 0);
   });
 
-  it("counts what its socket holds as unread, until the peer has read it or is gone", async () => {
+  it("counts the socket's write queue in the response budget until the socket drains or closes", async () => {
     const before = responseBudget.bytes;
     for (const end of [(socket: PeerSocket) => socket.release(), (socket: PeerSocket) => socket.destroy()]) {
       const socket = new PeerSocket();
@@ -107,7 +107,7 @@ describe("Output", () => {
     }
   });
 
-  it("is congested when more than a mebibyte waits, in it or in its socket", () => {
+  it("is congested when it and its socket together hold more than 1 MiB", () => {
     const socket = new PeerSocket();
     socket.isStuck = true;
     const output = new WriteBuffer(socket);
