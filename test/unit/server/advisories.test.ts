@@ -10,7 +10,6 @@ import { runInNewContext } from "node:vm";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { until } from "../../e2e/cluster/harness/index.ts";
 import { freePorts } from "../../support/harness/index.ts";
-import { failureOf, newServerFixture, spanOf } from "./api/auth-fixture.ts";
 import {
   type ApiClient,
   base64,
@@ -19,7 +18,8 @@ import {
   type Json,
   methodOf,
   routes,
-} from "./api/doors.ts";
+} from "./api/api-clients.ts";
+import { failureOf, newServerFixture, spanOf } from "./api/auth-fixture.ts";
 import type { ServerWorld } from "./server-fixture.ts";
 
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);

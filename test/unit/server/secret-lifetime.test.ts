@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../e2e/cluster/harness/index.ts";
 import { ServerProcess } from "../../support/harness/index.ts";
+import { GatewayApiClient, GrpcApiClient } from "./api/api-clients.ts";
 import { failureOf } from "./api/auth-fixture.ts";
-import { GatewayApiClient, GrpcApiClient } from "./api/doors.ts";
 
 describe("A password that a server was told", function () {
   this.timeout(120_000);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";
+import { methodOf } from "./api-clients.ts";
 import { AuthFixture, spanOf } from "./auth-fixture.ts";
-import { methodOf } from "./doors.ts";
 
 const head = { ":method": "POST", ":path": "/etcdserverpb.Watch/Watch", "content-type": "application/grpc" };
 

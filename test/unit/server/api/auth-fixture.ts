@@ -12,7 +12,7 @@ import {
   GrpcApiClient,
   type Headers,
   type Json,
-} from "./doors.ts";
+} from "./api-clients.ts";
 
 /** A key and an optional range end, in etcd's notation. */
 export type Span = readonly [key: string, end?: string];

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { until } from "../../../e2e/cluster/harness/index.ts";
+import { base64, type Call, type Json, published, routes } from "./api-clients.ts";
 import {
   AuthFixture,
   clientNames,
@@ -9,7 +10,6 @@ import {
   type Span,
   spanOf,
 } from "./auth-fixture.ts";
-import { base64, type Call, type Json, published, routes } from "./doors.ts";
 
 const fixture = new AuthFixture();
 const REJECTED = /permission denied|invalid auth token|user name not found|revision of auth store is old/;

@@ -2,8 +2,9 @@
  * The expected authorization outcome of every RPC for every kind of caller, following etcd's rules. This file
  * imports no server code, so a mistake in the server's tables is not repeated here.
  */
+
+import { base64, type Json } from "./api-clients.ts";
 import { BAD_TOKEN, DENIED, type Grant, NO_USER, rangeContains, type Span, spanOf } from "./auth-fixture.ts";
-import { base64, type Json } from "./doors.ts";
 
 /** The keys in the store, with their lease ids. Lease 4 exists but has no keys. */
 export const leaseOfKey: Readonly<Record<string, number>> = {

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { httpRoutes } from "../../../../src/codec/index.ts";
-import { AuthFixture, BAD_TOKEN, clientNames, DENIED, failureOf, NO_USER, spanOf } from "./auth-fixture.ts";
 import {
   type ApiClient,
   base64,
@@ -10,7 +9,8 @@ import {
   methodOf,
   published,
   routes,
-} from "./doors.ts";
+} from "./api-clients.ts";
+import { AuthFixture, BAD_TOKEN, clientNames, DENIED, failureOf, NO_USER, spanOf } from "./auth-fixture.ts";
 import {
   type Case,
   type ClusterState,
@@ -22,7 +22,7 @@ import {
   leaseOfKey,
   may,
   secretOf,
-} from "./who-may-call-oracle.ts";
+} from "./authorization-oracle.ts";
 
 const fixture = new AuthFixture();
 const everything = spanOf("\0", "\0");
