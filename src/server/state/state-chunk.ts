@@ -32,7 +32,7 @@ export interface StateMeta {
   readonly removed: readonly bigint[];
   readonly clusterVersion: number;
   readonly appliedSequences: readonly AppliedSequences[];
-  /** ClusterFingerprint; "": none. */
+  /** See `ClusterFingerprint`. Empty if it is not set yet. */
   readonly clusterFingerprint: string;
   /** Ids of the learners that are promoted automatically once they have caught up. */
   readonly pendingVoters: readonly bigint[];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DiskOperation } from "../../../src/server/storage/disk/database.ts";
@@ -10,7 +10,7 @@ import { Hosts, runbook } from "../cluster/harness/index.ts";
 
 const [startCluster = ""] = runbook.get("Example cluster") ?? [];
 const [first = "", second = "", third = ""] = startCluster.split("\n");
-const [checkCluster = ""] = runbook.get("Which members run?") ?? [];
+const [checkCluster = ""] = runbook.get("Check the cluster") ?? [];
 
 interface FlowContext {
   readonly hosts: Hosts;
@@ -23,12 +23,12 @@ interface FlowContext {
  * section's commands.
  */
 const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
-  "Which members run?": async ({ hosts, runNextBlock }) => {
+  "Check the cluster": async ({ hosts, runNextBlock }) => {
     await hosts.kill("n3");
     const output = await runNextBlock();
     assert.match(output, /n3 .*unreachable|n3 .*down|is unhealthy/);
   },
-  "One member is lost": async ({ hosts, runNextBlock }) => {
+  "One member is permanently lost": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n3");
     await runNextBlock();
   },
@@ -38,7 +38,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     assert.match(wiped.output, /has already been bootstrapped, and the data directory does not hold its/);
     await runNextBlock();
   },
-  "The majority is lost": async ({ hosts, runNextBlock }) => {
+  "A majority is permanently lost": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n2");
     await hosts.kill("n3");
     await hosts.stop("n1");
@@ -48,16 +48,16 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     assert.match(back.output, /the member has been permanently removed from the cluster/);
     await runNextBlock();
   },
-  "All members are lost, and there is a backup": async ({ hosts, runNextBlock }) => {
+  "All members are lost": async ({ hosts, runNextBlock }) => {
     assert.equal((await hosts.run("metastore snapshot save rescued.snap")).exitCode, 0);
     await hosts.lose("n1", "n2", "n3");
     await runNextBlock();
   },
-  "`member add` is refused: the cluster is not healthy enough": async ({ hosts, runNextBlock }) => {
+  "Adding a member is rejected": async ({ hosts, runNextBlock }) => {
     await hosts.kill("n3");
     await runNextBlock();
   },
-  "A member does not start: the cluster waits for it": async ({ hosts, runNextBlock }) => {
+  "A new member does not join": async ({ hosts, runNextBlock }) => {
     await hosts.lose("n3");
     const changes = ["member remove n3", "member add n3 --peer-urls http://10.0.0.3:2380 --learner"];
     for (const change of changes) {
@@ -70,26 +70,23 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     }
     await runNextBlock();
   },
-  "A member has the data of another cluster": async ({ hosts, runNextBlock }) => {
+  "The data directory belongs to another cluster": async ({ hosts, runNextBlock }) => {
     await hosts.stop("n3");
     await hosts.lose("n1", "n2");
     await Promise.all([hosts.serve(first), hosts.serve(second)]);
     assert.equal((await hosts.run("metastore put before 1")).exitCode, 0);
     const old = await hosts.serve(third);
-    assert.match(
-      old.output,
-      /the data directory is from another cluster than the one that most members form/,
-    );
+    assert.match(old.output, /data directory belongs to a different cluster/);
     await runNextBlock();
   },
-  "A directory is that of another member": async ({ hosts, runNextBlock }) => {
+  "The data directory belongs to another member": async ({ hosts, runNextBlock }) => {
     await hosts.stop("n2");
     await hosts.stop("n3");
     const swapped = await hosts.serve(`${second} --data-dir n3.metastore`);
     assert.match(swapped.output, /is the data directory of member n3 .* the flags are those of member n2/);
     await runNextBlock();
   },
-  "A member holds other data": async ({ hosts, runNextBlock }) => {
+  "Members have inconsistent data": async ({ hosts, runNextBlock }) => {
     assert.equal((await hosts.run("metastore put victim right")).exitCode, 0);
     await hosts.runBlock("export METASTORE_CORRUPT_CHECK_TIME=1s");
     for (const name of ["n1", "n2", "n3"]) await hosts.stop(name);
@@ -100,7 +97,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
       hosts.serve(`${third} --feature-gates InitialCorruptCheck=true`),
     ]);
     assert.deepEqual([one.exitCode, two.exitCode], [0, 0]);
-    assert.match(three.output, /this member holds other data than the others at revision/);
+    assert.match(three.output, /this member's data differs from its peers' at revision/);
     assert.equal((await hosts.serve(third)).exitCode, 0);
     const rejected = await putUntilRejected(hosts);
     assert.match(rejected, /has raised a CORRUPT alarm/);
@@ -108,7 +105,18 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     assert.equal((await hosts.run("metastore put after 1")).exitCode, 0);
     assert.match((await hosts.run("metastore get victim")).output, /^right/);
   },
-  "A member moves to another address": async ({ hosts, runNextBlock }) => {
+  "The storage quota is exceeded": async ({ hosts, runNextBlock }) => {
+    await hosts.runBlock("export METASTORE_QUOTA_BACKEND_BYTES=300000");
+    for (const name of ["n1", "n2", "n3"]) await hosts.stop(name);
+    await hosts.runBlock(startCluster);
+    writeFileSync(join(hosts.folder, "value"), Buffer.alloc(200_000));
+    assert.equal((await hosts.run("metastore put obsolete/1 --file value")).exitCode, 0);
+    assert.equal((await hosts.run("metastore put obsolete/2 --file value")).exitCode, 7);
+    assert.match(await runNextBlock(), /^NOSPACE\t/m);
+    await runNextBlock();
+    assert.equal((await hosts.run("metastore put after 1")).exitCode, 0);
+  },
+  "Move a member to another address": async ({ hosts, runNextBlock }) => {
     await runNextBlock();
     await hosts.stop("n3");
     await runNextBlock();
@@ -116,12 +124,12 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
 };
 
 /** Sections that read or change a data directory, and therefore run on both engines. */
-const dataFlows = new Set(["The majority is lost", "All members are lost, and there is a backup"]);
+const dataFlows = new Set(["A majority is permanently lost", "All members are lost"]);
 /**
  * Sections that run on RocksDB only, because the test must change a stored value without invalidating a
  * checksum.
  */
-const diskFlows = new Set(["A member holds other data"]);
+const diskFlows = new Set(["Members have inconsistent data"]);
 
 /**
  * Replaces text in the stored values through RocksDB, so that all checksums stay valid, as after a memory

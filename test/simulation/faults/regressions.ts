@@ -118,7 +118,7 @@ export const mendedFaults: readonly MendedFault[] = [
   {
     name: "an entry that a stranger has brought into the log ends each member that applies it",
     mutants: [185, 412],
-    broken: /of no known kind/,
+    broken: /has no known kind/,
     faults: ["stranger"],
     storage: "memory",
   },

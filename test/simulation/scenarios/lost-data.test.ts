@@ -67,7 +67,7 @@ for (const hasDatabase of [false, true]) {
       await cluster.settle(put(cluster.leader, "real"));
       await cluster.start(3n);
       await cluster.pass(3_000);
-      assert.match(String(cluster.member(3n).failures[0]), /from another cluster than the one that most/);
+      assert.match(String(cluster.member(3n).failures[0]), /belongs to a different cluster/);
       assert.ok(!cluster.member(3n).isServing);
       for (const id of [1n, 2n]) assert.deepEqual(await keysOf(cluster.member(id)), ["real"]);
     });

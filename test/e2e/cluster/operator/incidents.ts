@@ -63,12 +63,8 @@ async function bootstrapAgain({ hosts, writers, log }: IncidentContext): Promise
   log(`${writers.rollBackTo(new Map())} writes discarded on purpose: the cluster starts empty`);
   await hosts.runBlock(`${first}\n${second}`);
   await writers.waitForProgress();
-  await assertStartFails(
-    hosts,
-    third,
-    /the data directory is from another cluster than the one that most members form/,
-  );
-  await hosts.runBlock(blockOf("A member has the data of another cluster"));
+  await assertStartFails(hosts, third, /data directory belongs to a different cluster/);
+  await hosts.runBlock(blockOf("The data directory belongs to another cluster"));
 }
 
 async function restore({ hosts, writers, log }: IncidentContext): Promise<void> {
@@ -101,7 +97,7 @@ async function restore({ hosts, writers, log }: IncidentContext): Promise<void> 
   await hosts.runBlock([restored(1), restored(2)].join("\n"));
   await hosts.runBlock(`${first}\n${second}`);
   await writers.waitForProgress();
-  await assertStartFails(hosts, third, /from another cluster.*restore it from the same backup/s);
+  await assertStartFails(hosts, third, /belongs to a different cluster.*restore the backup that they used/s);
   await hosts.runBlock(["mv n3.metastore n3.first-time", restored(3), third].join("\n"));
 }
 
@@ -120,7 +116,7 @@ async function loseDiskAndPower({ hosts, writers }: IncidentContext): Promise<vo
 }
 
 async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> {
-  const section = "The majority is lost";
+  const section = "A majority is permanently lost";
   await hosts.lose("n2");
   // After the next acknowledged write, both n1 and n3 have every write so far.
   await writers.waitForProgress();
@@ -162,9 +158,7 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
 
   await hosts.runBlock(`metastore member add n3 --peer-urls ${peerUrl(3)} --learner`);
   await assertStartFails(hosts, third, /waits for this member.*--initial-cluster-state=existing/s);
-  await hosts.runBlock(
-    `${blockOf("A member does not start: the cluster waits for it")}metastore member promote n3`,
-  );
+  await hosts.runBlock(`${blockOf("A new member does not join")}metastore member promote n3`);
 }
 
 async function swapDirectories({ hosts }: IncidentContext): Promise<void> {
@@ -172,7 +166,7 @@ async function swapDirectories({ hosts }: IncidentContext): Promise<void> {
   await hosts.stop("n3");
   await assertStartFails(hosts, `${second} --data-dir n3.metastore`, /is the data directory of member n3 /);
   await assertStartFails(hosts, `${third} --data-dir n2.metastore`, /is the data directory of member n2 /);
-  await hosts.runBlock(blockOf("A directory is that of another member"));
+  await hosts.runBlock(blockOf("The data directory belongs to another member"));
 }
 
 async function copyDirectory({ hosts, writers }: IncidentContext): Promise<void> {
@@ -194,7 +188,7 @@ async function replaceMembers({ hosts, writers }: IncidentContext): Promise<void
   assert.match(output, /there would be no quorum/);
   await hosts.runBlock(second);
   await hosts.lose("n3");
-  await hosts.runBlock(blockOf("One member is lost"));
+  await hosts.runBlock(blockOf("One member is permanently lost"));
   await writers.waitForProgress();
   const [, serveThird = ""] = blockOf("A member has already been bootstrapped").split("\n");
   await hosts.runBlock(`metastore member replace n4 --name n3 --peer-urls ${peerUrl(3)}\n${serveThird}`);

@@ -179,7 +179,10 @@ describe("Members whose data is not what their flags say", function () {
       await ready(first, second);
       await put(first, "real1");
       spawn(storage, old);
-      assert.match(await lastWords(old), /from another cluster.*Move this --data-dir away/s);
+      assert.match(
+        await lastWords(old),
+        /belongs to a different cluster.*move this member's --data-dir aside/s,
+      );
       renameSync(old.dataDir, `${old.dataDir}.old`);
       spawn(storage, old);
       await ready(old);
@@ -196,7 +199,7 @@ describe("Members whose data is not what their flags say", function () {
       spawn(storage, first, second);
       await ready(first, second);
       spawn(storage, old);
-      assert.match(await lastWords(old), /from another cluster.*If this is the data to keep/s);
+      assert.match(await lastWords(old), /belongs to a different cluster.*To keep this member's data/s);
       await Promise.all([first, second].map((host) => host.process.stop()));
       spawn(storage, { ...old, isForced: true });
       await ready(old);
@@ -219,7 +222,10 @@ describe("Members whose data is not what their flags say", function () {
       await ready(first, second);
       await put(first, "real");
       if (!isAtOnce) spawn("memory", old);
-      assert.match(await lastWords(old), /from another cluster.*restore it from the same backup/s);
+      assert.match(
+        await lastWords(old),
+        /belongs to a different cluster.*restore the backup that they used/s,
+      );
       assert.deepEqual(await keysAt(second), ["base", "real"]);
     });
   }
@@ -404,7 +410,10 @@ describe("Members whose data is not what their flags say", function () {
     await ready(copy);
     await put(second, "acked");
     spawn("memory", first);
-    assert.match(await lastWords(first), /another process runs as this member.*A member runs once/s);
+    assert.match(
+      await lastWords(first),
+      /another process runs as this member.*Only one process may run as a member/s,
+    );
     assert.deepEqual(await keysAt(copy), ["acked"]);
   });
 });

@@ -287,7 +287,7 @@ describe("A restored member", function () {
       .digest()
       .copy(newer, newer.length - 32);
     const fs = new SimFs({ seed: 1 });
-    await assert.rejects(restore(fs, newer), usage(/newest that this MetaStore knows/));
+    await assert.rejects(restore(fs, newer), usage(/newest version that this MetaStore build supports/));
     assert.equal(await fs.stat(path), undefined);
   });
 

@@ -21,7 +21,9 @@ describe("cluster version", () => {
   it("that came after this build ends the member, with words for its operator", async () => {
     const isTold = (error: unknown): boolean =>
       error instanceof UsageError &&
-      /later than 3\.7\.0, the newest that this MetaStore knows/.test(error.message);
+      /later than 3\.7\.0, which is the newest version that this MetaStore build supports/.test(
+        error.message,
+      );
     const version = clusterVersionKnown + 1;
     assert.throws(() => createState().apply({ kind: "clusterVersion", version }), isTold);
     const meta = { ...createState().meta(), clusterVersion: version };
