@@ -184,8 +184,8 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
     if (error instanceof ExitWith && this.work !== undefined) throw await interruptionError(error, this.work);
     if (error.code !== "UNAVAILABLE" || this.#connected === undefined) throw error;
-    const { explain } = await import("./errors/connection-diagnosis.ts");
-    throw await explain(error, this.#connected);
+    const { withDiagnosis } = await import("./errors/connection-diagnosis.ts");
+    throw await withDiagnosis(error, this.#connected);
   }
 
   protected override async dispose(): Promise<void> {

@@ -101,7 +101,7 @@ export class MemberPoller {
   async #requestStatus(timeoutMs: number): Promise<PollResult> {
     const startedMs = performance.now();
     const outcome = await this.client.maintenance.status({ timeoutMs }).then(
-      (response) => ({ response, answerMs: performance.now() - startedMs }),
+      (response) => ({ response, responseMs: performance.now() - startedMs }),
       (error: Error) => error,
     );
     const isFirst = !this.isResponding;
@@ -113,7 +113,7 @@ export class MemberPoller {
       this.#lastResult = this.#failed(failureText(outcome));
       return this.#lastResult;
     }
-    const { response, answerMs: responseMs } = outcome;
+    const { response, responseMs } = outcome;
     const { header } = response;
     this.memberId = header === undefined ? undefined : toHexId(header.memberId);
     const metrics = await this.#requestMetrics(timeoutMs);

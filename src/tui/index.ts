@@ -19,6 +19,6 @@ import type { DashboardExit, DashboardOptions } from "./screen/dashboard.ts";
 export async function openDashboard(options: DashboardOptions): Promise<DashboardExit> {
   // React's development build is slower and prints warnings over the dashboard.
   process.env["NODE_ENV"] ??= "production";
-  const { runLiveScreen } = await import("./screen/dashboard.ts");
-  return runLiveScreen(options);
+  const { runDashboard } = await import("./screen/dashboard.ts");
+  return runDashboard(options);
 }

@@ -96,15 +96,15 @@ function canShowDashboard(): boolean {
 
 function observe(
   { library, options }: Connected,
-  limits: Pick<ObserverOptions, "patienceMs" | "timeoutMs" | "graceMs">,
+  limits: Pick<ObserverOptions, "sampleWaitMs" | "timeoutMs" | "graceMs">,
 ): ClusterObserver {
   return new ClusterObserver({ library, connect: options, ...limits });
 }
 
 async function showDashboard(connected: Connected, intervalMs: number, isColored: boolean): Promise<void> {
   const timeoutMs = Math.min(connected.timeoutMs, liveTimeoutMsMax);
-  const patienceMs = Math.min(timeoutMs, liveSampleWaitMsMax);
-  const observer = observe(connected, { sampleWaitMs: patienceMs, timeoutMs, graceMs: liveGraceMs });
+  const sampleWaitMs = Math.min(timeoutMs, liveSampleWaitMsMax);
+  const observer = observe(connected, { sampleWaitMs, timeoutMs, graceMs: liveGraceMs });
   let fatalError: Error | undefined;
   void findFatalError(connected).then((error) => {
     fatalError = error;

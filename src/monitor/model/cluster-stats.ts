@@ -83,11 +83,11 @@ function continueSeries(
 /** Returns the storage use of the member with the largest database, which reaches the quota first. */
 export function spaceOf(
   members: readonly MemberModel[],
-  history: ReadonlyMap<string, MemberHistory>,
+  histories: ReadonlyMap<string, MemberHistory>,
 ): SpaceModel {
   const statuses = members.flatMap(({ status }) => (status === undefined ? [] : [status]));
   const fullest = statuses.sort((left, right) => right.dbSizeBytes - left.dbSizeBytes)[0];
-  const metrics = [...history.values()].flatMap((member) =>
+  const metrics = [...histories.values()].flatMap((member) =>
     member.metrics === undefined ? [] : [member.metrics],
   );
   const reportedQuotas = statuses.map(({ quotaBytes }) => quotaBytes).filter((quotaBytes) => quotaBytes > 0);

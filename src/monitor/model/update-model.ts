@@ -59,9 +59,9 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
     latency: latencyOf(previous, members, [...histories.values()]),
     space: hasResponse ? spaceOf(members, histories) : (previous?.space ?? spaceOf(members, histories)),
     alarms,
-    answeredAtMs: hasResponse ? sample.atMs : previous?.respondedAtMs,
+    respondedAtMs: hasResponse ? sample.atMs : previous?.respondedAtMs,
     failure: hasResponse ? undefined : (sample.failure ?? members[0]?.failure ?? "no member is responding"),
-    memory: histories,
+    histories,
   };
   const happened = eventsBetween(previous, partial).reverse();
   return { ...partial, events: [...happened, ...(previous?.events ?? [])].slice(0, eventsMax) };
@@ -78,7 +78,7 @@ function unresponsiveMembers(
     status: undefined,
     failure: failure ?? "no response",
     isLate,
-    answerMs: undefined,
+    responseMs: undefined,
     metrics: undefined,
   }));
 }
@@ -153,14 +153,17 @@ function slowness(
   observed: Observed,
   { responseMs, status }: MemberSample,
   isBehind: boolean,
-): Pick<MemberHistory, "slowRun" | "isSlow"> {
+): Pick<MemberHistory, "slowStreak" | "isSlow"> {
   if (status === undefined) return { slowStreak: 0, isSlow: false };
   const fsyncMs = windowQuantileMs(observed.fsyncs, 0.99) ?? 0;
   const isSlowNow = isBehind || fsyncMs >= slowFsyncMs || (responseMs ?? 0) >= slowResponseMs;
   const run = known?.slowStreak ?? 0;
-  const slowRun = isSlowNow ? Math.max(1, run + 1) : Math.min(-1, run - 1);
+  const slowStreak = isSlowNow ? Math.max(1, run + 1) : Math.min(-1, run - 1);
   const wasSlow = known?.isSlow ?? false;
-  return { slowStreak: slowRun, isSlow: slowRun >= slowSamplesMin || (wasSlow && slowRun > -slowSamplesMin) };
+  return {
+    slowStreak: slowStreak,
+    isSlow: slowStreak >= slowSamplesMin || (wasSlow && slowStreak > -slowSamplesMin),
+  };
 }
 
 function stateOf(

@@ -140,13 +140,13 @@ describe("The screen", () => {
       frame(busy(), 80, 24, { state: { ...initialScreenState, selectedId: "a2", ...change } });
     matches("details-80x24", show({ view: "details" }));
     matches("help-80x24", show({ view: "help" }));
-    const dialog = { targetId: "a2", targetName: "n2", typed: "n", complaint: "type n2 to confirm" };
+    const dialog = { targetId: "a2", targetName: "n2", typed: "n", error: "type n2 to confirm" };
     matches("dialog-80x24", show({ dialog: { ...dialog, phase: "typing" } }));
   });
 
   it("offers to kill and pause members in a playground alone", () => {
     assert.doesNotMatch(frame(busy(), 80, 24), /kill/);
-    const abilities = { canMoveLeader: true, canDisturb: true };
+    const abilities = { canMoveLeader: true, canInjectFaults: true };
     assert.match(frame(busy(), 80, 24, { abilities }), /x kill\/start +p pause/);
   });
 

@@ -12,7 +12,7 @@ import {
 import { healthy, member, modelOf, silent, status } from "./samples.ts";
 
 const model = modelOf(healthy);
-const abilities = { canMoveLeader: true, canDisturb: false };
+const abilities = { canMoveLeader: true, canInjectFaults: false };
 const blank: KeyPress = {
   input: "",
   up: false,
@@ -107,14 +107,14 @@ describe("The keys", () => {
   });
 
   it("disturb members in a playground, and nowhere else", () => {
-    const playground = { canMoveLeader: true, canDisturb: true };
+    const playground = { canMoveLeader: true, canInjectFaults: true };
     assert.deepEqual(afterKeys(["down", "x", "p"], model, playground).effects, [
-      { kind: "disturb", action: "killOrStart", member: "n2" },
-      { kind: "disturb", action: "pauseOrContinue", member: "n2" },
+      { kind: "injectFault", action: "killOrStart", member: "n2" },
+      { kind: "injectFault", action: "pauseOrContinue", member: "n2" },
     ]);
     assert.deepEqual(afterKeys(["x", "p"]).effects, []);
     assert.equal(
-      afterKeys(["down", "m"], model, { canMoveLeader: false, canDisturb: false }).state.dialog,
+      afterKeys(["down", "m"], model, { canMoveLeader: false, canInjectFaults: false }).state.dialog,
       undefined,
     );
   });
