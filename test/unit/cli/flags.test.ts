@@ -18,8 +18,8 @@ import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts
 const noFlags = { "insecure-skip-tls-verify": false };
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);
 
-describe("flags", () => {
-  it("come before METASTORE_ variables, and those before ETCDCTL_ ones", async () => {
+describe("flag parsing", () => {
+  it("prefers flags to METASTORE_ variables, and those to ETCDCTL_ variables", async () => {
     const environment = {
       METASTORE_ENDPOINTS: "b:1",
       ETCDCTL_ENDPOINTS: "c:1",
@@ -37,14 +37,14 @@ describe("flags", () => {
     const off = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "false", ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" };
     for (const none of [{}, off, { METASTORE_INSECURE_SKIP_TLS_VERIFY: "" }])
       assert.deepEqual(flagsFromEnvironment(none), []);
-    const unfit = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "yes" };
+    const invalid = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "yes" };
     assert.throws(
-      () => flagsFromEnvironment(unfit),
-      /environment's INSECURE_SKIP_TLS_VERIFY is neither .* "yes"/,
+      () => flagsFromEnvironment(invalid),
+      /invalid INSECURE_SKIP_TLS_VERIFY environment variable: "yes"/,
     );
   });
 
-  it("take a password from the name, a file or the environment, and never ask for one", async () => {
+  it("reads the password from --user, a file or the environment, and never prompts", async () => {
     const readPassword = async (): Promise<Buffer> => Buffer.from("secret\n");
     const user = async (flags: object, environment: Record<string, string> = {}) =>
       (await toConnectOptions({ ...noFlags, ...flags }, environment, readPassword)).user;
@@ -55,11 +55,11 @@ describe("flags", () => {
     const withOld = { METASTORE_USER: "a:old", METASTORE_PASSWORD: "older" };
     assert.deepEqual(await user({ "password-file": "f" }, withOld), { name: "a", password: "secret" });
     await assert.rejects(user({ user: "a:b", "password-file": "f" }), /more than one password/);
-    await assert.rejects(user({ "password-file": "f" }), /names no user/);
-    await assert.rejects(toConnectOptions({ ...noFlags, cert: "x" }, {}, noInput), /belong together/);
+    await assert.rejects(user({ "password-file": "f" }), /requires --user/);
+    await assert.rejects(toConnectOptions({ ...noFlags, cert: "x" }, {}, noInput), /must be used together/);
   });
 
-  it("choose the format: the flag, the environment, then whether stdout is a terminal", () => {
+  it("chooses the output format from the flag, then the environment, then the type of stdout", () => {
     assert.equal(defaultFormat(undefined, true, {}), "table");
     assert.equal(defaultFormat(undefined, false, {}), "simple");
     assert.equal(defaultFormat(undefined, true, { METASTORE_OUTPUT: "jsonl" }), "jsonl");
@@ -79,7 +79,7 @@ describe("flags", () => {
     assert.equal(formatOf(["put", "k", "--", "--json"], false, {}), "simple");
   });
 
-  it("read durations, ids and whole numbers, and refuse what is none", () => {
+  it("parses durations, lease ids and whole numbers, and rejects invalid ones", () => {
     assert.deepEqual(
       ["200ms", "5s", "1h30m", "2", "1.5s"].map(parseDuration),
       [200, 5_000, 5_400_000, 2_000, 1_500],
@@ -95,14 +95,14 @@ describe("flags", () => {
     }
   });
 
-  it("without a value may have one, of which the last counts: a range that was called off is none", () => {
+  it("accepts a value for a boolean flag, and lets the last occurrence win", () => {
     const words = (...argv: string[]) => normalizeBooleanFlags(argv, targetFlags);
     assert.deepEqual(words("a", "--prefix", "--prefix=false"), ["a"]);
     assert.deepEqual(words("a", "--prefix=0", "--prefix=1"), ["a", "--prefix"]);
     assert.deepEqual(words("--prefix=f", "--", "--prefix=t"), ["--", "--prefix=t"]);
   });
 
-  it("are called off in whatever spelling they were given: -y --yes=false confirms nothing", () => {
+  it("lets --yes=false cancel the flag in any spelling, including -y and -qy", () => {
     const flags = {
       yes: { type: "boolean", char: "y" },
       quiet: { type: "boolean", char: "q" },
@@ -118,7 +118,7 @@ describe("flags", () => {
     assert.deepEqual(words("--yes=false", "-y"), ["-y"]);
   });
 
-  it("name one key, or a range once", () => {
+  it("selects a key or a range, and rejects a range that is specified twice", () => {
     const helpers = { prefix, fromKey, between };
     const none = { prefix: false, "from-key": false };
     assert.equal(toTarget(helpers, "k", undefined, none), "k");
@@ -128,14 +128,14 @@ describe("flags", () => {
     assert.throws(() => toTarget(helpers, "a", "c", { ...none, prefix: true }), UsageError);
   });
 
-  it("of a file descriptor tell whether it reads", () => {
+  it("detects from /proc fdinfo flags whether a descriptor is readable", () => {
     assert.equal(isReadable("pos:\t0\nflags:\t0100000\n"), true);
     assert.equal(isReadable("pos:\t0\nflags:\t0100001\n"), false);
     assert.equal(isReadable("pos:\t0\nflags:\t02\n"), true);
     assert.equal(isReadable(""), false);
   });
 
-  it("suggest the nearest command, if one is near", () => {
+  it("suggests the closest command, if any is close enough", () => {
     assert.equal(suggest("gett", ["get", "put"]), "get");
     assert.equal(suggest("something", ["get", "put"]), undefined);
     assert.equal(suggest("revision", ["rev", "limit"]), "rev");
@@ -144,8 +144,8 @@ describe("flags", () => {
   });
 });
 
-describe("stdin", () => {
-  it("is read to its end as bytes, however late and in however many pieces it comes", async () => {
+describe("stdin input", () => {
+  it("reads to the end as bytes, even if the data arrives late and in pieces", async () => {
     const stream = new PassThrough();
     const read = readAll(stream);
     stream.write(Buffer.from([0xff]));
@@ -153,7 +153,7 @@ describe("stdin", () => {
     assert.deepEqual(await read, Buffer.from([0xff, 0x00, 0x0a]));
   });
 
-  it("has lines that end at a line feed, and at nothing else", async () => {
+  it("splits lines at line feeds only", async () => {
     const pieces = ["put a one\rdel b\r", "\nput c \u2028\u0085", "d\n\n", "last"].map((piece) =>
       Buffer.from(piece),
     );
@@ -162,16 +162,16 @@ describe("stdin", () => {
     assert.deepEqual(lines, ["put a one\rdel b", "put c \u2028\u0085d", "", "last"]);
   });
 
-  it("has files beside it, and a file that cannot be read is the user's to mend", async () => {
+  it("fails with a usage error if an input file cannot be read", async () => {
     await assert.rejects(readInput("no/such/file"), UsageError);
   });
 });
 
-describe("errors", () => {
+describe("error reports", () => {
   const failure = (grpc: number, message: string, outcome: "unknown" | "not-applied" = "not-applied") =>
     new MetaStoreError({ grpc, message, endpoint: "h:1", outcome });
 
-  it("end with the exit code of their kind", () => {
+  it("map each kind of error to its exit code", () => {
     const cases: [unknown, number][] = [
       [new UsageError("x", "y"), exitCode.usage],
       [new CommandError("NOT_FOUND", exitCode.notFound, "x"), exitCode.notFound],
@@ -193,13 +193,13 @@ describe("errors", () => {
       assert.equal(toErrorReport(error).exitCode, expected, String(error));
   });
 
-  it("say what happened, why, and what to do", () => {
+  it("state what failed, why, and what to do", () => {
     const report = toErrorReport(failure(grpcCode.unavailable, "connect ECONNREFUSED 127.0.0.1:1"));
     assert.equal(
       formatErrorReport(report),
-      "Error: cannot reach h:1\nWhy:   connection refused: nothing listens there\n" +
-        "Try:   metastore serve starts a server here; --endpoints names another. One that runs and does not answer yet " +
-        "waits for a majority of the members: its log names those that it misses\n",
+      "Error: cannot reach h:1\nWhy:   connection refused: nothing is listening at that address\n" +
+        "Try:   start a local server with metastore serve, or choose another server with --endpoints. A running server " +
+        "may be waiting for quorum; its log lists the unreachable peers\n",
     );
     const offline = "connect ENETUNREACH 192.0.2.1:2379 - Local (0.0.0.0:0)";
     assert.equal(toErrorReport(failure(grpcCode.unavailable, offline)).why, "no route to the host");
@@ -214,33 +214,36 @@ describe("errors", () => {
     );
   });
 
-  it("speak of the members that must run where there is no quorum, not of waiting", () => {
+  it("suggest checking the quorum, not a longer timeout, if there is no leader", () => {
     const hintOf = (text: string): string => toErrorReport(failure(grpcCode.unavailable, text)).hint ?? "";
     for (const text of ["no leader", "request timed out, possibly due to connection lost"]) {
-      assert.match(hintOf(`etcdserver: ${text}`), /^metastore cluster status --once .*--force-new-cluster/);
+      assert.match(
+        hintOf(`etcdserver: ${text}`),
+        /^check with metastore cluster status --once .*--force-new-cluster/,
+      );
       assert.doesNotMatch(hintOf(`etcdserver: ${text}`), /--timeout/);
     }
     const { message, why } = toErrorReport(failure(grpcCode.unavailable, "etcdserver: leader changed"));
-    assert.match(message, / cannot serve this now$/);
+    assert.match(message, / cannot serve the request right now$/);
     assert.equal(why, "etcdserver: leader changed");
     const late = toErrorReport(failure(grpcCode.deadlineExceeded, "x")).hint ?? "";
-    assert.match(late, /a majority must\. .* If all run, wait longer with --timeout$/);
+    assert.match(late, /a majority of the members .* If all members are running, increase --timeout$/);
     assert.match(
       hintOf("etcdserver: unhealthy cluster"),
-      /metastore member remove it before you add another/,
+      /remove it with metastore member remove before adding another/,
     );
   });
 
-  it("say what to leave out where users are not served", () => {
+  it("suggest omitting --user if the server does not support authentication", () => {
     const text = "Auth.Authenticate is not served by this version of MetaStore";
     const report = toErrorReport(failure(grpcCode.unimplemented, `etcdserver: ${text}`));
     assert.equal(
       formatErrorReport(report),
-      `Error: ${text}\nTry:   leave out --user (METASTORE_USER, ETCDCTL_USER)\n`,
+      `Error: ${text}\nTry:   omit --user and unset METASTORE_USER and ETCDCTL_USER\n`,
     );
   });
 
-  it("report an unsure outcome as unsure", () => {
+  it("say that the request may have been applied if its outcome is unknown", () => {
     const report = toErrorReport(failure(grpcCode.unavailable, "etcdserver: request timed out", "unknown"));
     assert.match(formatErrorReport(report), /may have been applied/);
     const { error } = JSON.parse(toErrorJson(report));

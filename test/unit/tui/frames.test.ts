@@ -26,7 +26,7 @@ const folder = fileURLToPath(new URL("frames/", import.meta.url));
 // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are control sequences
 const styleCodes = /\u001b\[[\d;]*m/g;
 
-/** The screen as text: what Ink draws at this size. */
+/** Renders the dashboard at the given size and returns it as plain text. */
 function frame(
   model: ClusterModel | undefined,
   columns: number,
@@ -45,7 +45,7 @@ function frame(
   };
   const screen = createElement(Screen, { view });
   const instance = render(screen);
-  // The library's terminal always has 100 columns.
+  // ink-testing-library's terminal always has 100 columns, so override the width.
   Object.defineProperty(instance.stdout, "columns", { value: columns });
   instance.rerender(createElement(Screen, { view: { ...view } }));
   const drawn = (instance.lastFrame() ?? "").replaceAll(styleCodes, "");
@@ -53,7 +53,7 @@ function frame(
   return drawn;
 }
 
-/** Compares with the recorded frame; METASTORE_WRITE_FRAMES=1 records it anew. */
+/** Compares a frame with the recorded one. Set METASTORE_WRITE_FRAMES=1 to record it again. */
 function matches(name: string, drawn: string): void {
   const path = join(folder, `${name}.txt`);
   const text = drawn
@@ -64,11 +64,11 @@ function matches(name: string, drawn: string): void {
     mkdirSync(folder, { recursive: true });
     writeFileSync(path, `${text}\n`);
   }
-  assert.ok(existsSync(path), `${path} is missing: look at the frame and record it`);
+  assert.ok(existsSync(path), `${path} is missing: record it with METASTORE_WRITE_FRAMES=1 and review it`);
   assert.equal(`${text}\n`, readFileSync(path, "utf8"));
 }
 
-/** A minute of a cluster under load, as in the picture of the specification: n3 has a slow disk, n4 is new. */
+/** Returns the model after 40 seconds under load, in which n3 has a slow disk and n4 is a new learner. */
 function busy(): ClusterModel {
   const steps = Array.from({ length: 40 }, (_, second) => {
     const wave = Math.round(Math.sin(second / 5) * 400);
@@ -109,7 +109,7 @@ const lost = () => {
   return modelOf(healthy, [silent(1), member(2, { status: elected }), member(3, { status: elected })]);
 };
 
-describe("The screen", () => {
+describe("Screen", () => {
   for (const [columns, rows] of [
     [80, 24],
     [100, 30],
@@ -123,19 +123,19 @@ describe("The screen", () => {
     });
   }
 
-  it("shows the last picture and when it tries again while nobody answers", () => {
+  it("shows the last known state and the retry delay while no member responds", () => {
     matches("unreachable-80x24", frame(modelOf(healthy, [], []), 80, 24));
   });
 
-  it("says that it connects before the first answer", () => {
+  it('shows "connecting" before the first response', () => {
     matches("connecting-80x24", frame(undefined, 80, 24));
   });
 
-  it("has one line for each member below 80x20", () => {
+  it("shows one line per member on a terminal smaller than 80x20", () => {
     matches("compact-60x8", frame(lost(), 60, 8));
   });
 
-  it("shows details, help and the question before leadership moves", () => {
+  it("shows the details view, the help view and the leadership transfer dialog", () => {
     const show = (change: Partial<ScreenState>) =>
       frame(busy(), 80, 24, { state: { ...initialScreenState, selectedId: "a2", ...change } });
     matches("details-80x24", show({ view: "details" }));
@@ -144,26 +144,26 @@ describe("The screen", () => {
     matches("dialog-80x24", show({ dialog: { ...dialog, phase: "typing" } }));
   });
 
-  it("offers to kill and pause members in a playground alone", () => {
+  it("offers to kill and pause members only in a playground", () => {
     assert.doesNotMatch(frame(busy(), 80, 24), /kill/);
     const abilities = { canMoveLeader: true, canInjectFaults: true };
     assert.match(frame(busy(), 80, 24, { abilities }), /x kill\/start +p pause/);
   });
 
-  it("shows alarms, and as many as there is room for", () => {
+  it("shows as many alarms as fit, and counts the rest", () => {
     const errors = Array.from({ length: 6 }, (_, i) => `memberID:${0xb0 + i} alarm:CORRUPT`);
     const drawn = frame(modelOf([member(1, { status: status({ errors }) })]), 80, 24);
     assert.match(drawn, /✖ CORRUPT b0[\s\S]*✖ CORRUPT b1[\s\S]*and 4 more/);
   });
 
-  it("scrolls to the selected one of more members than there is room for", () => {
+  it("scrolls to the selected member if not all members fit", () => {
     const many = modelOf(Array.from({ length: 20 }, (_, i) => member(i + 1)));
     const drawn = frame(many, 80, 24, { state: { ...initialScreenState, selectedId: "a20" } });
     assert.match(drawn, /Members 13 to 20 of 20/);
     assert.match(drawn, /▸ n20/);
   });
 
-  it("fits any size without an error, a line too many or a line too wide", function () {
+  it("never exceeds the terminal's rows or columns, at any size", function () {
     this.timeout(20_000);
     const models = {
       none: undefined,
@@ -192,7 +192,7 @@ describe("The screen", () => {
     );
   });
 
-  it("is drawn from the sample alone: names of members cannot break it", () => {
+  it("keeps lines within the width with long or wide-character member names", () => {
     const odd = [
       member(1, { name: "日本語の名前がとても長いサーバー" }),
       member(2, { name: "x".repeat(80) }),

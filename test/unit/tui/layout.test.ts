@@ -4,8 +4,8 @@ import { layoutOf, windowOf } from "../../../src/tui/layout.ts";
 import { divide, dividerColumns, rule, sideBySide } from "../../../src/tui/panels/rule.ts";
 import { lineWidth } from "../../../src/tui/styled-line.ts";
 
-describe("The layout", () => {
-  it("gives every row of the terminal to some part, for any size and any number of members", () => {
+describe("layout", () => {
+  it("assigns every terminal row to a panel, for any size and number of members", () => {
     const size = fc.tuple(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 0, max: 120 }), fc.nat(20));
     fc.assert(
       fc.property(size, ([columns, rows, members]) => {
@@ -22,7 +22,7 @@ describe("The layout", () => {
     );
   });
 
-  it("shows the part of a list in which the selected one is", () => {
+  it("scrolls a list so that the selected item is visible", () => {
     assert.deepEqual(windowOf(3, 5, 2), { from: 0, to: 3 });
     assert.deepEqual(windowOf(10, 4, 9), { from: 6, to: 10 });
     assert.deepEqual(windowOf(10, 4, 0), { from: 0, to: 4 });
@@ -41,10 +41,10 @@ describe("The layout", () => {
   });
 });
 
-describe("Rules and panels", () => {
+describe("panel borders", () => {
   const text = (line: ReturnType<typeof rule>) => line.map((segment) => segment.text).join("");
 
-  it("have titles, and joints where uprights meet them", () => {
+  it("draw titles, and junctions where dividers meet a rule", () => {
     const line = rule({
       width: 24,
       ends: ["├", "┤"],
@@ -58,14 +58,14 @@ describe("Rules and panels", () => {
     assert.equal(text(line), "├ Left ─────┬ Mid ──┼──┤");
   });
 
-  it("leave a title out that there is no room for", () => {
+  it("omit a title that does not fit", () => {
     assert.equal(
       text(rule({ width: 6, ends: ["┌", "┐"], above: [], below: [], titles: [{ at: 0, text: "Members" }] })),
       "┌────┐",
     );
   });
 
-  it("fill the width of the frame exactly, and the uprights stand where the rules have their joints", () => {
+  it("fill the frame's width exactly, with dividers at the junction columns", () => {
     fc.assert(
       fc.property(fc.integer({ min: 20, max: 200 }), (width) => {
         const widths = divide(width, [0.42, 0.3, 0.28]);

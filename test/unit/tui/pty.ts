@@ -1,8 +1,16 @@
+/**
+ * Runs a command in a pseudo-terminal, for tests of terminal behaviour. Node cannot create one, so this uses
+ * Python's pty module.
+ */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { findProgram } from "../../support/harness/index.ts";
 
-/** Makes a terminal of the given size, runs a command in it, and copies between it and its own pipes. */
+/**
+ * A Python script that creates a terminal of the given size, runs a command in it, and relays data between
+ * the terminal and its own pipes.
+ */
 const script = `
 import fcntl, os, pty, select, signal, struct, sys, termios, time
 rows, columns, command = int(sys.argv[1]), int(sys.argv[2]), sys.argv[3:]
@@ -51,17 +59,17 @@ sys.stderr.write("modes %s\\n" % ("same" if before[:4] == after[:4] else "change
 sys.stderr.write("exit %d\\n" % code)
 `;
 
-/** How a command in a terminal ended. */
+/** The result of a command that ran in a terminal. */
 export interface TerminalEnd {
-  /** The exit code, or the number of the signal below zero. */
+  /** The exit code, or the negated signal number. */
   readonly code: number;
-  /** Whether the line discipline (raw mode, echo) is what it was. */
+  /** Whether the terminal modes (raw mode, echo) were restored. */
   readonly areModesSame: boolean;
-  /** All that was written to the terminal. */
+  /** Everything that was written to the terminal. */
   readonly output: string;
 }
 
-/** A command that runs in a terminal of its own. */
+/** A command running in its own pseudo-terminal. */
 export class PseudoTerminal {
   readonly #helper: ChildProcess;
   #output = "";
@@ -77,7 +85,7 @@ export class PseudoTerminal {
     });
   }
 
-  /** Whether this computer can make terminals for tests: with Python, since Node cannot. */
+  /** Whether this host can create pseudo-terminals, which requires Python. */
   static get isPossible(): boolean {
     return process.platform !== "win32" && findProgram("python3") !== undefined;
   }
@@ -106,7 +114,7 @@ export class PseudoTerminal {
     return this.#output;
   }
 
-  /** The process in the terminal. */
+  /** The pid of the process in the terminal. */
   get pid(): number {
     const pid = Number(/^pid (\d+)$/m.exec(this.#report)?.[1]);
     if (!Number.isInteger(pid)) throw new Error(`no process yet: ${this.#report}`);
@@ -121,16 +129,16 @@ export class PseudoTerminal {
     this.#helper.stdin!.write(`resize ${rows} ${columns}`);
   }
 
-  /** Waits until the text or pattern was written, after position `from` of the output. */
+  /** Waits until the text or pattern appears in the output after position `from`. */
   async shows(pattern: RegExp | string, from = 0, timeoutMs = 15_000): Promise<void> {
     const isShown = (text: string): boolean =>
       typeof pattern === "string" ? text.includes(pattern) : pattern.test(text);
     await this.#until(() => isShown(this.#output.slice(from)), String(pattern), timeoutMs);
   }
 
-  /** Waits until the process is stopped (job control): a SIGCONT sent earlier would be lost. */
+  /** Waits until the process is stopped by job control. A SIGCONT sent before that would be lost. */
   async stops(timeoutMs = 15_000): Promise<void> {
-    await this.#until(() => /^stopped$/m.test(this.#report), "the stop of the process", timeoutMs);
+    await this.#until(() => /^stopped$/m.test(this.#report), "the process stop", timeoutMs);
   }
 
   async #until(isSo: () => boolean, what: string, timeoutMs: number): Promise<void> {
@@ -138,7 +146,8 @@ export class PseudoTerminal {
     while (!isSo()) {
       if (performance.now() > endMs)
         throw new Error(`${what} did not appear:\n${this.#output.slice(-3_000)}`);
-      if (this.#helper.exitCode !== null) throw new Error(`it ended before ${what}:\n${this.#output}`);
+      if (this.#helper.exitCode !== null)
+        throw new Error(`the process exited before ${what}:\n${this.#output}`);
       await new Promise((resolve) => setTimeout(resolve, 25));
     }
   }
@@ -150,7 +159,7 @@ export class PseudoTerminal {
     return { code: Number(code), areModesSame: this.#report.includes("modes same"), output: this.#output };
   }
 
-  /** For `after`: ends what a failed test left running. */
+  /** Kills the helper process if a failed test left it running. */
   kill(): void {
     if (this.#helper.exitCode === null) this.#helper.kill("SIGKILL");
   }

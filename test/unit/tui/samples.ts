@@ -1,3 +1,5 @@
+/** Builders of cluster samples and models for the tests of the monitor and the dashboard. */
+
 import type {
   ClusterSample,
   Histogram,
@@ -8,7 +10,7 @@ import type {
 import type { ClusterModel } from "../../../src/monitor/model/cluster-model.ts";
 import { updateModel } from "../../../src/monitor/model/update-model.ts";
 
-/** 2026-11-22 in the local zone, so that clocks on the screen do not depend on where the test runs. */
+/** A fixed local time, so that the clock on the dashboard does not depend on the time zone of the test. */
 export const startWallMs = new Date(2026, 10, 22, 16, 24, 7).getTime();
 
 export function status(change: Partial<MemberStatus> = {}): MemberStatus {
@@ -29,7 +31,10 @@ export function status(change: Partial<MemberStatus> = {}): MemberStatus {
   };
 }
 
-/** Buckets of 1, 10, 100 ms and more, with as many observations in each. */
+/**
+ * Returns a histogram with the given number of observations in the buckets up to 1 ms, 10 ms, 100 ms and
+ * infinity.
+ */
 export function histogram(...counts: readonly [number, number, number, number]): Histogram {
   let sum = 0;
   return {
@@ -75,12 +80,12 @@ export function member(number: number, change: Partial<MemberSample> = {}): Memb
   };
 }
 
-/** A member that does not answer. */
+/** Returns the sample of a member that does not respond. */
 export function silent(number: number, failure = "connection refused"): MemberSample {
   return member(number, { status: undefined, failure, responseMs: undefined });
 }
 
-/** A sample `second` seconds after the start. */
+/** Returns a sample taken `second` seconds after the start. */
 export function sample(second: number, members: readonly MemberSample[]): ClusterSample {
   return {
     atMs: 10_000 + second * 1_000,
@@ -92,7 +97,7 @@ export function sample(second: number, members: readonly MemberSample[]): Cluste
   };
 }
 
-/** The model after samples a second apart. */
+/** Returns the model after the given samples, taken one second apart. */
 export function modelOf(...samples: readonly (readonly MemberSample[])[]): ClusterModel {
   let model: ClusterModel | undefined;
   samples.forEach((members, second) => {
@@ -102,8 +107,8 @@ export function modelOf(...samples: readonly (readonly MemberSample[])[]): Clust
   return model;
 }
 
-/** What happened, the earliest first, as "n1: text". */
-export function told(model: ClusterModel): string[] {
+/** Returns the model's events as "n1: text", oldest first. */
+export function eventTexts(model: ClusterModel): string[] {
   return [...model.events].reverse().map(({ member: name, text }) => `${name ?? "cluster"}: ${text}`);
 }
 

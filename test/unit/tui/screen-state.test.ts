@@ -24,14 +24,14 @@ const blank: KeyPress = {
 };
 const named = { up: "up", down: "down", enter: "enter", escape: "escape", backspace: "backspace" } as const;
 
-/** "down", "ctrl-c" or a character. */
+/** Returns the key press for a name such as "down" or "ctrl-c", or for a character. */
 function key(name: string): KeyPress {
   if (name in named) return { ...blank, [name]: true };
   if (name.startsWith("ctrl-")) return { ...blank, input: name.slice(5), ctrl: true };
   return { ...blank, input: name };
 }
 
-/** The state after keys, and all that they asked for. */
+/** Returns the state after a sequence of keys, and the effects that they requested. */
 function afterKeys(
   keys: readonly string[],
   of = model,
@@ -47,51 +47,51 @@ function afterKeys(
   return { state, effects };
 }
 
-describe("The keys", () => {
-  it("quit with q, and with Ctrl-C even out of a dialog", () => {
+describe("press", () => {
+  it("quits on q, and on Ctrl-C even inside a dialog", () => {
     assert.deepEqual(afterKeys(["q"]).effects, [{ kind: "quit", isInterrupt: false }]);
     assert.deepEqual(afterKeys(["down", "m", "q", "ctrl-c"]).effects, [{ kind: "quit", isInterrupt: true }]);
   });
 
-  it("select members and stay at the ends of the list", () => {
+  it("moves the selection and stops at the ends of the list", () => {
     assert.equal(selectedMember(afterKeys([]).state, model)?.name, "n1");
     assert.equal(selectedMember(afterKeys(["down", "j"]).state, model)?.name, "n3");
     assert.equal(selectedMember(afterKeys(["down", "down", "down", "up"]).state, model)?.name, "n2");
     assert.equal(selectedMember(afterKeys(["up", "k"]).state, model)?.name, "n1");
   });
 
-  it("keep the selected member when the list changes, and take the first when it is gone", () => {
+  it("keeps the selection when the list changes, and selects the first member if the selected one is removed", () => {
     const { state } = afterKeys(["down", "down"]);
     assert.equal(selectedMember(state, modelOf([member(0), ...healthy]))?.name, "n3");
     assert.equal(selectedMember(state, modelOf([member(1), member(2)]))?.name, "n1");
     assert.equal(selectedMember(state, undefined), undefined);
   });
 
-  it("open and close details and help", () => {
+  it("opens and closes the details and help views", () => {
     assert.equal(afterKeys(["enter"]).state.view, "details");
     assert.equal(afterKeys(["enter", "enter"]).state.view, "main");
     assert.equal(afterKeys(["?"]).state.view, "help");
     assert.equal(afterKeys(["?", "escape"]).state.view, "main");
   });
 
-  it("move the leader only after its future name was typed", () => {
+  it("transfers leadership only after the target's name is typed", () => {
     const { state, effects } = afterKeys(["down", "m", "n", "2", "enter"]);
     assert.deepEqual(effects, [{ kind: "moveLeader", targetId: "a2" }]);
     assert.equal(state.dialog?.phase, "running");
     assert.deepEqual(afterKeys(["q", "enter", "x"], model, abilities, state).effects, []);
-    assert.equal(settle(state, "leadership has moved").dialog, undefined);
+    assert.equal(settle(state, "leadership transferred").dialog, undefined);
   });
 
-  it("complain of another name, take corrections, and forget it all with Escape", () => {
+  it("shows an error for a wrong name, accepts a correction, and cancels on Escape", () => {
     const wrong = afterKeys(["down", "m", "n", "3", "enter"]);
     assert.deepEqual(wrong.effects, []);
     assert.equal(wrong.state.dialog?.error, "type n2 to confirm");
-    const mended = afterKeys(["backspace", "2", "enter"], model, abilities, wrong.state);
-    assert.equal(mended.effects.length, 1);
+    const corrected = afterKeys(["backspace", "2", "enter"], model, abilities, wrong.state);
+    assert.equal(corrected.effects.length, 1);
     assert.equal(afterKeys(["escape"], model, abilities, wrong.state).state.dialog, undefined);
   });
 
-  it("refuse to move leadership to the leader, a learner, or one that does not answer", () => {
+  it("rejects a transfer to the leader, a learner or an unresponsive member", () => {
     const learner = member(3, { isLearner: true, status: status({ isLearner: true }) });
     const mixed = modelOf([member(1), silent(2), learner]);
     const notices = [["m"], ["down", "m"], ["down", "down", "m"]].map((keys) => afterKeys(keys, mixed).state);
@@ -99,14 +99,14 @@ describe("The keys", () => {
     assert.deepEqual(
       notices.map(({ notice }) => notice),
       [
-        "n1 leads already: select the member that is to lead",
-        "n2 does not answer: it cannot lead now",
-        "n3 is a learner: it cannot lead",
+        "n1 is already the leader; select another member",
+        "n2 is not responding and cannot become the leader",
+        "n3 is a learner and cannot become the leader",
       ],
     );
   });
 
-  it("disturb members in a playground, and nowhere else", () => {
+  it("kills and pauses members only in a playground", () => {
     const playground = { canMoveLeader: true, canInjectFaults: true };
     assert.deepEqual(afterKeys(["down", "x", "p"], model, playground).effects, [
       { kind: "injectFault", action: "killOrStart", member: "n2" },
@@ -119,7 +119,7 @@ describe("The keys", () => {
     );
   });
 
-  it("do nothing harmful in any order, with any model", () => {
+  it("never transfers leadership without confirmation, for any key sequence and model", () => {
     const names = [
       "up",
       "down",

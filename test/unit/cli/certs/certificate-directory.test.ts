@@ -19,10 +19,10 @@ import { certificatesAt } from "../../../../src/cli/certs/certificate-info.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 import { certificatesIn } from "../../../../src/tls/index.ts";
 
-const refused = (message: RegExp) => (error: unknown) =>
+const usageError = (message: RegExp) => (error: unknown) =>
   error instanceof UsageError && message.test(error.message);
 
-describe("A directory of certificates", () => {
+describe("makeCertificates", () => {
   let root: string;
   let folder: string;
   beforeEach(() => {
@@ -37,11 +37,14 @@ describe("A directory of certificates", () => {
   const isSignedBy = (name: string, ca: string): boolean =>
     new X509Certificate(read(name)).verify(new X509Certificate(ca).publicKey);
 
-  it("has one certificate of each name, so that a name given twice is a mistake", async () => {
-    await assert.rejects(make(["n1=10.0.0.1", "n2", "n1=10.0.0.2"]), refused(/^n1 is named twice$/));
+  it("rejects a name that is given twice", async () => {
+    await assert.rejects(
+      make(["n1=10.0.0.1", "n2", "n1=10.0.0.2"]),
+      usageError(/^n1 is specified more than once$/),
+    );
   });
 
-  it("has an authority, certificates that it has signed, and keys for their owner alone", async () => {
+  it("creates a CA, certificates signed by it, and keys that only their owner can read", async () => {
     const { made, authority } = await make(["n1=10.0.0.1,::1,n1.example", "admin"]);
     assert.deepEqual(
       readdirSync(folder),
@@ -52,8 +55,8 @@ describe("A directory of certificates", () => {
       assert.ok(isSignedBy(`${name}.pem`, read("ca.pem")));
     }
     assert.equal(authority.isNew, true);
-    const told = Object.fromEntries((await certificatesAt(folder)).map((facts) => [facts.name, facts]));
-    assert.deepEqual(told["n1"]?.hosts, ["10.0.0.1", "0:0:0:0:0:0:0:1", "n1.example"]);
+    const byName = Object.fromEntries((await certificatesAt(folder)).map((info) => [info.name, info]));
+    assert.deepEqual(byName["n1"]?.hosts, ["10.0.0.1", "0:0:0:0:0:0:0:1", "n1.example"]);
     assert.equal(Math.round((made[0]!.endsWallMs - Date.now()) / 86_400_000), 10);
   });
 
@@ -68,21 +71,24 @@ describe("A directory of certificates", () => {
   });
 
   it("rejects a client whose files would replace a member's peer certificate", async () => {
-    await assert.rejects(make(["n1=a", "n1-peer"], true), refused(/^n1-peer is named twice$/));
+    await assert.rejects(
+      make(["n1=a", "n1-peer"], true),
+      usageError(/^n1-peer is specified more than once$/),
+    );
   });
 
-  it("is made where it can be, and otherwise another one is asked for", async () => {
+  it("fails with a usage error if the directory cannot be created", async () => {
     mkdirSync(folder);
     writeFileSync(join(folder, "file"), "");
     for (const dir of [join(folder, "file"), "", ...(process.platform === "linux" ? ["/proc/none"] : [])]) {
       const making = makeCertificates([parseOwner("n1")], { folder: dir, days: 10, isOverwriting: false });
-      await assert.rejects(making, refused(/^cannot make the directory: E/), dir);
+      await assert.rejects(making, usageError(/^cannot create the directory: E/), dir);
     }
   });
 
-  it("has no key whose certificate could not be written: that authority could sign no more", async () => {
+  it("writes no new key if its certificate cannot be written", async () => {
     mkdirSync(folder);
-    writeFileSync(join(folder, `ca.pem.new-${process.pid}`), "in the way, as a full disk would be");
+    writeFileSync(join(folder, `ca.pem.new-${process.pid}`), "blocks the write, as a full disk would");
     await assert.rejects(make(["n1"]), /EEXIST/);
     assert.deepEqual(readdirSync(folder), []);
     await make(["n1"]);
@@ -92,10 +98,10 @@ describe("A directory of certificates", () => {
     assert.equal(read("n1.key"), key);
   });
 
-  it("keeps the key of a certificate that cannot be replaced", async () => {
+  it("restores the old key if the certificate cannot be replaced", async () => {
     await make(["n1"]);
     const key = read("n1.key");
-    // In the way, as a file that is mounted there alone would be.
+    // A directory makes the rename fail, as a bind-mounted file would.
     rmSync(join(folder, "n1.pem"));
     mkdirSync(join(folder, "n1.pem"));
     mkdirSync(join(folder, "n2.pem"));
@@ -104,7 +110,7 @@ describe("A directory of certificates", () => {
     assert.deepEqual(readdirSync(folder), ["ca.key", "ca.pem", "n1.key", "n1.pem", "n2.pem"]);
   });
 
-  it("keeps its authority, which signs what comes later", async () => {
+  it("reuses an existing CA to sign later certificates", async () => {
     await make(["n1=a"]);
     const ca = read("ca.pem");
     assert.equal((await make(["n2=b"])).authority.isNew, false);
@@ -112,40 +118,40 @@ describe("A directory of certificates", () => {
     assert.ok(isSignedBy("n2.pem", ca));
   });
 
-  it("has nothing replaced, and nothing added, unless it is told", async () => {
+  it("writes nothing if a file already exists, unless overwriting is enabled", async () => {
     await make(["n1=a"]);
     const before = read("n1.pem");
-    await assert.rejects(make(["n2=b", "n1=a"]), refused(/n1\.pem is there already/));
+    await assert.rejects(make(["n2=b", "n1=a"]), usageError(/n1\.pem already exists/));
     assert.equal(readdirSync(folder).length, 8);
     await make(["n1=a"], true);
     assert.notEqual(read("n1.pem"), before);
     assert.equal(readdirSync(folder).length, 8);
   });
 
-  it("has one authority, however many begin it at once: of two the key of one was lost", async () => {
+  it("lets only one of several concurrent runs create the CA", async () => {
     const made = await Promise.allSettled([make(["n1=a"]), make(["n2=b"]), make(["n3=c"])]);
     assert.equal(made.filter(({ status }) => status === "fulfilled").length, 1);
     for (const each of made)
       if (each.status === "rejected")
-        assert.ok(refused(/meanwhile|is missing/)(each.reason), String(each.reason));
+        assert.ok(usageError(/created by another process|is missing/)(each.reason), String(each.reason));
     const certs = readdirSync(folder).filter((name) => name.endsWith(".pem"));
     for (const name of certs)
       assert.ok(isSignedBy(name, read(name.includes("peer") ? "peer-ca.pem" : "ca.pem")), name);
     assert.equal(readdirSync(folder).length, 8);
   });
 
-  it("keeps links to an authority that is away for now, and says that it cannot read a key", async () => {
+  it("fails without replacing a CA that is a dangling symlink or has an unreadable key", async () => {
     mkdirSync(folder);
     for (const name of ["ca.key", "ca.pem"]) symlinkSync(join(root, "away", name), join(folder, name));
-    await assert.rejects(make(["n1=a"]), refused(/^the authority in .* cannot be read: ENOENT/));
+    await assert.rejects(make(["n1=a"]), usageError(/^cannot read the CA from .*: ENOENT/));
     assert.deepEqual(readdirSync(folder), ["ca.key", "ca.pem"]);
     rmSync(folder, { recursive: true });
     await make(["n1=a"]);
     writeFileSync(join(folder, "ca.key"), "no key");
-    await assert.rejects(make(["n2=a"]), refused(/^the authority in .*ca.key cannot be read: /));
+    await assert.rejects(make(["n2=a"]), usageError(/^cannot read the CA from .*ca.key: /));
   });
 
-  it("signs by the authority whose key is there, while there are two", async () => {
+  it("signs with the CA certificate that matches the key if ca.pem contains two", async () => {
     await make(["n1=a"]);
     const old = read("ca.pem");
     for (const name of ["ca.pem", "ca.key"]) copyFileSync(join(folder, name), join(root, name));
@@ -157,19 +163,19 @@ describe("A directory of certificates", () => {
     assert.ok(isSignedBy("n3.pem", now));
     assert.equal(certificatesIn(read("ca.pem")).length, 2);
     writeFileSync(join(folder, "ca.pem"), old);
-    await assert.rejects(make(["n4=d"]), refused(/ca\.key is not the key of .*ca\.pem/));
+    await assert.rejects(make(["n4=d"]), usageError(/ca\.key does not match the certificate .*ca\.pem/));
     unlinkSync(join(folder, "ca.key"));
-    await assert.rejects(make(["n4=d"]), refused(/ca\.key is missing/));
+    await assert.rejects(make(["n4=d"]), usageError(/ca\.key is missing/));
   });
 
-  it("takes names that can be those of files, and hosts without scheme and port", () => {
+  it("accepts only names that are valid file names, and hosts without a scheme or port", () => {
     assert.deepEqual(parseOwner("n1=a,10.0.0.1"), { name: "n1", hosts: ["a", "10.0.0.1"] });
     assert.deepEqual(parseOwner("admin"), { name: "admin", hosts: [] });
     for (const name of ["", "ca", "peer-ca", "../n1", "-n", "a/b=c"]) {
-      assert.throws(() => parseOwner(name), refused(/cannot name a certificate/), name);
+      assert.throws(() => parseOwner(name), usageError(/invalid certificate name/), name);
     }
     for (const host of ["https://a", "a:2379", "a b", "-a"]) {
-      assert.throws(() => parseOwner(`n=${host}`), refused(/neither an address nor a host name/), host);
+      assert.throws(() => parseOwner(`n=${host}`), usageError(/not a valid IP address or host name/), host);
     }
   });
 });

@@ -10,7 +10,7 @@ const member = (id: bigint, name: string, ...peerUrls: string[]) => ({
   isLearner: false,
 });
 
-describe("What an added member is started with", () => {
+describe("joinInstructions", () => {
   const added = member(3n, "", "http://10.0.0.3:2380", "http://10.1.0.3:2380");
   const guide = joinInstructions(
     {
@@ -21,7 +21,7 @@ describe("What an added member is started with", () => {
     "n3",
   );
 
-  it("names all members with their peer URLs, one that has not started by its id", () => {
+  it("lists all members with their peer URLs, using the id for a member that has not started", () => {
     assert.deepEqual(guide.environment, {
       ETCD_NAME: "n3",
       ETCD_INITIAL_CLUSTER:
@@ -31,7 +31,7 @@ describe("What an added member is started with", () => {
     });
   });
 
-  it("is a configuration that a server takes, as variables and as a command line", () => {
+  it("produces a valid server configuration, both as variables and as a command line", () => {
     const words = guide.command.split(" ").slice(2);
     const flags = Object.fromEntries(
       words.flatMap((word, i) => (word.startsWith("--") ? [[word.slice(2), words[i + 1]!]] : [])),
@@ -40,13 +40,16 @@ describe("What an added member is started with", () => {
       { flags, env: {} },
       { flags: {}, env: guide.environment },
     ]) {
-      const { peers } = loadConfig({ ...given, readFile: () => assert.fail("no file is named") });
+      const { peers } = loadConfig({
+        ...given,
+        readFile: () => assert.fail("no config file should be read"),
+      });
       assert.deepEqual([peers.self.name, peers.state, peers.members.length], ["n3", "existing", 3]);
       assert.deepEqual(peers.self.peerUrls, added.peerUrls);
     }
   });
 
-  it("says that certificates are missing where it is to speak TLS", () => {
+  it("adds a note about certificates if the peer URLs use https", () => {
     assert.equal(guide.note, undefined);
     const secured = member(3n, "", "https://10.0.0.3:2380");
     const header = { clusterId: 1n, memberId: 1n, revision: 0, raftTerm: 2 };
@@ -56,7 +59,7 @@ describe("What an added member is started with", () => {
     );
   });
 
-  it("is one word of a shell each", () => {
+  it("quotes each value as a single shell word", () => {
     assert.equal(shellWord("n1=http://a:1,n2=http://b:1"), "n1=http://a:1,n2=http://b:1");
     assert.equal(shellWord("it's a name"), `'it'\\''s a name'`);
     assert.equal(shellWord("http://[::1]:1"), "'http://[::1]:1'");

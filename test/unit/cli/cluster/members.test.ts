@@ -20,8 +20,8 @@ const members = [
   member(0xccn, "aa"),
 ];
 
-describe("Which member is meant", () => {
-  it("is found by name or by hexadecimal id in any notation", () => {
+describe("findMember", () => {
+  it("finds a member by name or by hexadecimal id in any notation", () => {
     assert.equal(findMember(members, "n1"), members[0]);
     for (const text of ["62b0a90d1dbf05e", "062B0A90D1DBF05E", "0x62b0a90d1dbf05e"]) {
       assert.equal(findMember(members, text), members[0], text);
@@ -29,7 +29,7 @@ describe("Which member is meant", () => {
     assert.equal(findMember(members, "bb"), members[2]);
   });
 
-  it("must be one", () => {
+  it("fails unless exactly one member matches", () => {
     assert.throws(
       () => findMember(members, "aa"),
       (error) => error instanceof UsageError && /aa, cc/.test(error.message),
@@ -39,7 +39,7 @@ describe("Which member is meant", () => {
     }
   });
 
-  it("is told by its id where it was added and has not started, for it has no name yet", () => {
+  it("suggests the ids of unstarted members if no name matches", () => {
     const hintOf = (known: readonly Member[]): unknown => {
       try {
         return findMember(known, "n3");
@@ -47,11 +47,14 @@ describe("Which member is meant", () => {
         return (error as CommandError).hint;
       }
     };
-    assert.match(String(hintOf(members)), /has no name yet; its id: bb \(http:\/\/10\.0\.0\.187:2380\)$/);
+    assert.match(
+      String(hintOf(members)),
+      /has no name until it has started; use its id: bb \(http:\/\/10\.0\.0\.187:2380\)$/,
+    );
     assert.equal(hintOf(members.slice(0, 2)), "metastore member list shows ids and names");
   });
 
-  it("is named with its id, which is hexadecimal in JSON too", () => {
+  it("formats member ids in hexadecimal in labels and JSON records", () => {
     assert.equal(memberLabel(members[0]!), "n1 (62b0a90d1dbf05e)");
     assert.equal(memberLabel(members[2]!), "bb");
     assert.deepEqual(toMemberRecord(members[2]!), {
@@ -65,8 +68,8 @@ describe("Which member is meant", () => {
   });
 });
 
-describe("--peer-urls", () => {
-  it("takes URLs with host and port, and nothing else", () => {
+describe("parsePeerUrls", () => {
+  it("accepts only http and https URLs with a host and port and no path", () => {
     assert.deepEqual(parsePeerUrls("http://a:1, https://[::1]:2"), ["http://a:1", "https://[::1]:2"]);
     for (const text of ["", ",", "a:1", "http://a", "http://a:1/x", "ftp://a:1", "http://a:1,b:2"]) {
       assert.throws(() => parsePeerUrls(text), UsageError, text);

@@ -15,42 +15,41 @@ function replace(all: readonly Member[], running: readonly bigint[], url = "http
   assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) => running.includes(id));
 }
 
-describe("Replacing a member", () => {
-  it("goes when the others are a quorum, with the same address too", () => {
+describe("assertReplaceable", () => {
+  it("allows a replacement if the remaining members have a quorum, even at the same address", () => {
     replace(members(3), [1n, 3n]);
     replace(members(3), [1n, 2n, 3n], "http://h:2");
     replace(members(5), [1n, 3n, 4n]);
     replace(members(2, 2n), [1n]);
   });
 
-  it("is refused with the arithmetic when they are none", () => {
+  it("rejects a replacement without a quorum, stating the numbers of voters", () => {
     assert.throws(() => replace(members(3), [1n, 2n]), {
-      message:
-        /^without m2 \(2\) the cluster has 2 voting members, needs 2 of them, and 1 answers: there would/,
-      hint: /^start m3 \(3\) first, or name in --endpoints .*--force-new-cluster/,
+      message: /^no quorum without m2 \(2\): 2 of 2 voting members are needed, but 1 is reachable$/,
+      hint: /^start m3 \(3\) first, or add their client URLs to --endpoints.*--force-new-cluster/,
     });
     assert.throws(() => replace(members(2), [1n]), {
-      message: /^now the cluster has 2 .* needs 2 .* 1 answers/,
+      message: /^no quorum now: 2 of 2 .* 1 is reachable/,
     });
     assert.throws(() => replace(members(1), [1n]), { message: /the only voting member/, hint: /member add/ });
   });
 
-  it("is refused when it is done: who runs it again keeps the new member", () => {
+  it("rejects repeating a finished replacement, which would remove the new member", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:2", "m2"), {
-      message: /^m2 \(2\) runs at this address already$/,
-      hint: /it is done/,
+      message: /^m2 \(2\) is already running at this address$/,
+      hint: /nothing left to do/,
     });
     replace(members(3), [1n, 3n], "http://h:2", "m2");
   });
 
-  it("is refused before anything changes when the new one could not be added", () => {
+  it("rejects a replacement if the new member could not be added afterwards", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:3"), {
-      message: /^m3 \(3\) has one of these/,
+      message: /^m3 \(3\) already uses one of these/,
     });
     assert.throws(() => replace(members(4, 4n), [1n, 2n, 3n]), { message: /^m4 \(4\) is still a learner$/ });
     assert.throws(() => replace(members(2, 2n), [1n, 2n], "http://h:2"), {
-      message: /^m2 \(2\) is a learner that runs at this address already/,
-      hint: /^metastore member promote 2 /,
+      message: /^m2 \(2\) is a learner that is already running at this address/,
+      hint: /run metastore member promote 2;/,
     });
   });
 });

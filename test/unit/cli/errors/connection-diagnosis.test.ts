@@ -14,7 +14,7 @@ const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
 const key = pem("localhost.key");
 
-describe("A server that cannot be reached although it listens", () => {
+describe("withDiagnosis", () => {
   const servers: Server[] = [];
   after(() => {
     for (const server of servers) server.close();
@@ -34,7 +34,7 @@ describe("A server that cannot be reached although it listens", () => {
       ),
     );
 
-  it("is not looked at again where a write may have been applied: that is the news", async () => {
+  it("leaves the error unchanged if a write may have been applied", async () => {
     const failure = new library.MetaStoreError({
       ...{ grpc: 14, message: "read ECONNRESET", endpoint: await secure("localhost.cert") },
       ...{ outcome: "unknown", retryable: true },
@@ -43,13 +43,13 @@ describe("A server that cannot be reached although it listens", () => {
     assert.equal(await withDiagnosis(failure, { options, library }), failure);
   });
 
-  /** What a person is told of a read. */
+  /** Attempts a read and returns the error report that the user would see. */
   async function reportOf(endpoints: string, tls?: library.TlsOptions): Promise<ErrorReport> {
     const options = { endpoints, retryRoundsMax: 1, timeoutMs: 5_000, ...(tls === undefined ? {} : { tls }) };
     const client = library.connect(options);
     try {
       const error = await client.kv.get("a").then(
-        () => assert.fail("it answered"),
+        () => assert.fail("the read should have failed"),
         (failure: Error) => failure,
       );
       const report = toErrorReport(await withDiagnosis(error, { options, library }));
@@ -61,49 +61,49 @@ describe("A server that cannot be reached although it listens", () => {
     }
   }
 
-  it("speaks TLS and was called without, or the other way round", async () => {
+  it("detects a plaintext client of a TLS server, and a TLS client of a plaintext server", async () => {
     const toTls = await reportOf(await secure("localhost.cert"));
-    assert.match(toTls.why!, /speaks TLS, and was called without/);
+    assert.match(toTls.why!, /server uses TLS, but the client connected without it/);
     assert.match(toTls.hint!, /--cacert FILE/);
     const { endpoint } = await startFakeServer({ unary: {} });
     const toPlain = await reportOf(endpoint, { ca: pem("localhost.cert") });
-    assert.match(toPlain.why!, /speaks no TLS, and was called with it/);
-    assert.match(toPlain.hint!, new RegExp(`http://${endpoint}, or leave out --cacert`));
+    assert.match(toPlain.why!, /does not use TLS, but the client connected with it/);
+    assert.match(toPlain.hint!, new RegExp(`http://${endpoint}, or omit --cacert`));
   });
 
-  it("has a certificate that is not trusted, has expired, or is for another name", async () => {
+  it("detects a server certificate that is untrusted, expired or for another name", async () => {
     const trusted = await secure("localhost.cert");
     const unknown = await reportOf(`https://${trusted}`);
-    assert.match(unknown.why!, /not trusted: it is signed by itself/);
+    assert.match(unknown.why!, /not trusted: it is self-signed/);
     assert.match(unknown.hint!, /with --cacert FILE$/);
     const wrong = await reportOf(trusted, { ca: pem("other-name.cert") });
-    assert.match(wrong.hint!, /the file that was given holds another one/);
+    assert.match(wrong.hint!, /the given file contains a different CA/);
     const expired = await reportOf(await secure("expired.cert"), { ca: pem("expired.cert") });
     assert.match(expired.why!, /has expired: it was valid until \w+ .* GMT/);
     const other = await reportOf(await secure("other-name.cert"), { ca: pem("other-name.cert") });
     assert.match(other.why!, /for another name: DNS:other.example/);
   });
 
-  it("wants a certificate of its clients", async () => {
+  it("detects a server that requires a client certificate", async () => {
     const ca = pem("localhost.cert");
     const mutual = await secure("localhost.cert", { ca, requestCert: true, rejectUnauthorized: true });
     const report = await reportOf(mutual, { ca });
-    assert.match(report.why!, /wants a certificate of its clients, and got none/);
+    assert.match(report.why!, /requires a client certificate, but none was given/);
     assert.match(report.hint!, /--cert FILE --key FILE/);
-    const careless = await reportOf(mutual, { insecureSkipVerify: true });
-    assert.match(careless.why!, /wants a certificate of its clients, and got none/);
+    const unverified = await reportOf(mutual, { insecureSkipVerify: true });
+    assert.match(unverified.why!, /requires a client certificate, but none was given/);
   });
 
-  it("wants a certificate of its clients, and ends the connection without a word, as MetaStore does", async () => {
+  it("detects a server that rejects a client by closing the connection without a TLS alert", async () => {
     const ca = pem("localhost.cert");
     const options = { cert: ca, key, ALPNProtocols: ["h2"] };
     const report = await reportOf(await listening(createTlsServer(options, (socket) => socket.end())), {
       ca,
     });
-    assert.match(report.why!, /wants a certificate of its clients, and got none/);
+    assert.match(report.why!, /requires a client certificate, but none was given/);
   });
 
-  it("was called at its port for other members, which says where clients go, or at one for plain HTTP", async () => {
+  it("detects a peer port and suggests the client URLs, and detects a plain HTTP port", async () => {
     const members = [
       { id: 1, clientURLs: ["http://10.0.0.1:2379"] },
       { id: 2 },
@@ -114,14 +114,14 @@ describe("A server that cannot be reached although it listens", () => {
       response.end(JSON.stringify(members));
     });
     const peer = await reportOf(await listening(peers));
-    assert.match(peer.why!, /for the other members, not for clients/);
+    assert.match(peer.why!, /peer port, not its client port/);
     assert.equal(peer.hint, "--endpoints http://10.0.0.1:2379");
     const plain = await reportOf(await listening(createHttpServer((_, response) => response.end("value"))));
     assert.match(plain.why!, /plain HTTP, not the etcd API/);
     assert.match(plain.hint!, /--listen-client-urls/);
   });
 
-  it("was called at its port for other members, which has TLS", async () => {
+  it("detects a peer port that uses TLS", async () => {
     const ca = pem("localhost.cert");
     const peers = createHttpsServer(
       { cert: ca, key, ca, requestCert: true, rejectUnauthorized: true },
@@ -132,12 +132,12 @@ describe("A server that cannot be reached although it listens", () => {
     );
     const endpoint = await listening(peers);
     const member = await reportOf(endpoint, { ca, cert: ca, key });
-    assert.match(member.why!, /for the other members, not for clients/);
+    assert.match(member.why!, /peer port, not its client port/);
     assert.equal(member.hint, "--endpoints https://10.0.0.1:2379");
     for (const tls of [{ ca }, undefined]) {
-      const stranger = await reportOf(endpoint, tls);
-      assert.match(stranger.why!, /speaks HTTPS, not the etcd API/);
-      assert.match(stranger.hint!, /--listen-client-urls/);
+      const unauthenticated = await reportOf(endpoint, tls);
+      assert.match(unauthenticated.why!, /serves HTTPS, not the etcd API/);
+      assert.match(unauthenticated.hint!, /--listen-client-urls/);
     }
   });
 });

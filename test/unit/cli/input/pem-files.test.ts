@@ -12,24 +12,30 @@ const pem = (name: string): string =>
 const cert = pem("localhost.cert");
 const key = pem("localhost.key");
 
-describe("The files of --cacert, --cert and --key", () => {
+describe("readCaFile and readPair", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-pem-"));
   after(() => rmSync(folder, { recursive: true }));
 
-  it("are refused by name when they hold something else", async () => {
-    const refused = (message: RegExp) => (error: unknown) =>
+  it("reject a file with the wrong content, naming the flag and the file", async () => {
+    const usageError = (message: RegExp) => (error: unknown) =>
       error instanceof UsageError && message.test(error.message);
-    await assert.rejects(readCaFile(key), refused(/^--cacert: .*localhost.key.pem holds no certificate$/));
-    await assert.rejects(readPair(key, key), refused(/^--cert: .* holds no certificate$/));
-    await assert.rejects(readPair(cert, cert), refused(/^--key: .* holds no private key/));
-    await assert.rejects(readPair(cert, join(folder, "none")), refused(/^cannot read .*none/));
+    await assert.rejects(
+      readCaFile(key),
+      usageError(/^--cacert: .*localhost.key.pem contains no certificate$/),
+    );
+    await assert.rejects(readPair(key, key), usageError(/^--cert: .* contains no certificate$/));
+    await assert.rejects(readPair(cert, cert), usageError(/^--key: .* contains no usable private key/));
+    await assert.rejects(readPair(cert, join(folder, "none")), usageError(/^cannot read .*none/));
   });
 
-  it("are refused when the key is that of another certificate", async () => {
+  it("reject a key that does not match the certificate", async () => {
     const other = join(folder, "other.pem");
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
     writeFileSync(other, privateKey.export({ type: "pkcs8", format: "pem" }));
-    await assert.rejects(readPair(cert, other), /other.pem is not the key of .*localhost.cert.pem/);
+    await assert.rejects(
+      readPair(cert, other),
+      /other.pem does not match the certificate .*localhost.cert.pem/,
+    );
     assert.ok((await readPair(cert, key)).key.length > 0);
   });
 });

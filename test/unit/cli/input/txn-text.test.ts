@@ -12,8 +12,8 @@ import {
 import { toLine } from "../../../../src/cli/output/escape.ts";
 import * as library from "../../../../src/client/index.ts";
 
-describe("the text of a transaction", () => {
-  it("has comparisons, success and failure operations, each block ended by an empty line", () => {
+describe("transaction text parser", () => {
+  it("parses comparisons, success operations and failure operations separated by empty lines", () => {
     const spec = parseTxnText('mod("k 1") > "0"\nver(k)="3"\n\nput k "v v"\n\nget k --prefix\ndel a c\n\n');
     assert.deepEqual(spec.compare, [
       { target: "mod", key: "k 1", op: ">", operand: "0" },
@@ -26,20 +26,20 @@ describe("the text of a transaction", () => {
     );
   });
 
-  it("may leave out comparisons and blocks", () => {
+  it("allows empty or missing blocks, but no more than three", () => {
     assert.deepEqual(parseTxnText("\nput a 1\n").success.length, 1);
     assert.deepEqual(parseTxnText(""), { compare: [], success: [], failure: [] });
     assert.throws(() => parseTxnText("\nput a 1\n\n\n\nput b 2\n"), /line 6: .*three blocks/);
   });
 
-  it("names the line of what it cannot read", () => {
+  it("reports the line number of a syntax error", () => {
     assert.throws(() => parseTxnText('mod("a") ~ "1"\n'), /line 1: not a comparison/);
-    assert.throws(() => parseTxnText("\nput a\n"), /line 2: no value/);
+    assert.throws(() => parseTxnText("\nput a\n"), /line 2: missing value/);
     assert.throws(() => parseTxnText("\nmove a b\n"), /line 2: not an operation/);
-    assert.throws(() => parseTxnText('\nput a "b\n'), /line 2: a quote is not closed/);
+    assert.throws(() => parseTxnText('\nput a "b\n'), /line 2: unterminated quote/);
   });
 
-  it("knows etcdctl's short names of what is compared", () => {
+  it("accepts etcdctl's abbreviations of the comparison targets", () => {
     for (const [short, target] of [
       ["c", "create"],
       ["create", "create"],
@@ -52,31 +52,31 @@ describe("the text of a transaction", () => {
     }
   });
 
-  it("compares by = != < > alone, and takes no second sign for the beginning of a value", () => {
+  it("rejects ==, >= and <= instead of reading the second character as part of the value", () => {
     for (const sign of ["==", ">=", "<=", "!=="])
       assert.throws(() => parseCompare(`value(k) ${sign}"x"`), /not a comparison/);
     assert.equal(parseCompare('value(k) = "=x"').operand, "=x");
     assert.throws(() => parseCompare("value(k)==f(x)=y"), /not a comparison/);
-    // Quotes for etcdctl.
+    // etcdctl treats backquotes as quotes.
     for (const line of ["value(k) = `v`", "value(`k`) = v"])
-      assert.throws(() => parseCompare(line), /backquotes are not known/);
+      assert.throws(() => parseCompare(line), /backquotes are not supported/);
   });
 
-  it("compares the key that is in quotes, whatever is in it", () => {
+  it("accepts parentheses and quotes inside a quoted comparison key", () => {
     for (const key of ["a)=b", 'a") = "b', "(')"])
       assert.equal(parseCompare(`value("${key.replaceAll('"', '\\"')}") = "x"`).key, key);
   });
 
-  it("takes flags with their value after a space or an equals sign, and -- before dashes", () => {
+  it("accepts flag values after a space or an equals sign, and -- before a key with dashes", () => {
     const put = parseOperation("put k v --lease=1f --prev-kv");
     assert.deepEqual(put.kind === "put" && [put.lease, put.previous], ["1f", true]);
     const get = parseOperation("get --limit 3 -- --k");
     assert.deepEqual(get.kind === "get" && [get.key, get.limit], ["--k", "3"]);
     assert.throws(() => parseOperation("get k --bogus"), /no flag --bogus/);
-    assert.throws(() => parseOperation("get k --limit"), /no value/);
+    assert.throws(() => parseOperation("get k --limit"), /requires a value/);
   });
 
-  it("takes a switch with a value as Go does, so that --prefix=0 deletes no range", () => {
+  it("parses boolean flag values as Go does, so that --prefix=0 does not delete a range", () => {
     const isRange = (line: string): boolean => {
       const operation = parseOperation(line);
       return operation.kind === "delete" && operation.prefix;
@@ -85,10 +85,13 @@ describe("the text of a transaction", () => {
       assert.equal(isRange(`del a --prefix=${off}`), false);
     for (const on of ["1", "t", "true", "T"]) assert.equal(isRange(`del a --prefix=${on}`), true);
     assert.equal(isRange("del a --prefix --prefix=false"), false);
-    assert.throws(() => parseOperation("del a --prefix=no"), /--prefix takes no value: "no"/);
+    assert.throws(
+      () => parseOperation("del a --prefix=no"),
+      /invalid value for the boolean flag --prefix: "no"/,
+    );
   });
 
-  it("takes no word with one dash for a key: del -prefix tmp/ deleted from -prefix up to tmp/", () => {
+  it("rejects a single-dash flag instead of treating it as a key, as in del -prefix tmp/", () => {
     for (const line of ["del -prefix tmp/", "del -p tmp/", "get a -p", "del -5 a", "put k -ignore-value"])
       assert.throws(() => parseOperation(line), /has no flag -\w/, line);
     for (const [line, key, value] of [
@@ -101,19 +104,19 @@ describe("the text of a transaction", () => {
     }
   });
 
-  it("knows no operation and no flag by the name of what every object has", () => {
+  it("rejects operations and flags named after Object.prototype members", () => {
     assert.throws(() => parseOperation("toString a"), /not an operation/);
     assert.throws(() => parseOperation("del a --constructor b"), /no flag --constructor/);
   });
 
-  it("splits at blanks and tabs alone: a key may hold a no-break space or a carriage return", () => {
+  it("does not split words at a no-break space or a carriage return", () => {
     assert.deepEqual(splitWords("del a\u00a0b\tc\rd"), ["del", "a\u00a0b", "c\rd"]);
     const { success } = parseTxnText("\ndel a\u00a0\n");
     assert.equal(success[0]?.kind === "delete" && success[0].key, "a\u00a0");
     assert.equal(parseCompare("ver(\u00a0a) = 1").key, "\u00a0a");
   });
 
-  it("keeps the quotes in a word that begins without one, as etcdctl does: JSON stays JSON", () => {
+  it("keeps the quotes inside an unquoted word, as etcdctl does, so that JSON values survive", () => {
     const storedBy = (line: string): string | undefined => {
       const operation = parseOperation(line);
       return operation.kind === "put" ? operation.value : undefined;
@@ -127,27 +130,27 @@ describe("the text of a transaction", () => {
     assert.equal(storedBy('put k -- --name="y"'), '--name="y"');
     assert.equal(parseCompare('value(k) = --name="y"').operand, '--name="y"');
     assert.throws(() => parseOperation('put k {"a": 1}'), /wrong number of arguments/);
-    assert.throws(() => parseOperation('del a/"b c"'), /a quote is not closed/);
+    assert.throws(() => parseOperation('del a/"b c"'), /unterminated quote/);
     assert.deepEqual(splitWords('put "a b"c d"e f"'), ["put", "a bc", "de f"]);
   });
 
-  it("knows control characters in double quotes as they are printed, and refuses what it does not know", () => {
+  it("decodes escapes in double quotes and rejects unknown ones", () => {
     assert.deepEqual(splitWords('"a\\x1b\\x41\\t\\0"'), ["a\x1bA\t\0"]);
-    // So Python and others write JSON texts.
+    // Python and other languages escape JSON strings this way.
     assert.deepEqual(splitWords('"caf\\u00e9 \\u2028"'), ["caf\u00e9 \u2028"]);
     assert.deepEqual(splitWords('"\\033[1m\\0011"'), ["\x1b[1m\x011"]);
     for (const unknown of ["\\xff", "\\x4", "\\ud83d", "\\u00e", "\\q", "\\U0001f600", "\\01", "\\377"])
-      assert.throws(() => splitWords(`"a${unknown}"`), /not known between double quotes/);
+      assert.throws(() => splitWords(`"a${unknown}"`), /unknown escape .* in double quotes/);
   });
 
-  it("reads a key as it was listed as the same bytes, and refuses one that is not UTF-8", () => {
+  it("reads a printed key back as the same bytes, and rejects a key that is not UTF-8", () => {
     const texts = [..."\0\t\n\r\x1b\x7f\x85\u2028\ufeff\u00e9\\\"' 0157xu"].map((text) => Buffer.from(text));
     const pieces = fc.constantFrom(...texts, Buffer.of(0xc3), Buffer.of(0xa9));
     const readsBack = (key: Buffer): void => {
       const read = () =>
         splitWords(`"${toLine(key).replaceAll('"', '\\"')}"`).map((word) => Buffer.from(word));
       if (isUtf8(key)) assert.deepEqual(read(), [key]);
-      else assert.throws(read, /not known between double quotes/);
+      else assert.throws(read, /unknown escape .* in double quotes/);
     };
     readsBack(Buffer.from("idx\x0053"));
     fc.assert(
@@ -156,14 +159,14 @@ describe("the text of a transaction", () => {
     );
   });
 
-  it("does not call \\0 unknown where the digit behind it is the trouble", () => {
+  it("reports \\07 as the unknown escape, not \\0, and suggests \\x00", () => {
     assert.throws(() => splitWords('"\\07"'), {
-      message: /^\\07 is not known/,
+      message: /^unknown escape \\07 /,
       hint: /\\x00 before a digit/,
     });
   });
 
-  it("gives back every text that was put in double quotes", () => {
+  it("round-trips any text through double quotes", () => {
     fc.assert(
       fc.property(fc.array(fc.string({ minLength: 0, maxLength: 12 }), { maxLength: 5 }), (words) => {
         const quoted = words.map((word) => `"${word.replace(/[\\"]/g, "\\$&")}"`);
@@ -172,7 +175,7 @@ describe("the text of a transaction", () => {
     );
   });
 
-  it("never fails with anything but a usage error", () => {
+  it("throws only UsageError on arbitrary input", () => {
     fc.assert(
       fc.property(fc.string({ maxLength: 60 }), (text) => {
         try {
@@ -185,17 +188,17 @@ describe("the text of a transaction", () => {
   });
 });
 
-describe("the operations of a transaction", () => {
-  it("name their range in one way: of --prefix and --from-key the second went unheard", () => {
+describe("toTxnRequest", () => {
+  it("rejects an operation that specifies its range in two ways", () => {
     for (const line of ["del a --prefix --from-key", "get a b --prefix", "del a b --from-key"]) {
       const request = () => toTxnRequest(library, parseTxnText(`\n${line}`));
-      assert.throws(request, /the range is named twice/, line);
+      assert.throws(request, /the range is specified in more than one way/, line);
     }
   });
 });
 
-describe("a transaction as YAML or JSON", () => {
-  it("is told from text by its first line", async () => {
+describe("YAML and JSON transaction parser", () => {
+  it("detects the format from the first line", async () => {
     const yaml = await parseTxn(
       "# change\nif:\n  - {key: a, mod: 3, op: '>'}\nthen:\n  - put: {key: a, value: 7}\n",
       undefined,
@@ -205,13 +208,13 @@ describe("a transaction as YAML or JSON", () => {
     assert.equal((await parseTxn("\nput a 7\n", undefined)).success.length, 1);
   });
 
-  it("nests", async () => {
+  it("parses nested transactions", async () => {
     const spec = await parseTxn('{"then":[{"txn":{"then":["get a"]}}]}', "json");
     const [inner] = spec.success;
     assert.equal(inner?.kind === "txn" && inner.txn.success.length, 1);
   });
 
-  it("has numbers as they are written: 1.0 is no 1, and 01234 no 1234", async () => {
+  it("keeps numbers as they are written, such as 1.0 and 01234", async () => {
     const texts = ["1.0", "01234", "0x1F", "1e3", "-0", "123456789012345678901234567890"];
     const storedBy = async (source: string): Promise<string | undefined> => {
       const [put] = (await parseTxn(source, undefined)).success;
@@ -224,7 +227,7 @@ describe("a transaction as YAML or JSON", () => {
     await assert.rejects(storedBy("then: [{put: {key: k, value: }}]"), /value is not text/);
   });
 
-  it("has revisions and versions of programs that write 17 as 17.0", async () => {
+  it("accepts revisions written with a trailing .0", async () => {
     const { compare, success } = await parseTxn(
       '{"if": [{"key": "k", "mod": 17.0}], "then": [{"get": {"key": "k", "revision": 3.0}}]}',
       undefined,
@@ -233,26 +236,32 @@ describe("a transaction as YAML or JSON", () => {
     assert.equal(success[0]?.kind === "get" && success[0].revision, "3");
   });
 
-  it("holds no halves of characters: all of them would be one, and keys with them one key", async () => {
+  it("rejects unpaired surrogates, which would make different keys equal", async () => {
     for (const item of ['{"put": {"key": "a\\ud83d", "value": ""}}', '"del a\\ude00"'])
-      await assert.rejects(parseTxn(`{"then": [${item}]}`, "json"), /then\[0\]\S* holds half of a character/);
+      await assert.rejects(parseTxn(`{"then": [${item}]}`, "json"), /then\[0\]\S* is not valid Unicode/);
     await parseTxn('{"then": ["del a\\ud83d\\ude00"]}', "json");
   });
 
-  it("is UTF-8, whichever way it is written: other bytes would name another key", () => {
+  it("rejects input that is not UTF-8, and ignores a byte order mark", () => {
     assert.throws(() => readTxnText(Buffer.from("\ndel \xff", "latin1")), /not UTF-8/);
     assert.equal(readTxnText(Buffer.from("\ufeff\ndel \u00e9")), "\ndel \u00e9");
   });
 
-  it("names the place of what it cannot read", async () => {
+  it("reports the path of an invalid field", async () => {
     await assert.rejects(
       parseTxn('{"then":[{"put":{"key":"a"}}]}', "json"),
       /then\[0\]\.put\.value is missing/,
     );
-    await assert.rejects(parseTxn('{"then":[{"put":{},"get":{}}]}', "json"), /then\[0\] holds 2 operations/);
-    await assert.rejects(parseTxn('{"when":[]}', "json"), /when is not known/);
-    await assert.rejects(parseTxn('{"if":[{"key":"a"}]}', "json"), /if\[0\] compares 0 things/);
-    await assert.rejects(parseTxn("if: [", "yaml"), /not YAML/);
-    await assert.rejects(parseTxn("{", "json"), /not JSON/);
+    await assert.rejects(
+      parseTxn('{"then":[{"put":{},"get":{}}]}', "json"),
+      /then\[0\] must contain exactly one operation, but has 2/,
+    );
+    await assert.rejects(parseTxn('{"when":[]}', "json"), /unknown field when/);
+    await assert.rejects(
+      parseTxn('{"if":[{"key":"a"}]}', "json"),
+      /if\[0\] must have exactly one comparison target, but has 0/,
+    );
+    await assert.rejects(parseTxn("if: [", "yaml"), /not valid YAML/);
+    await assert.rejects(parseTxn("{", "json"), /not valid JSON/);
   });
 });

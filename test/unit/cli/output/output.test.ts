@@ -20,8 +20,8 @@ function capture(format: OutputFormat, isTerminal: boolean, isQuiet = false, col
   return { out, written };
 }
 
-describe("output", () => {
-  it("puts remarks on stderr, for people at a terminal only", () => {
+describe("Output", () => {
+  it("prints remarks to stderr only on a terminal, and not with JSON or --quiet", () => {
     for (const [format, isTerminal, isQuiet, expected] of [
       ["table", true, false, "rev 1\n"],
       ["simple", false, false, ""],
@@ -46,14 +46,14 @@ describe("output", () => {
     assert.equal(lines.written.stdout, '{"a":1}\n');
   });
 
-  it("has nothing that a terminal obeys in text, tables and JSON; in a pipe it is as it was given", async () => {
+  it("escapes control characters in text, tables and JSON on a terminal, but not in a pipe", async () => {
     const text = "n1\u001b[2J\u009b2J\u202e";
     for (const isTerminal of [true, false]) {
       const { out, written } = capture("jsonl", isTerminal);
       await out.line(text);
       await out.table(["NAME"], [[text]]);
       await out.json({ text });
-      // biome-ignore lint/suspicious/noControlCharactersInRegex: that there are none is the promise
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: the test checks for control characters
       assert.equal(/[\u001b\u009b\u202e]/.test(written.stdout), !isTerminal);
       assert.deepEqual(JSON.parse(written.stdout.trimEnd().split("\n").at(-1)!), { text });
     }
@@ -78,7 +78,7 @@ describe("output", () => {
     await written;
   });
 
-  it("uses colours on a terminal, unless NO_COLOR or a dumb terminal say no", () => {
+  it("uses colours on a terminal, unless NO_COLOR is set or TERM is dumb", () => {
     assert.equal(wantsColor(true, {}), true);
     assert.equal(wantsColor(false, {}), false);
     assert.equal(wantsColor(true, { NO_COLOR: "1" }), false);
@@ -86,8 +86,8 @@ describe("output", () => {
   });
 });
 
-describe("a table", () => {
-  it("aligns its columns and cuts lines at the terminal's width", () => {
+describe("table and number formatting", () => {
+  it("aligns columns and truncates lines at the terminal's width", () => {
     const rows = [
       ["a", "1"],
       ["long name", "2"],
@@ -96,18 +96,18 @@ describe("a table", () => {
     assert.equal(formatTable(["NAME", "N"], rows, 8).split("\n")[2], "long na…");
   });
 
-  it("has room for as many rows as a store has keys", () => {
+  it("formats a table with 200,000 rows", () => {
     const rows = Array.from({ length: 200_000 }, (_, i) => [String(i), "v"]);
     assert.equal(formatTable(["KEY", "VALUE"], rows).split("\n", 2)[1], "0       v");
   });
 
-  it("is whole on a terminal that does not know how wide it is", async () => {
+  it("does not truncate a table on a terminal that reports 0 columns", async () => {
     const { out, written } = capture("table", true, false, 0);
     await out.table(["KEY", "VALUE"], [["a", "1"]]);
     assert.equal(written.stdout, "KEY  VALUE\na    1\n");
   });
 
-  it("counts one thing as one", () => {
+  it("uses the singular for a count of one", () => {
     assert.deepEqual(
       [0, 1, 2].map((count) => countText(count, "lease")),
       ["0 leases", "1 lease", "2 leases"],
@@ -125,22 +125,22 @@ describe("a table", () => {
   });
 });
 
-describe("bytes as text", () => {
-  it("are one line without tabs, whatever they are", () => {
+describe("escaping of bytes", () => {
+  it("toLine never outputs tabs, newlines or other control characters", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-        // biome-ignore lint/suspicious/noControlCharactersInRegex: that there are none is the promise
+        // biome-ignore lint/suspicious/noControlCharactersInRegex: the test checks for control characters
         assert.doesNotMatch(toLine(Buffer.from(bytes)), /[\u0000-\u001f\u007f]/);
       }),
     );
     assert.equal(toLine(Buffer.from("naïve ✓ a\\b\t")), "naïve ✓ a\\\\b\\t");
     assert.equal(toLine(Buffer.from([0x61, 0xff])), "a\\xff");
-    // A control character is not the byte that it is called by.
+    // The character U+0085 and the raw byte 0x85 must be escaped differently.
     assert.equal(toLine(Buffer.from("\u0085\u2028")), "\\xc2\\x85\\xe2\\x80\\xa8");
     assert.equal(toLine(Buffer.from([0x85])), "\\x85");
   });
 
-  it("differ when the bytes differ", () => {
+  it("toLine gives different output for different bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ maxLength: 6 }), (left, right) => {
         const isSame = Buffer.compare(left, right) === 0;
@@ -150,7 +150,7 @@ describe("bytes as text", () => {
     );
   });
 
-  it("are text in JSON when they are UTF-8, and base64 under another name when not", () => {
+  it("toJsonField uses text for UTF-8, and a base64 field for other bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
         const field = toJsonField("value", Buffer.from(bytes));
@@ -163,7 +163,7 @@ describe("bytes as text", () => {
     );
   });
 
-  it("of ids are hexadecimal, negative ones as unsigned", () => {
+  it("toHexId formats negative ids as unsigned hexadecimal", () => {
     assert.equal(toHexId(0n), "0");
     assert.equal(toHexId(-1n), "ffffffffffffffff");
   });

@@ -7,8 +7,8 @@ import { parseEndpoint } from "../../../../src/client/transport/endpoint.ts";
 const owns = (listen: string, endpoint: string) =>
   isSelfEndpoint(parseEndpoint(endpoint), parseListenAddress(listen));
 
-describe("An endpoint of a gateway or proxy", () => {
-  it("is known to be itself by its address, however that is spelt (CVE-2020-15114)", async () => {
+describe("isSelfEndpoint", () => {
+  it("recognises the listen address in any spelling (CVE-2020-15114)", async () => {
     const local = Object.values(networkInterfaces())
       .flat()
       .filter((each) => each?.family === "IPv4");
@@ -22,7 +22,7 @@ describe("An endpoint of a gateway or proxy", () => {
         assert.equal(await owns(listen!, endpoint), true, `${listen} ${endpoint}`);
   });
 
-  it("is another at another port or address", async () => {
+  it("does not match another port or address", async () => {
     for (const endpoint of ["127.0.0.1:8", "127.0.0.2:9", "[::1]:9", "unix://a:9"])
       assert.equal(await owns("127.0.0.1:9", endpoint), false, endpoint);
     for (const endpoint of ["203.0.113.9:9", "[::1]:9"])

@@ -7,53 +7,55 @@ import { freePorts } from "../../../support/harness/ports.ts";
 
 const host = "127.0.0.1";
 
-/** Answers each connection with its name and what it was told, once the other side has told all. */
-async function named(name: string, port: number): Promise<Server> {
+/**
+ * Starts a server that reads each connection to its end, then responds with its name and the received text.
+ */
+async function startEchoServer(name: string, port: number): Promise<Server> {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    let told = "";
+    let received = "";
     socket.on("data", (chunk) => {
-      told += chunk;
+      received += chunk;
     });
-    socket.on("end", () => socket.end(`${name}:${told}`));
+    socket.on("end", () => socket.end(`${name}:${received}`));
   });
   server.listen(port, host);
   await once(server, "listening");
   return server;
 }
 
-async function ask(port: number, text: string): Promise<string> {
+async function send(port: number, text: string): Promise<string> {
   const socket = connect({ host, port });
   socket.end(text);
-  let answer = "";
-  for await (const chunk of socket) answer += chunk;
-  return answer;
+  let response = "";
+  for await (const chunk of socket) response += chunk;
+  return response;
 }
 
-describe("The gateway", () => {
-  it("hands connections on in turn, passes over who does not answer, and comes back to it", async () => {
+describe("TcpGateway", () => {
+  it("forwards connections round-robin, skips a server that is down, and uses it again when it is back", async () => {
     const [a = 0, b = 0] = await freePorts(2);
-    const away: GatewayTarget[] = [];
+    const unavailable: GatewayTarget[] = [];
     const targets = [a, b].map((port) => ({ host, port }));
     const gateway = new TcpGateway({
       targets,
       retryMs: 60_000,
-      onUnavailable: (target) => away.push(target),
+      onUnavailable: (target) => unavailable.push(target),
     });
     const port = await gateway.listen(host, 0);
-    const servers = [await named("a", a)];
+    const servers = [await startEchoServer("a", a)];
     try {
-      const answers = [
-        await ask(port, "1"),
-        await ask(port, "2"),
-        await ask(port, "3"),
-        await ask(port, "4"),
+      const responses = [
+        await send(port, "1"),
+        await send(port, "2"),
+        await send(port, "3"),
+        await send(port, "4"),
       ];
-      assert.deepEqual(answers, ["a:1", "a:2", "a:3", "a:4"]);
-      assert.deepEqual(away, [targets[1]]);
-      servers.push(await named("b", b));
+      assert.deepEqual(responses, ["a:1", "a:2", "a:3", "a:4"]);
+      assert.deepEqual(unavailable, [targets[1]]);
+      servers.push(await startEchoServer("b", b));
       servers[0]?.close();
-      assert.equal(await ask(port, "5"), "b:5");
-      assert.equal(await ask(port, "6"), "b:6");
+      assert.equal(await send(port, "5"), "b:5");
+      assert.equal(await send(port, "6"), "b:6");
     } finally {
       gateway.close();
       for (const server of servers) server.close();
@@ -63,10 +65,10 @@ describe("The gateway", () => {
   describe("with members that are slow to respond to a greeting", () => {
     const greetingTimeoutMs = 50;
     const open: { close(): unknown }[] = [];
-    const away: GatewayTarget[] = [];
+    const unavailable: GatewayTarget[] = [];
     afterEach(() => {
       for (const each of open.splice(0)) each.close();
-      away.length = 0;
+      unavailable.length = 0;
     });
 
     async function member(port: number, onGreeting: (socket: Socket, data: Buffer) => void): Promise<void> {
@@ -83,7 +85,7 @@ describe("The gateway", () => {
         targets,
         retryMs,
         greetingTimeoutMs,
-        onUnavailable: (target) => away.push(target),
+        onUnavailable: (target) => unavailable.push(target),
       });
       open.push(gateway);
       return gateway.listen(host, 0);
@@ -117,7 +119,7 @@ describe("The gateway", () => {
         assert.equal(await first, "");
         assert.doesNotMatch(received, /a write/, "a request is never sent to a second member");
         assert.deepEqual(
-          away,
+          unavailable,
           [a, b].map((each) => ({ host, port: each })),
         );
         assert.deepEqual([await greet(port, greeting), await greet(port, greeting)], ["a", "a"]);
@@ -137,7 +139,7 @@ describe("The gateway", () => {
     }
   });
 
-  it("passes over a name that has come to mean itself (CVE-2020-15114)", async () => {
+  it("skips a target whose name resolves to the gateway itself (CVE-2020-15114)", async () => {
     const [own = 0, a = 0] = await freePorts(2);
     const reasons: string[] = [];
     const targets = [
@@ -149,21 +151,21 @@ describe("The gateway", () => {
       retryMs: 1,
       onUnavailable: (_, reason) => reasons.push(reason),
     });
-    const server = await named("a", a);
+    const server = await startEchoServer("a", a);
     try {
-      assert.equal(await ask(await gateway.listen(host, own), "1"), "a:1");
-      assert.deepEqual(reasons, ["it is the gateway itself"]);
+      assert.equal(await send(await gateway.listen(host, own), "1"), "a:1");
+      assert.deepEqual(reasons, ["the name resolves to the gateway itself"]);
     } finally {
       gateway.close();
       server.close();
     }
   });
 
-  it("ends a connection when no server answers", async () => {
+  it("closes the client connection if no server is reachable", async () => {
     const [dead = 0] = await freePorts(1);
     const gateway = new TcpGateway({ targets: [{ host, port: dead }], retryMs: 1, onUnavailable: () => {} });
     try {
-      assert.equal(await ask(await gateway.listen(host, 0), "1").catch(() => ""), "");
+      assert.equal(await send(await gateway.listen(host, 0), "1").catch(() => ""), "");
     } finally {
       gateway.close();
     }

@@ -4,6 +4,7 @@ import type { MemberSample } from "../../../../src/monitor/cluster-sample.ts";
 import type { ClusterModel } from "../../../../src/monitor/model/cluster-model.ts";
 import { updateModel } from "../../../../src/monitor/model/update-model.ts";
 import {
+  eventTexts,
   healthy,
   histogram,
   member,
@@ -12,7 +13,6 @@ import {
   sample,
   silent,
   status,
-  told,
 } from "../../tui/samples.ts";
 
 const states = (model: ClusterModel) => model.members.map(({ name, state }) => `${name} ${state}`);
@@ -26,7 +26,7 @@ describe("The model of a cluster", () => {
     assert.deepEqual(roles(model), ["n1 leader", "n2 follower", "n3 follower"]);
     assert.deepEqual([model.votersReady, model.voters, model.learners], [3, 3, 0]);
     assert.deepEqual([model.revision, model.term, model.leaderId], [1_284_551, 14, "a1"]);
-    assert.deepEqual(told(model), ["cluster: watching 3 members; n1 leads in term 14"]);
+    assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 leads in term 14"]);
   });
 
   it("orders members by name, numbers in names by value", () => {
@@ -45,7 +45,7 @@ describe("The model of a cluster", () => {
       healthy,
     );
     assert.equal(model.health, "healthy");
-    assert.deepEqual(told(model).slice(1), ["n3: lost: connection refused", "n3: is back after 2 s"]);
+    assert.deepEqual(eventTexts(model).slice(1), ["n3: lost: connection refused", "n3: is back after 2 s"]);
   });
 
   it("keeps what a lost member said last, marked as old", () => {
@@ -67,7 +67,7 @@ describe("The model of a cluster", () => {
       member(3, { status: elected }),
     ]);
     assert.equal(model.leaderId, "a2");
-    assert.deepEqual(told(model).slice(1), [
+    assert.deepEqual(eventTexts(model).slice(1), [
       "n1: lost: connection refused",
       "n2: became leader, term 15 (it was n1)",
     ]);
@@ -85,7 +85,7 @@ describe("The model of a cluster", () => {
     const between = modelOf(healthy, without);
     assert.equal(between.health, "noLeader");
     assert.deepEqual(roles(between), ["n1 unknown", "n2 candidate", "n3 candidate"]);
-    assert.deepEqual(told(model).slice(2), [
+    assert.deepEqual(eventTexts(model).slice(2), [
       "cluster: no leader (it was n1)",
       "n3: became leader, term 16 (it was n1)",
     ]);
@@ -97,7 +97,7 @@ describe("The model of a cluster", () => {
       healthy,
       healthy.map((each) => ({ ...each, status: again })),
     );
-    assert.deepEqual(told(model).slice(1), ["n1: leads again, term 15"]);
+    assert.deepEqual(eventTexts(model).slice(1), ["n1: leads again, term 15"]);
   });
 
   it("calls a leader of an older term a follower: it has not heard of the newer one", () => {
@@ -117,7 +117,7 @@ describe("The model of a cluster", () => {
   it("tells members that are slow to answer from those that are lost", () => {
     const late = (number: number) => ({ ...silent(number, "no answer in time"), isLate: true });
     const one = modelOf(healthy, [member(1), member(2), late(3)], healthy);
-    assert.deepEqual(told(one).slice(-2), ["n3: is slow to answer", "n3: answers again, after 1 s"]);
+    assert.deepEqual(eventTexts(one).slice(-2), ["n3: is slow to answer", "n3: answers again, after 1 s"]);
     const all = modelOf([late(1), late(2), late(3)]);
     assert.equal(all.health, "late");
     assert.equal(modelOf([member(1), late(2), silent(3)]).health, "late", "with n2 there is a quorum");
@@ -129,7 +129,7 @@ describe("The model of a cluster", () => {
       [member(1), member(2), silent(3, "no answer in time")],
     );
     assert.deepEqual(states(gone), ["n1 healthy", "n2 healthy", "n3 unreachable"]);
-    assert.equal(told(gone).at(-1), "n3: lost: no answer in time");
+    assert.equal(eventTexts(gone).at(-1), "n3: lost: no answer in time");
   });
 
   it("keeps the last picture when nobody answers, and says since when", () => {
@@ -145,14 +145,14 @@ describe("The model of a cluster", () => {
     assert.equal(model.failure, "connection refused");
     assert.deepEqual(model.alarms, ["NOSPACE n1"]);
     assert.ok(
-      !told(model).some((text) => /no leader|cleared/.test(text)),
+      !eventTexts(model).some((text) => /no leader|cleared/.test(text)),
       "what nobody says has not happened",
     );
   });
 
   it("introduces the cluster when it answers for the first time, however long that took", () => {
     const model = modelOf([], [silent(1), silent(2), silent(3)], healthy);
-    assert.deepEqual(told(model), ["cluster: watching 3 members; n1 leads in term 14"]);
+    assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 leads in term 14"]);
   });
 
   it("starts anew when another cluster answers at the same addresses", () => {
@@ -174,7 +174,7 @@ describe("The model of a cluster", () => {
       [...healthy, member(4)],
       healthy,
     );
-    assert.deepEqual(told(model).slice(1), [
+    assert.deepEqual(eventTexts(model).slice(1), [
       "a4: was added as a learner",
       "n4: has started",
       "n4: was promoted to voter",
@@ -192,7 +192,7 @@ describe("The model of a cluster", () => {
     assert.deepEqual(states(model), ["n1 healthy", "n2 alarm", "n3 healthy"]);
     assert.equal(model.health, "degraded");
     const after = modelOf(healthy, alarmed, healthy);
-    assert.deepEqual(told(after).slice(1), [
+    assert.deepEqual(eventTexts(after).slice(1), [
       "cluster: alarm raised: NOSPACE n2",
       "cluster: alarm cleared: NOSPACE n2",
     ]);
@@ -200,7 +200,7 @@ describe("The model of a cluster", () => {
 
   it("tells that a member runs another version after it was replaced", () => {
     const upgraded = [member(1), member(2), member(3, { status: status({ version: "3.7.0" }) })];
-    assert.deepEqual(told(modelOf(healthy, upgraded)).slice(1), ["n3: now runs version 3.7.0"]);
+    assert.deepEqual(eventTexts(modelOf(healthy, upgraded)).slice(1), ["n3: now runs version 3.7.0"]);
   });
 });
 
@@ -232,7 +232,7 @@ describe("The lag of a member", () => {
     assert.equal(modelOf(...slow, healthy, healthy).members[2]!.state, "slow");
     const after = modelOf(...slow, ...repeat(3, healthy));
     assert.equal(after.members[2]!.state, "healthy");
-    assert.deepEqual(told(after).slice(1), [
+    assert.deepEqual(eventTexts(after).slice(1), [
       "n3: is slow: answers in 1 ms, 5000 entries behind",
       "n3: is no longer slow, after 3 s",
     ]);
@@ -267,7 +267,7 @@ describe("The lag of a member", () => {
     assert.equal(third!.progress?.leftMs, 1_000);
     assert.ok(Math.abs(third!.progress!.share - (1 - 100_000 / 2_901_337)) < 1e-9);
     const after = modelOf(healthy, away, with3(behind(300_000)), with3(behind(100_000)), healthy);
-    assert.deepEqual(told(after).slice(1), [
+    assert.deepEqual(eventTexts(after).slice(1), [
       "n3: lost: connection refused",
       "n3: is back after 1 s",
       "n3: catches up",
