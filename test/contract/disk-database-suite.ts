@@ -1,3 +1,8 @@
+/**
+ * Contract tests for `DiskDatabase`, the ordered key-value store under the disk engine. They run against
+ * RocksDB and against the simulated database, so that both behave the same.
+ */
+
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type {
@@ -12,7 +17,7 @@ import { skipIf } from "../support/harness/skip.ts";
 const isFull = process.env.METASTORE_FULL === "1";
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
 
-/** An empty database of one implementation. */
+/** An empty database of the implementation under test. */
 export interface DiskDatabaseFixture {
   readonly database: DiskDatabase;
   /** Closes the database and opens it again. */
@@ -20,16 +25,16 @@ export interface DiskDatabaseFixture {
   dispose(): Promise<void>;
 }
 
-/** A database that a writer (`writeNumbered`) was working on when it was killed. */
+/** A database reopened after its writer (`writeNumbered`) was killed. */
 export interface KilledDatabase {
   readonly database: DiskDatabase;
-  /** The highest number whose synced write was resolved. */
+  /** The highest number whose synced write was acknowledged. */
   readonly lastSynced: number;
   dispose(): Promise<void>;
 }
 
 export interface DiskDatabaseSource {
-  /** Why the implementation cannot be tested here; undefined: it can. */
+  /** The reason why the implementation cannot be tested on this host, or undefined if it can. */
   readonly skipReason?: string | undefined;
   create(): Promise<DiskDatabaseFixture>;
   kill(seed: number): Promise<KilledDatabase>;
@@ -38,7 +43,10 @@ export interface DiskDatabaseSource {
 const killedWriteKeys = 3;
 const lastKey = Buffer.from("last");
 
-/** Writes number after number, each under several keys at once and every fifth synced, until the end of the process. */
+/**
+ * Writes increasing numbers until the process ends. Each number is written atomically under several keys, and
+ * every fifth write is synced.
+ */
 export async function writeNumbered(
   database: DiskDatabase,
   resolved: (number: number, isSynced: boolean) => void,
@@ -51,7 +59,7 @@ export async function writeNumbered(
     for (let part = 0; part < killedWriteKeys; part++) {
       operations.push({ key: numberedKey(number, part), value: Buffer.from(value) });
     }
-    // Some are written while others are under way.
+    // Wait only for every fourth write, so that several are in flight.
     const written = database.write(operations, { isSynced }).then(() => resolved(number, isSynced));
     if (number % 4 === 0) await written;
     else written.catch(() => undefined);
@@ -65,11 +73,11 @@ function numberedKey(number: number, part: number): Buffer {
   return key;
 }
 
-/** What every ordered store on disk promises (src/server/storage/disk/database.ts). */
+/** Defines the contract tests for one implementation of src/server/storage/disk/database.ts. */
 export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): void {
   const { skipReason } = source;
   const reason = skipReason === undefined ? "" : ` (skipped: ${skipReason})`;
-  describe(`${name} keeps the law of DiskDatabase${reason}`, function () {
+  describe(`DiskDatabase contract: ${name}${reason}`, function () {
     this.timeout(isFull ? 600_000 : 60_000);
     let fixture: DiskDatabaseFixture;
     let database: DiskDatabase;
@@ -93,13 +101,13 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
     const scan = async (range: DiskRange): Promise<string[]> =>
       (await allOf(database.iterate(range))).map(textOf);
 
-    it("gives values in the order of the keys asked for, and undefined for what is not there", async () => {
+    it("returns values in the order of the requested keys, and undefined for missing keys", async () => {
       await put({ a: "1", b: "", c: "3" });
       assert.deepEqual(await textsOf(["c", "x", "a", "b", "a"]), ["3", undefined, "1", "", "1"]);
       assert.deepEqual(await textsOf([]), []);
     });
 
-    it("overwrites and removes, the later operation of a write winning", async () => {
+    it("overwrites and deletes keys, applying the operations of a write in order", async () => {
       await put({ a: "1", b: "1" });
       const operations = [
         { key: bytes("a"), value: bytes("2") },
@@ -112,7 +120,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=2"]);
     });
 
-    it("closes with iterators still open, and those that nobody waited for", async () => {
+    it("closes while iterators are still open or closing", async () => {
       await put({ a: "1", b: "2" });
       const read = database.iterate(everything);
       assert.equal((await read.next(1)).length, 1);
@@ -122,13 +130,13 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=1", "b=2"]);
     });
 
-    it("takes writes of nothing, synced or not", async () => {
+    it("accepts empty writes, synced or not", async () => {
       await database.write([], { isSynced: false });
       await database.write([], { isSynced: true });
       assert.deepEqual(await scan(everything), []);
     });
 
-    it("lets writes happen in the order of the calls, waited for or not", async () => {
+    it("applies writes in call order even if they are not awaited", async () => {
       const writes = [];
       for (let i = 0; i < 200; i++) {
         writes.push(put({ last: String(i), [`k${i}`]: "" }, i % 50 === 49));
@@ -144,7 +152,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       ]);
     });
 
-    it("shows a write to every read that is called once it is resolved", async () => {
+    it("makes a write visible to every read that starts after it has resolved", async () => {
       for (let i = 0; i < 50; i++) {
         await put({ a: String(i) }, i % 10 === 0);
         const [read, seen] = await Promise.all([textsOf(["a"]), scan(everything)]);
@@ -152,7 +160,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("shows an iterator that is made during a write all of it or nothing", async () => {
+    it("shows an iterator created during a write either all of that write or none of it", async () => {
       for (let i = 0; i < 30; i++) {
         const written = put(Object.fromEntries(["a", "b", "c", "d"].map((key) => [key, String(i)])));
         const seen = await scan(everything);
@@ -162,7 +170,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("shows an iterator nothing of a write that is called after it", async () => {
+    it("hides later writes from an iterator", async () => {
       await put({ a: "0", b: "0" });
       for (let i = 1; i < 30; i++) {
         const iterator = database.iterate(everything);
@@ -172,7 +180,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("keeps an iterator as it was over later writes, clears and compaction", async () => {
+    it("keeps an iterator's snapshot across later writes, clears and compactions", async () => {
       await put({ a: "1", b: "1", c: "1", d: "1" });
       const forward = database.iterate(everything);
       const backward = database.iterate({ ...everything, isReverse: true });
@@ -185,7 +193,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=2", "d=2", "e=2"]);
     });
 
-    it("compares keys byte by byte, 0x00 and 0xff among them", async () => {
+    it("orders keys bytewise, including 0x00 and 0xff", async () => {
       const keys = [
         "\0",
         "\0\0",
@@ -210,7 +218,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await textsOf(["a\x80", "a\x81"]), ["v", undefined]);
     });
 
-    it("includes the start of a range and excludes its end, and finds nothing in an empty one", async () => {
+    it("includes the start of a range, excludes its end, and finds nothing in an empty range", async () => {
       await put({ a: "1", b: "2", c: "3" });
       for (const isReverse of [false, true]) {
         const found = async (start: string, end: string): Promise<string> =>
@@ -226,13 +234,13 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("leaves values out when only keys are asked for", async () => {
+    it("omits values in a keys-only iteration", async () => {
       await put({ a: "1", b: "2" });
       assert.deepEqual(await scan({ ...everything, isKeysOnly: true }), ["a=", "b="]);
       assert.deepEqual(await scan({ ...everything, isKeysOnly: true, isReverse: true }), ["b=", "a="]);
     });
 
-    it("gives pages of the size asked for, in both directions, and an empty one at the end", async () => {
+    it("returns pages of the requested size in both directions, and empty pages at the end", async () => {
       const keys = Array.from({ length: 2_500 }, (_, i) => String(i).padStart(4, "0"));
       await put(Object.fromEntries(keys.map((key) => [key, key])));
       for (const isReverse of [false, true]) {
@@ -251,7 +259,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("gives all pairs in order where small values, large ones and small ones follow each other", async () => {
+    it("iterates in order over a mix of small and large values", async () => {
       const values = Array.from({ length: 600 }, (_, i) =>
         Buffer.alloc(i >= 250 && i < 290 ? 300_000 : 10, i % 251),
       );
@@ -266,14 +274,14 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
         await iterator.close();
         assert.equal(found.length, values.length);
         assert.ok(found.every(({ value }, i) => value.equals(expected[i] as Buffer)));
-        // Closed with pairs read ahead that nobody asks for.
+        // Close an iterator that has read ahead further than it was consumed.
         const partly = database.iterate({ start: keyOf(0), end: keyOf(9_999), isReverse });
         assert.equal((await partly.next(40)).length, 40);
         await partly.close();
       }
     });
 
-    it("ends a page early when it has the bytes asked for, and goes on where it ended", async () => {
+    it("ends a page early at the byte limit and continues from there", async () => {
       await put(Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`k${i + 100}`, "x".repeat(96)])));
       const iterator = database.iterate(everything);
       const sizes: number[] = [];
@@ -292,7 +300,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       );
     });
 
-    it("keeps values of a megabyte whole, also over a restart", async () => {
+    it("stores values of a megabyte intact across a restart", async () => {
       const values = Array.from({ length: 40 }, (_, i) => Buffer.alloc(1 << 20, `${i} `));
       const keys = values.map((_, i) => Buffer.from([i]));
       for (const [i, value] of values.entries()) {
@@ -306,7 +314,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.ok((await database.getMany(keys)).every((value, i) => value?.equals(values[i]!)));
     });
 
-    it("removes a range at once and nothing else, and what is written there later stays", async () => {
+    it("clears exactly the given range and keeps keys written there afterwards", async () => {
       await put({ a: "1", b: "1", "b\0": "1", c: "1", d: "1" });
       await database.clear(bytes("b"), bytes("d"));
       await database.clear(bytes("d"), bytes("b"));
@@ -317,7 +325,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=1", "bb=2", "d=1"]);
     });
 
-    it("tells how many bytes it takes: more after writes, less once what was removed is compacted away", async () => {
+    it("reports a size that grows with writes and shrinks after deleted data is compacted", async () => {
       const before = database.sizeBytes();
       const value = Buffer.alloc(10_000);
       for (let i = 0; i < value.length; i++) value[i] = (i * 2_654_435_761) >>> (i % 24);
@@ -331,7 +339,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.ok(database.sizeBytes() < before + 300_000, `${database.sizeBytes()}`);
     });
 
-    it("keeps everything over a close and a start, synced or not", async () => {
+    it("keeps synced and unsynced writes across a clean close and reopen", async () => {
       await put({ a: "1" }, true);
       await put({ b: "2" });
       const late = put({ c: "3" });
@@ -340,7 +348,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=1", "b=2", "c=3"]);
     });
 
-    it("agrees with a sorted array, whatever is written, removed, read and iterated", async () => {
+    it("matches an in-memory model under random writes, clears, reads and iterations", async () => {
       const key = fc.stringMatching(/^[\0ab\xff]{1,3}$/);
       const bound = fc.stringMatching(/^[\0ab\xff]{0,3}$/);
       const operation = fc.record({
@@ -442,13 +450,13 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       );
     });
 
-    it("leaves a first part of its writes, each whole, with every synced one, when its process is killed (add-on-crash)", async () => {
+    it("recovers a prefix of whole writes that includes every synced write after its process is killed (add-on-crash)", async () => {
       for (let seed = SEED; seed < SEED + (isFull ? 40 : 4); seed++) {
         const killed = await source.kill(seed);
         try {
           const [last] = await killed.database.getMany([lastKey]);
           const count = last === undefined ? 0 : last.readUInt32BE();
-          const context = `METASTORE_SEED=${seed}: ${count} writes are left, ${killed.lastSynced} were synced`;
+          const context = `METASTORE_SEED=${seed}: ${count} writes were recovered, ${killed.lastSynced} were synced`;
           assert.ok(count >= killed.lastSynced, context);
           const pairs = await allOf(killed.database.iterate({ start: numberedKey(0, 0), end: bytes("o") }));
           assert.equal(pairs.length, count * killedWriteKeys, context);
@@ -479,7 +487,7 @@ function textOf(pair: DiskPair): string {
   return `${pair.key.toString("latin1")}=${pair.value.toString("latin1")}`;
 }
 
-/** The rest of an iterator, which is closed. */
+/** Reads the remaining pairs of an iterator and closes it. */
 async function allOf(iterator: DiskIterator): Promise<DiskPair[]> {
   const pairs: DiskPair[] = [];
   for (;;) {

@@ -1,8 +1,9 @@
-// A process that writes into the RocksDB in the directory it is given, until it is killed (test/contract/disk-database.test.ts).
+// Child process of disk-database.test.ts. It writes to the RocksDB database in the given directory until it
+// is killed.
 import { openRocksDatabase } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 import { writeNumbered } from "./disk-database-suite.ts";
 
-// Small, so that tables are written in the middle of what was not synced.
+// The write buffer is small, so that RocksDB flushes tables between synced writes.
 const database = await openRocksDatabase({
   path: process.argv[2]!,
   cacheSizeBytes: 1 << 20,

@@ -9,7 +9,7 @@ import { SimDiskDatabase } from "../simulation/environment/disk-database.ts";
 import { type DiskDatabaseSource, diskDatabaseSuite, writeNumbered } from "./disk-database-suite.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
-/** Compiled where this is (npm run coverage). */
+/** The writer has the same extension as this file, because `npm run coverage` runs compiled tests. */
 const writer = fileURLToPath(new URL(`disk-database-writer${extname(import.meta.url)}`, import.meta.url));
 
 const rocks: DiskDatabaseSource = {
@@ -41,7 +41,7 @@ const rocks: DiskDatabaseSource = {
       if (lastSynced >= killAt) child.kill("SIGKILL");
     });
     await new Promise((resolve) => child.on("close", resolve));
-    if (lastSynced < killAt) throw new Error(`the writer ended after ${lastSynced}`);
+    if (lastSynced < killAt) throw new Error(`the writer exited early, after synced write ${lastSynced}`);
     const database = await openRocksDatabase({
       path,
       cacheSizeBytes: 1 << 20,

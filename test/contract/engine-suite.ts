@@ -1,3 +1,8 @@
+/**
+ * Contract tests for the storage `Engine`, run against every implementation. E1 to E5 in the test names are
+ * the guarantees listed in src/server/storage/engine.ts.
+ */
+
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import fc from "fast-check";
@@ -14,10 +19,10 @@ import type {
   VersionedRecord,
 } from "../../src/server/storage/engine.ts";
 
-/** An engine for one test, empty. */
+/** An empty engine for one test. */
 export interface EngineUnderTest {
   readonly engine: Engine;
-  /** Resolves when nothing is under way that the engine does by itself. */
+  /** Resolves when the engine has no background work in progress. */
   readonly settle?: () => Promise<void>;
   /** Called when the test is over. */
   readonly close?: () => MaybePromise<void>;
@@ -59,7 +64,7 @@ export function tombstone(key: string, modRevision: number, sub: number): Versio
   };
 }
 
-/** The law of Engine said again over a plain array, with no thought for speed. */
+/** A slow but obviously correct model of an engine, backed by an array. */
 class NaiveEngine {
   log: VersionedRecord[] = [];
 
@@ -85,94 +90,97 @@ class NaiveEngine {
   }
 }
 
-/** An engine as its users use it: what is read or appended has been named before. */
+/** Wraps an engine and prefetches keys before each read or append, as its real callers must. */
 class Subject {
   readonly engine: Engine;
-  readonly #under: EngineUnderTest;
+  readonly #underTest: EngineUnderTest;
 
-  constructor(under: EngineUnderTest) {
-    this.engine = under.engine;
-    this.#under = under;
+  constructor(underTest: EngineUnderTest) {
+    this.engine = underTest.engine;
+    this.#underTest = underTest;
   }
 
   async append(records: readonly VersionedRecord[]): Promise<void> {
-    await this.engine.loader?.load(records.map(({ key }) => keyWant(key)));
+    await this.engine.loader?.load(records.map(({ key }) => keyPrefetch(key)));
     this.engine.append(records);
   }
 
-  /** Appends one record after the other, each a transaction of its own. */
+  /** Appends `count` records, each as a separate transaction. */
   async fill(count: number, record: (index: number) => VersionedRecord): Promise<void> {
     const records = Array.from({ length: count }, (_, i) => record(i));
-    await this.engine.loader?.load(records.map(({ key }) => keyWant(key)));
+    await this.engine.loader?.load(records.map(({ key }) => keyPrefetch(key)));
     for (const each of records) this.engine.append([each]);
   }
 
   async latest(key: ByteString): Promise<VersionedRecord | undefined> {
-    return await this.#read(keyWant(key), (view) => view.latest(key));
+    return await this.#read(keyPrefetch(key), (view) => view.latest(key));
   }
 
   async at(key: ByteString, revision: number): Promise<VersionedRecord | undefined> {
-    return await this.#read(keyWant(key, revision), (view) => view.at(key, revision));
+    return await this.#read(keyPrefetch(key, revision), (view) => view.at(key, revision));
   }
 
   async newest(key: ByteString, revision: number): Promise<VersionedRecord | undefined> {
-    return await this.#read(keyWant(key, revision), (view) => view.newest(key, revision));
+    return await this.#read(keyPrefetch(key, revision), (view) => view.newest(key, revision));
   }
 
   async range(interval: KeyInterval, revision: number, limit: number): Promise<RangeRead> {
-    const want: PrefetchRequest =
+    const prefetch: PrefetchRequest =
       interval.end === EMPTY
-        ? keyWant(interval.start, revision)
+        ? keyPrefetch(interval.start, revision)
         : { kind: "range", interval, revision, limit };
-    return await this.#read(want, (view) => view.range(interval, revision, limit));
+    return await this.#read(prefetch, (view) => view.range(interval, revision, limit));
   }
 
   async count(interval: KeyInterval, revision: number): Promise<number> {
-    const want: PrefetchRequest =
-      interval.end === EMPTY ? keyWant(interval.start, revision) : { kind: "count", interval, revision };
-    return await this.#read(want, (view) => view.count(interval, revision));
+    const prefetch: PrefetchRequest =
+      interval.end === EMPTY ? keyPrefetch(interval.start, revision) : { kind: "count", interval, revision };
+    return await this.#read(prefetch, (view) => view.count(interval, revision));
   }
 
   async records(fromRevision: number, toRevision: number): Promise<VersionedRecord[]> {
-    return await readOn(this.engine.records(fromRevision, toRevision));
+    return await readRest(this.engine.records(fromRevision, toRevision));
   }
 
   async compactWhole(revision: number, recordsMax: number): Promise<void> {
     for (let step = 0; !(await this.engine.compactStep(revision, recordsMax)); step++)
-      assert.ok(step < 100_000, "it must end");
+      assert.ok(step < 100_000, "the compaction must finish");
   }
 
   async stats(): Promise<EngineStats> {
-    await this.#under.settle?.();
+    await this.#underTest.settle?.();
     return this.engine.stats();
   }
 
   async close(): Promise<void> {
-    await this.#under.settle?.();
-    await this.#under.close?.();
+    await this.#underTest.settle?.();
+    await this.#underTest.close?.();
   }
 
-  /** A view answers what the engine itself answers when the same is loaded. */
-  async #read<T>(want: PrefetchRequest, read: (view: EngineView) => T): Promise<T> {
+  /**
+   * Reads through a view, and asserts that the engine returns the same result once the same keys are
+   * prefetched.
+   */
+  async #read<T>(prefetch: PrefetchRequest, read: (view: EngineView) => T): Promise<T> {
     const { loader } = this.engine;
     if (loader === undefined) return read(this.engine);
-    const answer = read(await loader.view([want]));
-    await loader.load([want]);
-    assert.deepEqual(read(this.engine), answer);
-    return answer;
+    const result = read(await loader.view([prefetch]));
+    await loader.load([prefetch]);
+    assert.deepEqual(read(this.engine), result);
+    return result;
   }
 }
 
-function keyWant(key: ByteString, revision?: number): PrefetchRequest {
+function keyPrefetch(key: ByteString, revision?: number): PrefetchRequest {
   return { kind: "key", key, revision };
 }
 
-function mainsOf(records: readonly VersionedRecord[]): number[] {
+function revisionsOf(records: readonly VersionedRecord[]): number[] {
   return records.map(({ modRevision }) => modRevision);
 }
 
-/** The rest of the cursor, which is closed then. */
-async function readOn(cursor: RecordCursor, countMax = 7): Promise<VersionedRecord[]> {
+/** Reads the remaining records of a cursor and closes it. */
+async function readRest(cursor: RecordCursor, countMax = 7): Promise<VersionedRecord[]> {
   const records: VersionedRecord[] = [];
   for (;;) {
     const page = await cursor.next(countMax);
@@ -183,9 +191,9 @@ async function readOn(cursor: RecordCursor, countMax = 7): Promise<VersionedReco
   return records;
 }
 
-/** The law of storage/engine.ts, run over every engine there is. */
+/** Defines the contract tests for one engine implementation. */
 export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 300): void {
-  describe(`${name} keeps the law of engines`, () => {
+  describe(`Engine contract: ${name}`, () => {
     const subjects: Subject[] = [];
     const create = async (): Promise<Subject> => {
       const subject = new Subject(await createEngine());
@@ -196,7 +204,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       for (const subject of subjects.splice(0)) await subject.close();
     });
 
-    it("an empty engine answers every read with nothing", async () => {
+    it("an empty engine returns nothing for every read", async () => {
       const subject = await create();
       assert.equal(await subject.latest(bytes("a")), undefined);
       assert.equal(await subject.at(bytes("a"), 5), undefined);
@@ -221,14 +229,14 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).liveKeys, 1);
     });
 
-    it("E1: what was loaded as it is now is read as it becomes, and as it was before the last change", async () => {
+    it("E1: prefetched keys reflect later appends and can still be read at the previous revision", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b", "d"].map((key, sub) => put(key, 2, sub)));
       const interval = { start: bytes("a"), end: bytes("d") };
       const now = { interval, revision: undefined };
       await engine.loader?.load([
-        ...["a", "b", "c", "d"].map((key) => keyWant(bytes(key))),
+        ...["a", "b", "c", "d"].map((key) => keyPrefetch(bytes(key))),
         { ...now, kind: "range", limit: 0 },
         { ...now, kind: "range", limit: 1 },
         { ...now, kind: "count" },
@@ -255,13 +263,13 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(engine.latest(bytes("d"))?.value, "d@4.0");
     });
 
-    it("E2: what was loaded as it is now is read as it was at each revision since", async () => {
+    it("E2: prefetched keys can be read at every revision since they were loaded", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append([put("a", 2, 0)]);
       const interval = { start: bytes("a"), end: bytes("d") };
       const now = { interval, revision: undefined };
-      const keys = ["a", "b"].map((key) => keyWant(bytes(key)));
+      const keys = ["a", "b"].map((key) => keyPrefetch(bytes(key)));
       await engine.loader?.load([
         ...keys,
         { ...now, kind: "range", limit: 0 },
@@ -280,14 +288,14 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.deepEqual(seen, [before, before, before, after, [1, "b@5.0", "b@5.0"]]);
     });
 
-    it("E1: records that do not ascend are refused as a programmer's error", async () => {
+    it("E1: appending records out of order throws AssertionError", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 1)]);
       await assert.rejects(subject.append([put("b", 2, 1)]), { name: "AssertionError" });
       await assert.rejects(subject.append([put("b", 1, 9)]), { name: "AssertionError" });
     });
 
-    it("E2: a read at a revision sees the newest record up to it, a tombstone reads as absent", async () => {
+    it("E2: a read sees the newest record at or below its revision, and a tombstone reads as absent", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       await subject.append([put("a", 3, 0), put("a", 3, 1)]);
@@ -310,7 +318,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.latest(bytes("a")))?.modRevision, 7);
     });
 
-    it("E2: intervals are single keys, half-open, open-ended, or empty when the end is not after the start", async () => {
+    it("E2: an interval can be a single key, half-open, open-ended or empty", async () => {
       const subject = await create();
       await subject.append(["a", "b", "b\0", "c", "\xff"].map((key, sub) => put(key, 2, sub)));
       const keys = async (start: string, end: string): Promise<string[]> =>
@@ -328,7 +336,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(await subject.count({ start: bytes("c"), end: bytes("b") }, 1), 0);
     });
 
-    it("E2: a limit cuts the records and never the count", async () => {
+    it("E2: a limit truncates the records but not the count", async () => {
       const subject = await create();
       await subject.fill(300, (i) => put(`k${String(i).padStart(3, "0")}`, 2 + i, 0));
       await subject.append([tombstone("k000", 302, 0)]);
@@ -343,7 +351,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       }
     });
 
-    it("E2: a range of few or of many keys ends where its end says, with a limit and without", async () => {
+    it("E2: ranges of any length stop exactly at their end, with and without a limit", async () => {
       const subject = await create();
       const name = (i: number): string => `k${String(i).padStart(3, "0")}`;
       await subject.fill(300, (i) => put(name(i), 2 + i, 0));
@@ -364,7 +372,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       }
     });
 
-    it("E3: compaction removes superseded records and old tombstones, and keeps one at the revision itself", async () => {
+    it("E3: compaction removes superseded records and old tombstones, but keeps a tombstone at the compact revision", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       await subject.append([put("b", 3, 0)]);
@@ -392,7 +400,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E3: a key made anew after its removal has begun is not harmed by the rest of it", async () => {
+    it("E3: a key that is recreated during a compaction survives it", async () => {
       const subject = await create();
       await subject.fill(3_000, (i) => put(`k${i}`, 2 + i, 0));
       await subject.append([...Array(3_000).keys()].map((i) => tombstone(`k${i}`, 4_000, i)));
@@ -410,7 +418,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E3: a higher revision while one is under way starts anew, a lower one goes on with it", async () => {
+    it("E3: a higher revision restarts a running compaction, and a lower one continues it", async () => {
       const subject = await create();
       await subject.fill(5_000, (i) => put(`k${i % 10}`, 2 + i, 0));
       assert.equal(await subject.engine.compactStep(3_000, 1), false);
@@ -421,15 +429,15 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).records, 10);
     });
 
-    it("E4: an open cursor goes on in order while records are appended and removed", async () => {
+    it("E4: an open cursor continues in order while records are appended and compacted", async () => {
       const subject = await create();
       await subject.fill(2_000, (i) => put(`k${i % 50}`, 2 + i, 0));
       const open = subject.engine.records(0, 2_500);
       const seen: number[] = [];
-      while (seen.length < 1_000) seen.push(...mainsOf(await open.next(1_000 - seen.length)));
+      while (seen.length < 1_000) seen.push(...revisionsOf(await open.next(1_000 - seen.length)));
       await subject.compactWhole(1_500, 100);
       await subject.fill(1_000, (i) => put(`k${i % 50}`, 2_002 + i, 0));
-      seen.push(...mainsOf(await readOn(open)));
+      seen.push(...revisionsOf(await readRest(open)));
       for (let i = 1; i < seen.length; i++) assert.ok((seen[i - 1] as number) < (seen[i] as number));
       // Nothing above the compacted revision may be missing.
       assert.deepEqual(
@@ -438,26 +446,31 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E4: a cursor that has caught up goes on with what is appended later", async () => {
+    it("E4: a cursor that has caught up returns records that are appended later", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       const open = subject.engine.records(0, 10);
-      assert.deepEqual(mainsOf(await open.next(1)), [2]);
+      assert.deepEqual(revisionsOf(await open.next(1)), [2]);
       await subject.append([put("a", 3, 0)]);
-      assert.deepEqual(mainsOf(await open.next(1)), [3]);
+      assert.deepEqual(revisionsOf(await open.next(1)), [3]);
       assert.deepEqual(await open.next(1), []);
       open.close();
     });
 
-    it("E5: a view is of its moment, and what it answers is the caller's", async () => {
+    it("E5: a view is unaffected by later writes and by changes to the arrays it returns", async () => {
       const subject = await create();
       const { loader } = subject.engine;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
-      const want: PrefetchRequest = { kind: "range", interval: everything, revision: undefined, limit: 0 };
-      const asked = loader?.view([want, keyWant(bytes("a"))]);
+      const prefetch: PrefetchRequest = {
+        kind: "range",
+        interval: everything,
+        revision: undefined,
+        limit: 0,
+      };
+      const pendingView = loader?.view([prefetch, keyPrefetch(bytes("a"))]);
       await subject.append([put("a", 3, 0), tombstone("b", 3, 1)]);
       await subject.compactWhole(3, 100);
-      const view = await asked;
+      const view = await pendingView;
       if (view === undefined) return;
       view.range(everything, 2, 0).records.reverse().pop();
       assert.deepEqual(
@@ -467,7 +480,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(view.latest(bytes("a"))?.modRevision, 2);
     });
 
-    it("E5: where there is a loader, reads and changes that nobody named are a programmer's error", async () => {
+    it("E5: an engine with a loader throws AssertionError for keys that were not prefetched", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
@@ -480,15 +493,15 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
         () => view.range(everything, 2, 0),
         () => view.count(everything, 2),
       ];
-      const view = await loader.view([keyWant(bytes("a"))]);
-      await loader.load([keyWant(bytes("a"))]);
+      const view = await loader.view([keyPrefetch(bytes("a"))]);
+      await loader.load([keyPrefetch(bytes("a"))]);
       for (const read of [...reads(view), ...reads(engine)])
         assert.throws(read, { name: "AssertionError" }, String(read));
       assert.throws(() => engine.append([put("b", 3, 0)]), { name: "AssertionError" });
       engine.append([put("a", 4, 0)]);
     });
 
-    it("a replacement changes nothing until it is committed, then everything, and ends open cursors", async () => {
+    it("a replacement is invisible until it is committed, and then replaces all data and ends open cursors", async () => {
       const subject = await create();
       await subject.fill(100, (i) => put(`k${i}`, 2 + i, 0));
       await subject.append([tombstone("k1", 200, 0)]);
@@ -515,7 +528,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).records, 1);
     });
 
-    it("sizes count every record held, and in use only what a compaction now would leave", async () => {
+    it("the size counts all records, and the size in use only those that a compaction would keep", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0, "x".repeat(1_000))]);
       const one = await subject.stats();
@@ -534,7 +547,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).sizeBytes, (await subject.stats()).sizeInUseBytes);
     });
 
-    it("equals the naive engine after any sequence of appends and compactions in bites", async () => {
+    it("matches the model after random appends and incremental compactions", async () => {
       const keys = ["a", "b", "ba", "b\0", "c", "\xff"];
       const step = fc.oneof(
         {
@@ -551,7 +564,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
         {
           weight: 1,
           arbitrary: fc.record({
-            kind: fc.constant("bite" as const),
+            kind: fc.constant("compactStep" as const),
             records: fc.integer({ min: 1, max: 3 }),
           }),
         },
@@ -624,7 +637,10 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
   });
 }
 
-/** Changes of one revision: pairs of key and whether it is put (or deleted, also where there is nothing). */
+/**
+ * Generates the changes of one revision as pairs of a key and true for a put or false for a delete. Deleted
+ * keys need not exist.
+ */
 function changesOf(keys: readonly string[]): fc.Arbitrary<[string, boolean][]> {
   return fc.array(fc.tuple(fc.constantFrom(...keys), fc.boolean()), { minLength: 1, maxLength: 4 });
 }

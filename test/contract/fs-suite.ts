@@ -1,3 +1,5 @@
+/** Contract tests for the `Fs` abstraction, run against the real and the simulated file system. */
+
 import assert from "node:assert/strict";
 import {
   isZero,
@@ -9,12 +11,15 @@ import {
 } from "../../src/lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsFile } from "../../src/lib/fs/fs.ts";
 
-/** What every file system promises; `create` gives one and a directory that exists in it. */
+/**
+ * Defines the contract tests for one implementation. `create` returns the file system and an existing
+ * directory in it.
+ */
 export function fsSuite(
   name: string,
   create: () => Promise<{ fs: Fs; directory: string; dispose: () => Promise<void> }>,
 ): void {
-  describe(`${name} keeps the promises of Fs`, () => {
+  describe(`Fs contract: ${name}`, () => {
     let fs: Fs;
     let directory: string;
     let dispose: () => Promise<void>;
@@ -48,7 +53,7 @@ export function fsSuite(
       assert.equal(await textOf(path), "XYonetwo");
     });
 
-    it("calls done of a write once and later", async () => {
+    it("calls the callback of a write once, asynchronously", async () => {
       const file = await fs.open(`${directory}/a`, { access: "create" });
       const calls: string[] = [];
       await new Promise<void>((resolve) => {
@@ -62,7 +67,7 @@ export function fsSuite(
       assert.deepEqual(calls, ["returned", "done"]);
     });
 
-    it("writes more buffers than one system call takes", async () => {
+    it("writes more buffers than one system call accepts", async () => {
       const file = await fs.open(`${directory}/a`, { access: "create" });
       const buffers = Array.from({ length: 3000 }, (_, i) => Buffer.from([i & 0xff]));
       await writeFully(file, buffers, 0);
@@ -70,7 +75,7 @@ export function fsSuite(
       assert.deepEqual(await readWhole(fs, `${directory}/a`), Buffer.concat(buffers));
     });
 
-    it("refuses to create what exists and to open what does not", async () => {
+    it("fails with EEXIST when creating an existing file and with ENOENT for a missing one", async () => {
       await put(`${directory}/a`, "1");
       await fails(fs.open(`${directory}/a`, { access: "create" }), "EEXIST");
       await fails(fs.open(`${directory}/b`, { access: "write" }), "ENOENT");
@@ -80,7 +85,7 @@ export function fsSuite(
       await fails(fs.rename(`${directory}/b`, `${directory}/c`), "ENOENT");
     });
 
-    it("reports a write through a handle that cannot", async () => {
+    it("fails with EBADF when writing through a read-only handle", async () => {
       await put(`${directory}/a`, "1");
       const file: FsFile = await fs.open(`${directory}/a`, { access: "read" });
       await fails(writeFully(file, [Buffer.from("2")], 0), "EBADF");
@@ -96,7 +101,7 @@ export function fsSuite(
       assert.equal(await textOf(`${directory}/a`), "12\0\0");
     });
 
-    it("renames over an existing file, lists names sorted, and removes", async () => {
+    it("renames over an existing file, lists names in sorted order, and removes files and trees", async () => {
       await put(`${directory}/b`, "b");
       await put(`${directory}/a`, "a");
       await fs.createDirectory(`${directory}/d/e`);
@@ -111,7 +116,7 @@ export function fsSuite(
       assert.deepEqual(await fs.readDirectory(directory), []);
     });
 
-    it("tells kind, size and mode, and nothing of what is not there", async () => {
+    it("reports kind, size and mode, and undefined for a missing path", async () => {
       await put(`${directory}/a`, "123");
       await fs.createDirectory(`${directory}/d`);
       assert.deepEqual(await fs.stat(`${directory}/a`), {
@@ -137,7 +142,7 @@ export function fsSuite(
       assert.equal(await textOf(`${directory}/a`), "later");
     });
 
-    it("gives a lock to one owner at a time", async () => {
+    it("grants a lock to only one owner at a time", async () => {
       const lock = await fs.lock(`${directory}/lock`);
       await assert.rejects(
         fs.lock(`${directory}/lock`),
@@ -148,7 +153,7 @@ export function fsSuite(
       await again.release();
     });
 
-    it("puts small files in place whole, over what was there and over a draft left behind", async () => {
+    it("replaces a file atomically, even if a temporary file was left behind", async () => {
       await put(`${directory}/a.tmp`, "left behind");
       await writeAtomically(fs, `${directory}/a`, Buffer.from("1"));
       await writeAtomically(fs, `${directory}/a`, Buffer.from("2"));
@@ -156,7 +161,7 @@ export function fsSuite(
       assert.deepEqual(await fs.readDirectory(directory), ["a"]);
     });
 
-    it("fills with zeros, and zeros are recognised", async () => {
+    it("fills a range with zeros and detects zeroed ranges", async () => {
       const file = await fs.open(`${directory}/a`, { access: "create" });
       await writeFully(file, [Buffer.from("abc")], 0);
       await writeZeros(file, 1, 600_000);

@@ -1,3 +1,5 @@
+/** Contract tests for `PeerNetwork`, run over real sockets and over the simulated network. */
+
 import assert from "node:assert/strict";
 import { RequestError } from "../../src/lib/errors.ts";
 import type { Peer, PeerHandler, PeerNetwork, StopReason } from "../../src/server/node/index.ts";
@@ -10,21 +12,24 @@ import {
 } from "../../src/server/raft/index.ts";
 import type { StateSnapshot } from "../../src/server/state/index.ts";
 
-/** What the suite needs of the world around a network. */
+/** The environment in which the suite runs the networks under test. */
 export interface PeerNetworkFixture {
-  /** A network for member `id`, not started and without peers. The same id again: that member, restarted. */
+  /**
+   * Creates the network of member `id`, not started and without peers. Reusing an id simulates a restart of
+   * that member.
+   */
   create(id: bigint): Promise<PeerNetwork>;
-  /** The member as others reach it, once it was created. */
+  /** Returns the address of a member that has been created. */
   peer(id: bigint): Peer;
-  /** The same, with an address at which nobody is. */
+  /** Returns the same member with an address on which nothing listens. */
   movedPeer(id: bigint): Peer;
-  /** Lets time pass until `isMet`; rejects, naming `what`, when that takes too long. */
+  /** Advances time until `isMet` returns true. On timeout, rejects with an error that mentions `what`. */
   until(isMet: () => boolean, what: string): Promise<void>;
-  /** Lets time pass. */
+  /** Advances time by `durationMs`. */
   pass(durationMs: number): Promise<void>;
-  /** From now on `id` is removed in the eyes of member `by`. */
+  /** Makes member `by` regard member `id` as removed from now on. */
   markRemoved(by: bigint, id: bigint): void;
-  /** How far a snapshot may be made ahead of its reader, in bytes. */
+  /** Maximum number of snapshot bytes that the sender may produce ahead of the receiver. */
   readonly snapshotBytesAheadMax: number;
   close(): Promise<void>;
 }
@@ -119,9 +124,9 @@ function entry(index: number, data: Buffer): Entry {
   return { term: 1, index, type: 0, data };
 }
 
-/** What every PeerNetwork keeps (src/server/node/peer-network.ts); run over sockets, and over the simulated network. */
+/** Defines the contract tests for one implementation of `PeerNetwork`. */
 export function describePeerNetwork(name: string, createFixture: () => Promise<PeerNetworkFixture>): void {
-  describe(`${name} as a peer network`, () => {
+  describe(`PeerNetwork contract: ${name}`, () => {
     let fixture: PeerNetworkFixture;
     beforeEach(async () => {
       fixture = await createFixture();
@@ -135,7 +140,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
     const isConnected = (member: MemberUnderTest, peer: bigint): boolean =>
       member.network.connectedSinceMs(peer) !== undefined;
 
-    /** Members 1..count, started and connected. */
+    /** Creates members 1 to `count`, starts them and waits until they are connected. */
     async function cluster(count: number): Promise<MemberUnderTest[]> {
       const members: MemberUnderTest[] = [];
       for (let i = 1; i <= count; i++) members.push(await create(BigInt(i)));
@@ -145,7 +150,8 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
       }
       for (const member of members) {
         for (const { id } of members) {
-          if (id !== member.id) await fixture.until(() => isConnected(member, id), `${member.id} to ${id}`);
+          if (id !== member.id)
+            await fixture.until(() => isConnected(member, id), `a connection from ${member.id} to ${id}`);
         }
       }
       return members;
@@ -157,7 +163,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
     }
 
     describe("messages", () => {
-      it("arrive as they were sent, with all their fields", async () => {
+      it("arrive with all their fields intact", async () => {
         const [a, b] = await pair();
         const big = Number.MAX_SAFE_INTEGER;
         const sent = [
@@ -182,7 +188,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.deepEqual(byType(b.handler.messages), byType(sent));
       });
 
-      it("of one peer arrive in the order it sent them, entries and small ones each", async () => {
+      it("from one peer keep their order, among appends and among other messages", async () => {
         const [a, b] = await pair();
         const count = 1_000;
         for (let i = 1; i <= count; i += 4) {
@@ -195,11 +201,11 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
           if (i % 100 === 1) await fixture.pass(1);
         }
         await fixture.until(() => b.handler.messages.length === count, "all messages");
-        for (const [isMeant, position] of [
+        for (const [isSelected, position] of [
           [(type: MessageType) => type === messageType.app, (each: Message) => each.index],
           [(type: MessageType) => type !== messageType.app, (each: Message) => each.commit],
         ] as const) {
-          const positions = b.handler.messages.filter((each) => isMeant(each.type)).map(position);
+          const positions = b.handler.messages.filter((each) => isSelected(each.type)).map(position);
           assert.deepEqual(
             positions,
             [...positions].sort((left, right) => left - right),
@@ -207,7 +213,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         }
       });
 
-      it("go to the peer that each names", async () => {
+      it("are routed to the peer that each is addressed to", async () => {
         const members = await cluster(3);
         members[0]!.network.send([
           messageOf(messageType.vote, 1n, 3n, { index: 3 }),
@@ -231,13 +237,13 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         await fixture.pass(100);
         assert.equal(b.handler.messages.length, 0);
         b.network.start(b.handler);
-        await fixture.until(() => isConnected(a, 2n), "a to b");
+        await fixture.until(() => isConnected(a, 2n), "a connection from 1 to 2");
         a.network.send([messageOf(messageType.heartbeat, 1n, 2n, { commit: 5 })]);
         await fixture.until(() => b.handler.messages.length > 0, "the message");
         assert.equal(b.handler.messages.at(-1)!.commit, 5);
       });
 
-      it("to a peer that is not there are dropped and reported, not from within send", async () => {
+      it("to a peer that is down are dropped and reported asynchronously", async () => {
         const a = await create(1n);
         const b = await create(2n);
         await b.network.close();
@@ -245,22 +251,22 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         a.network.start(a.handler);
         a.network.send([messageOf(messageType.heartbeat, 1n, 2n)]);
         assert.deepEqual(a.handler.unreachables, []);
-        await fixture.until(() => a.handler.unreachables.length > 0, "unreachable told");
+        await fixture.until(() => a.handler.unreachables.length > 0, "the unreachable report");
         assert.equal(a.handler.unreachables[0], 2n);
       });
 
-      it("to a member that was never named are dropped and reported", async () => {
+      it("to an unknown member are dropped and reported", async () => {
         const [a] = await pair();
         a.network.send([messageOf(messageType.heartbeat, 1n, 99n)]);
         assert.deepEqual(a.handler.unreachables, []);
-        await fixture.until(() => a.handler.unreachables.includes(99n), "unreachable told");
+        await fixture.until(() => a.handler.unreachables.includes(99n), "the unreachable report");
       });
 
-      it("of a peer that left are no longer taken", async () => {
+      it("from a removed peer are no longer accepted", async () => {
         const [a, b] = await pair();
         fixture.markRemoved(2n, 1n);
         b.network.setPeers([]);
-        await fixture.until(() => !isConnected(a, 2n), "the connection closed");
+        await fixture.until(() => !isConnected(a, 2n), "the connection to close");
         for (let i = 0; i < 20; i++) {
           a.network.send([messageOf(messageType.heartbeat, 1n, 2n)]);
           await fixture.pass(10);
@@ -271,26 +277,29 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
     });
 
     describe("connections", () => {
-      it("come back by themselves when a peer was away, and losses are reported", async () => {
+      it("are reported as lost when a peer stops, and re-established when it restarts", async () => {
         const [a, b] = await pair();
         assert.ok(isConnected(a, 2n));
         await b.network.close();
-        await fixture.until(() => !isConnected(a, 2n), "the loss noticed");
-        await fixture.until(() => a.handler.unreachables.length > 0, "unreachable told");
+        await fixture.until(() => !isConnected(a, 2n), "the disconnection");
+        await fixture.until(() => a.handler.unreachables.length > 0, "the unreachable report");
         const again = await create(2n);
         again.network.setPeers([fixture.peer(1n)]);
         a.network.setPeers([fixture.peer(2n)]);
         again.network.start(again.handler);
-        await fixture.until(() => isConnected(a, 2n) && isConnected(again, 1n), "both connected");
+        await fixture.until(
+          () => isConnected(a, 2n) && isConnected(again, 1n),
+          "connections in both directions",
+        );
         a.network.send([messageOf(messageType.heartbeat, 1n, 2n)]);
         again.network.send([messageOf(messageType.heartbeatResp, 2n, 1n)]);
         await fixture.until(
           () => again.handler.messages.length === 1 && a.handler.messages.length === 1,
-          "messages both ways",
+          "messages in both directions",
         );
       });
 
-      it("that ended at both ends, and find nobody, tell that the peer is gone; a silent peer is not", async () => {
+      it("report a peer as gone when it has shut down, but not when it is merely silent", async () => {
         const [a, b] = await pair();
         await fixture.pass(200);
         assert.deepEqual(a.handler.gonePeers, []);
@@ -298,16 +307,16 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         await fixture.until(() => {
           a.network.send([messageOf(messageType.heartbeat, 1n, 2n)]);
           return a.handler.gonePeers.length > 0;
-        }, "gone told");
+        }, "the report that the peer is gone");
         assert.equal(a.handler.gonePeers[0], 2n);
       });
 
-      it("go on in both directions while only one side can dial, each message once", async () => {
+      it("deliver each message exactly once in both directions if only one side can dial", async () => {
         const [a, b] = [await create(1n), await create(2n)];
         a.network.setPeers([fixture.movedPeer(2n)]);
         b.network.setPeers([fixture.peer(1n)]);
         for (const { network, handler } of [a, b]) network.start(handler);
-        await fixture.until(() => isConnected(a, 2n) && isConnected(b, 1n), "both connected");
+        await fixture.until(() => isConnected(a, 2n) && isConnected(b, 1n), "connections in both directions");
         a.handler.gonePeers.length = 0;
         const count = 200;
         for (let i = 0; i < count; i++) {
@@ -328,57 +337,57 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.deepEqual(commitsOf(b, messageType.app), all);
         assert.deepEqual(commitsOf(b, messageType.heartbeat), all);
         assert.deepEqual(commitsOf(a, messageType.appResp), all);
-        assert.deepEqual(a.handler.gonePeers, [], "who still connects is not gone");
+        assert.deepEqual(a.handler.gonePeers, [], "a peer that still connects must not be reported as gone");
         a.network.setPeers([fixture.peer(2n)]);
         await fixture.pass(100);
         assert.ok(isConnected(a, 2n));
         await b.network.close();
-        await fixture.until(() => !isConnected(a, 2n), "the loss noticed");
+        await fixture.until(() => !isConnected(a, 2n), "the disconnection");
       });
 
-      it("carry calls too while only the other side can dial, many at a time", async () => {
+      it("carry concurrent calls if only the receiving side can dial", async () => {
         const [a, b] = [await create(1n), await create(2n)];
         a.network.setPeers([fixture.movedPeer(2n)]);
         b.network.setPeers([fixture.peer(1n)]);
         for (const { network, handler } of [a, b]) network.start(handler);
-        await fixture.until(() => isConnected(a, 2n) && isConnected(b, 1n), "both connected");
+        await fixture.until(() => isConnected(a, 2n) && isConnected(b, 1n), "connections in both directions");
         assert.notEqual(a.network.versionKnown(2n), undefined);
         b.handler.onCall = async (from, method, body) => Buffer.from(`${from} ${method} ${body.length}`);
-        const answers: string[] = [];
-        const ask = async (size: number): Promise<void> => {
+        const responses: string[] = [];
+        const sendCall = async (size: number): Promise<void> => {
           for (;;) {
             try {
-              const answer = await a.network.call(2n, "ask", Buffer.alloc(size), 2_000);
-              answers.push(Buffer.from(answer).toString());
+              const response = await a.network.call(2n, "ask", Buffer.alloc(size), 2_000);
+              responses.push(Buffer.from(response).toString());
               return;
             } catch (error) {
-              // Surely not received: it may be asked again.
+              // This error guarantees that the call was not received, so it can be retried.
               assert.equal((error as RequestError).code, "timeoutConnectionLost");
               await fixture.pass(50);
             }
           }
         };
-        await Promise.all(Array.from({ length: 20 }, (_, i) => ask(i * 1_000)));
-        assert.deepEqual(answers.sort(), Array.from({ length: 20 }, (_, i) => `1 ask ${i * 1_000}`).sort());
+        await Promise.all(Array.from({ length: 20 }, (_, i) => sendCall(i * 1_000)));
+        assert.deepEqual(responses.sort(), Array.from({ length: 20 }, (_, i) => `1 ask ${i * 1_000}`).sort());
       });
 
-      it("are not said of peers that are unknown", async () => {
+      it("are not reported for unknown peers", async () => {
         const [a] = await pair();
         assert.equal(a.network.connectedSinceMs(99n), undefined);
       });
 
-      it("tell a member that it was removed, and not the one that says so", async () => {
+      it("notify a removed member, but not the member that rejects it", async () => {
         const [a, b] = await pair();
         fixture.markRemoved(1n, 2n);
         a.network.setPeers([]);
-        await fixture.until(() => b.handler.removals > 0, "removed told");
+        await fixture.until(() => b.handler.removals > 0, "the removal notice");
         await fixture.pass(200);
         assert.equal(a.handler.removals, 0);
       });
     });
 
     describe("snapshots", () => {
-      it("arrive whole, and count as sent once the receiver has taken them", async () => {
+      it("arrive intact and are reported as sent only after the receiver has stored them", async () => {
         const [a, b] = await pair();
         const chunks = Array.from({ length: 20 }, (_, i) => Buffer.alloc(1 + i * 20_000, i));
         const state = new CountedState(chunks);
@@ -404,7 +413,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("without any chunk are snapshots too", async () => {
+      it("succeed even if they have no chunks", async () => {
         const [a] = await pair();
         const state = new CountedState([]);
         a.network.sendSnapshot(snapshotOf(1n, 2n), state);
@@ -413,7 +422,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("that break off are refused on both sides", async () => {
+      it("fail on both sides if the sender's state throws midway", async () => {
         const [a, b] = await pair();
         let failure: unknown;
         b.handler.onSnapshot = async (_message, stream) => {
@@ -427,7 +436,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         const state = new CountedState(
           (function* () {
             yield Buffer.alloc(100_000);
-            throw new Error("the engine broke");
+            throw new Error("the engine failed");
           })(),
         );
         a.network.sendSnapshot(snapshotOf(1n, 2n), state);
@@ -437,7 +446,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("that the receiver cannot store count as failed", async () => {
+      it("are reported as failed if the receiver cannot store them", async () => {
         const [a, b] = await pair();
         b.handler.onSnapshot = async () => {
           throw new Error("no space");
@@ -449,7 +458,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("to nobody are closed and told as failed, not from within the call", async () => {
+      it("to an unknown peer are closed and reported as failed asynchronously", async () => {
         const [a] = await pair();
         const state = new CountedState([Buffer.alloc(10)]);
         a.network.sendSnapshot(snapshotOf(1n, 99n), state);
@@ -459,19 +468,19 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("are made no faster than the receiver takes them", async () => {
+      it("are produced no faster than the receiver consumes them", async () => {
         const [a, b] = await pair();
         const chunkBytes = 262_144;
         const chunkCount = Math.ceil((3 * fixture.snapshotBytesAheadMax) / chunkBytes);
-        let made = 0;
+        let produced = 0;
         const state = new CountedState(
           (function* () {
-            for (; made < chunkCount; made++) yield Buffer.alloc(chunkBytes, made);
+            for (; produced < chunkCount; produced++) yield Buffer.alloc(chunkBytes, produced);
           })(),
         );
-        let goOn: () => void = () => {};
+        let resume: () => void = () => {};
         const paused = new Promise<void>((resolve) => {
-          goOn = resolve;
+          resume = resolve;
         });
         let taken = 0;
         b.handler.onSnapshot = async (_message, stream) => {
@@ -481,16 +490,19 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
           }
         };
         a.network.sendSnapshot(snapshotOf(1n, 2n), state);
-        await fixture.until(() => made > 1, "the first chunks");
+        await fixture.until(() => produced > 1, "the first chunks");
         await fixture.pass(300);
-        assert.ok(made * chunkBytes <= fixture.snapshotBytesAheadMax, `${made} chunks made, none taken`);
-        goOn();
+        assert.ok(
+          produced * chunkBytes <= fixture.snapshotBytesAheadMax,
+          `${produced} chunks were produced before any was consumed`,
+        );
+        resume();
         await fixture.until(() => a.handler.sent.length > 0, "the outcome");
         assert.deepEqual(a.handler.sent, [{ peer: 2n, succeeded: true }]);
         assert.equal(taken, chunkCount);
       });
 
-      it("under way when the network closes are closed and told as failed", async () => {
+      it("in flight are closed and reported as failed when the network closes", async () => {
         const [a, b] = await pair();
         let isBegun = false;
         b.handler.onSnapshot = async (_message, stream) => {
@@ -510,11 +522,11 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
     });
 
     describe("calls", () => {
-      const ask = (member: MemberUnderTest, peer: bigint, timeoutMs = 3_000): Promise<Uint8Array> => {
-        const answer = member.network.call(peer, "greet", Buffer.from("hello"), timeoutMs);
-        // Time may have to be made to pass before it settles.
-        answer.catch(() => {});
-        return answer;
+      const sendCall = (member: MemberUnderTest, peer: bigint, timeoutMs = 3_000): Promise<Uint8Array> => {
+        const response = member.network.call(peer, "greet", Buffer.from("hello"), timeoutMs);
+        // The call may reject while the fixture advances time, before the test awaits it.
+        response.catch(() => {});
+        return response;
       };
 
       async function codeOf(call: Promise<Uint8Array>): Promise<string> {
@@ -532,82 +544,85 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         return code;
       }
 
-      it("are answered with what the other member says", async () => {
+      it("resolve with the response of the other member", async () => {
         const [a, b] = await pair();
         b.handler.onCall = async (from, method, body) =>
           Buffer.from(`${from} ${method} ${Buffer.from(body)}`);
-        let answer = "";
-        ask(a, 2n).then((bytes) => {
-          answer = Buffer.from(bytes).toString();
+        let response = "";
+        sendCall(a, 2n).then((bytes) => {
+          response = Buffer.from(bytes).toString();
         });
-        await fixture.until(() => answer !== "", "the answer");
-        assert.equal(answer, "1 greet hello");
+        await fixture.until(() => response !== "", "the response");
+        assert.equal(response, "1 greet hello");
       });
 
-      it("reject with the error that the other member answered", async () => {
+      it("reject with the RequestError that the other member threw", async () => {
         const [a, b] = await pair();
         for (const code of ["learnerNotReady", "notLeader", "tooManyRequests"] as const) {
           b.handler.onCall = async () => {
             throw new RequestError(code);
           };
-          assert.equal(await codeOf(ask(a, 2n)), code);
+          assert.equal(await codeOf(sendCall(a, 2n)), code);
         }
       });
 
-      it("that fail in a way nobody named have an unknown outcome", async () => {
+      it('reject with "timeout" (unknown outcome) if the handler throws an unexpected error', async () => {
         const [a, b] = await pair();
         b.handler.onCall = async () => {
           throw new Error("a bug");
         };
-        assert.equal(await codeOf(ask(a, 2n)), "timeout");
+        assert.equal(await codeOf(sendCall(a, 2n)), "timeout");
       });
 
-      it("that take too long have an unknown outcome", async () => {
+      it('reject with "timeout" (unknown outcome) if the response takes too long', async () => {
         const [a, b] = await pair();
-        let isAsked = false;
+        let isReceived = false;
         b.handler.onCall = () => {
-          isAsked = true;
+          isReceived = true;
           return new Promise(() => {});
         };
-        assert.equal(await codeOf(ask(a, 2n, 150)), "timeout");
-        assert.ok(isAsked);
+        assert.equal(await codeOf(sendCall(a, 2n, 150)), "timeout");
+        assert.ok(isReceived);
       });
 
-      it("to nobody surely were not received", async () => {
+      it('to an unknown or disconnected peer reject with "timeoutConnectionLost" (not received)', async () => {
         const [a, b] = await pair();
-        assert.equal(await codeOf(ask(a, 99n)), "timeoutConnectionLost");
+        assert.equal(await codeOf(sendCall(a, 99n)), "timeoutConnectionLost");
         await b.network.close();
-        await fixture.until(() => !isConnected(a, 2n), "the loss noticed");
-        assert.equal(await codeOf(ask(a, 2n)), "timeoutConnectionLost");
+        await fixture.until(() => !isConnected(a, 2n), "the disconnection");
+        assert.equal(await codeOf(sendCall(a, 2n)), "timeoutConnectionLost");
       });
 
-      it("that wait when the network closes end with stopped", async () => {
+      it('reject with "stopped" if they are pending when the network closes, or made afterwards', async () => {
         const [a, b] = await pair();
-        let isAsked = false;
+        let isReceived = false;
         b.handler.onCall = () => {
-          isAsked = true;
+          isReceived = true;
           return new Promise(() => {});
         };
-        const call = ask(a, 2n);
-        await fixture.until(() => isAsked, "the call to arrive");
+        const call = sendCall(a, 2n);
+        await fixture.until(() => isReceived, "the call to arrive");
         const closed = a.network.close();
         assert.equal(await codeOf(call), "stopped");
         await closed;
-        assert.equal(await codeOf(ask(a, 2n)), "stopped");
+        assert.equal(await codeOf(sendCall(a, 2n)), "stopped");
       });
 
-      it("of many at once are each answered with their own", async () => {
+      it("each get their own response when many are concurrent", async () => {
         const [a, b] = await pair();
         b.handler.onCall = async (_from, _method, body) => body;
-        const answers: (string | undefined)[] = [];
+        const responses: (string | undefined)[] = [];
         for (let i = 0; i < 100; i++) {
           a.network.call(2n, "echo", Buffer.from(String(i)), 3_000).then((bytes) => {
-            answers[i] = Buffer.from(bytes).toString();
+            responses[i] = Buffer.from(bytes).toString();
           });
         }
-        await fixture.until(() => answers.filter((each) => each !== undefined).length === 100, "all answers");
+        await fixture.until(
+          () => responses.filter((each) => each !== undefined).length === 100,
+          "all responses",
+        );
         assert.deepEqual(
-          answers,
+          responses,
           Array.from({ length: 100 }, (_, i) => String(i)),
         );
       });
@@ -615,7 +630,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
   });
 }
 
-/** Bytes may be Buffers or not. */
+/** Converts a message to plain JSON values, so that a Buffer and a Uint8Array compare as equal. */
 function plain(message: Message): unknown {
   return JSON.parse(
     JSON.stringify(message, (_key, value: unknown) => {

@@ -1,12 +1,17 @@
+/** Support for tests that run a process in its own PID namespace, as a container does. */
+
 import { spawnSync } from "node:child_process";
 
-/** What begins a command whose processes have pids of their own, as in a container. Killed, it takes them with it. */
+/**
+ * Command prefix that starts a program in a new PID namespace. Killing the prefix process also kills the
+ * program.
+ */
 export const inPidNamespace = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"] as const;
 
-/** Undefined where that is allowed. */
+/** The reason to skip tests that need a PID namespace, or undefined if this host allows one. */
 export const pidNamespaceSkipReason: string | undefined = canUnshare()
   ? undefined
-  : "pid namespaces are not allowed here (unshare, which needs Linux and root)";
+  : "PID namespaces are not available (unshare requires Linux and root)";
 
 function canUnshare(): boolean {
   const [command, ...args] = inPidNamespace;

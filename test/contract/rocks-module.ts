@@ -1,7 +1,10 @@
 import { createRequire } from "node:module";
 import { rocksPackage } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 
-/** Undefined when the optional dependency is installed. One that is installed and cannot be loaded is a failure. */
+/**
+ * The reason to skip tests that need the optional RocksDB package, or undefined if it is installed. A package
+ * that is installed but cannot be loaded makes the tests fail.
+ */
 export const rocksSkipReason: string | undefined = isInstalled()
   ? undefined
   : `${rocksPackage.name} is not installed`;

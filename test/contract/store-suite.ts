@@ -1,3 +1,8 @@
+/**
+ * Property tests that compare the MVCC store, on any engine, with a naive model over random sequences of
+ * requests.
+ */
+
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Compare, CompareUnion, RangeRequest, RequestOp, TxnRequest } from "../../src/codec/index.ts";
@@ -25,7 +30,10 @@ const LEASES = [0n, 0n, 0n, 1n, 2n];
 const key = fc.constantFrom(...KEYS);
 const rangeEnd = fc.constantFrom("", "", "b", "bb", "c", "\0", "a");
 const value = fc.constantFrom("", "x", "y", "zz");
-/** A revision as a distance below the current one, so that most are near it, some ahead and some compacted. */
+/**
+ * A revision expressed as a distance below the current one. Most are readable; some are in the future or
+ * compacted.
+ */
 const revisionBack = fc.integer({ min: -2, max: 12 });
 const often0 = fc.oneof(
   { weight: 3, arbitrary: fc.constant(undefined) },
@@ -38,7 +46,10 @@ interface RangeShape extends Omit<RangeRequest, "key" | "rangeEnd" | "revision">
   back: number | undefined;
 }
 
-/** Mostly none: with a filter the limit is not pushed down. */
+/**
+ * Revision filters. Most requests have none, because a filter keeps the limit from being passed down to the
+ * engine.
+ */
 const filters = fc.oneof(
   {
     weight: 3,
@@ -150,10 +161,10 @@ const step = fc.oneof(
     weight: 1,
     arbitrary: fc.record({ kind: fc.constant("revoke" as const), lease: fc.constantFrom(1n, 2n) }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("turn" as const) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("yield" as const) }) },
 );
 
-/** Fills in the revisions, which are drawn relative to the current one. */
+/** Builds a range request by resolving the shape's relative revision against the current one. */
 function atRevision(shape: RangeShape, current: number): RangeRequest {
   const { back, key: start, ...fields } = shape;
   return rangeOf(start, { ...fields, revision: back === undefined ? 0 : current - back });
@@ -184,44 +195,47 @@ async function outcomeOfLater(action: () => unknown): Promise<unknown> {
   return code === "none" ? response : code;
 }
 
-/** One lease, which is there. */
+/** Maps any lease to lease 1, the only one that exists in the snapshot test. */
 function leaseOf({ lease }: { readonly lease: bigint }): bigint {
   return lease === 0n ? 0n : 1n;
 }
 
-/** What the store promises, over any engine. */
+/** Defines the store's property tests for one engine. */
 export function storeSuite(
   name: string,
   createEngine: CreateEngine,
   numRuns: number,
   { isTxnLoaded = true } = {},
 ): void {
-  describe(`Store over ${name} against the naive store`, () => {
-    it("answers every sequence of requests, at every revision still readable, as the naive store does", async () => {
+  describe(`Store on ${name}, compared with the naive model`, () => {
+    it("returns the same results as the model for random requests and at every retained revision", async () => {
       let txnCount = 0;
       await fc.assert(
         fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
-          const under = await createEngine();
-          const driver = new StoreDriver(under.engine, { deletesPerSliceMax: 1, isTxnLoaded });
+          const underTest = await createEngine();
+          const driver = new StoreDriver(underTest.engine, { deletesPerSliceMax: 1, isTxnLoaded });
           const { store, leases } = driver;
           const naive = new NaiveStore();
           for (const id of [1n, 2n]) {
             leases.grant(id);
             naive.leases.add(id);
           }
-          /** The state rebuilt from what the commit listener was told. */
+          /** The version of each key, rebuilt from the commit notifications. */
           const followed = new Map<ByteString, number>();
           const lastChanges = new Map<ByteString, LastChange>();
-          let told = 1;
-          /** Of the revision that is being written: of a delete that goes on page by page listeners get no list. */
+          let notifiedRevision = 1;
+          /**
+           * The records of the revision being written. They are captured here because a paged delete passes
+           * no records to listeners.
+           */
           let appended: VersionedRecord[] = [];
-          const { append } = under.engine;
-          under.engine.append = (records) => {
-            append.call(under.engine, records);
+          const { append } = underTest.engine;
+          underTest.engine.append = (records) => {
+            append.call(underTest.engine, records);
             appended.push(...records);
           };
           store.onCommit((revision, records = appended) => {
-            assert.equal(revision, ++told);
+            assert.equal(revision, ++notifiedRevision);
             assert.deepEqual(records, appended);
             appended = [];
             records.forEach((record, index) => {
@@ -232,7 +246,8 @@ export function storeSuite(
             });
           });
 
-          // Every key once, out of order and with few values, so that limits, sorts and filters have work to do.
+          // Write every key once, out of order and with repeated values, so that limits, sorts and filters
+          // have an effect.
           for (const [index, each] of KEYS.toReversed().entries()) {
             const request = putOf(each, ["y", "x", "zz"][index % 3] as string);
             assert.deepEqual(asSeen(await driver.put(request)), naive.put(request));
@@ -284,7 +299,7 @@ export function storeSuite(
                 leases.keys.delete(action.lease);
                 break;
               }
-              case "turn":
+              case "yield":
                 await yieldControl();
                 break;
             }
@@ -311,33 +326,33 @@ export function storeSuite(
             [...followed].sort(),
             [...naive.current.values()].map((kv) => [kv.key, kv.version] as const).sort(),
           );
-          assert.equal(told, naive.currentRevision);
+          assert.equal(notifiedRevision, naive.currentRevision);
           assert.equal(store.stats().liveKeys, naive.current.size);
           for (const each of KEYS.map(bytes)) {
             const last = lastChanges.get(each);
             const isGone = last?.isRemoval === true && last.revision < store.compactRevision;
             assert.deepEqual(await store.lastChange(each), isGone ? undefined : last);
           }
-          await under.settle?.();
-          await under.close?.();
+          await underTest.settle?.();
+          await underTest.close?.();
         }),
         { numRuns },
       );
-      assert.ok(txnCount > numRuns / 2, `${txnCount} transactions were valid`);
+      assert.ok(txnCount > numRuns / 2, `only ${txnCount} generated transactions were valid`);
     });
 
-    it("a store restored from a snapshot taken among compactions goes on as the original does", async () => {
+    it("behaves like the original after a restore from a snapshot taken during compactions", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { maxLength: 30 }),
           fc.array(step, { maxLength: 10 }),
           async (before, after) => {
-            const under = [await createEngine(), await createEngine()] as const;
-            const original = new StoreDriver(under[0].engine);
+            const underTest = [await createEngine(), await createEngine()] as const;
+            const original = new StoreDriver(underTest[0].engine);
             const play = async (driver: StoreDriver, steps: typeof before): Promise<unknown[]> => {
-              const answers: unknown[] = [];
-              for (const action of steps) answers.push(await playOne(driver, action));
-              return answers;
+              const results: unknown[] = [];
+              for (const action of steps) results.push(await playOne(driver, action));
+              return results;
             };
             const playOne = async (
               driver: StoreDriver,
@@ -360,7 +375,7 @@ export function storeSuite(
             original.leases.grant(1n);
             await play(original, before);
             const snapshot = original.store.openSnapshot();
-            const copy = new StoreDriver(under[1].engine, { deletesPerSliceMax: 1 });
+            const copy = new StoreDriver(underTest[1].engine, { deletesPerSliceMax: 1 });
             await copy.put(putOf("to be dropped"));
             copy.leases.grant(1n);
             await copy.restore(snapshot);
@@ -370,11 +385,11 @@ export function storeSuite(
             assert.deepEqual(copy.leases.keysOf(1n), original.leases.keysOf(1n));
             await Promise.all([copy.store.compactionFinished(), original.store.compactionFinished()]);
             assert.deepEqual(await copy.records(), await original.records());
-            for (const { settle } of under) await settle?.();
+            for (const { settle } of underTest) await settle?.();
             assert.deepEqual(copy.store.stats(), original.store.stats());
             const { hash } = await copy.store.hashKv(0);
             assert.equal(hash, (await original.store.hashKv(0)).hash);
-            for (const { settle, close } of under) {
+            for (const { settle, close } of underTest) {
               await settle?.();
               await close?.();
             }

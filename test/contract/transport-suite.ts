@@ -48,9 +48,9 @@ interface Fixture {
   readonly client: Client;
 }
 
-/** What every Transport keeps; run over each implementation. */
+/** Defines the contract tests for one implementation of `Transport`. */
 export function describeTransport(name: string, create: TransportFactory): void {
-  describe(`${name} as a transport`, () => {
+  describe(`Transport contract: ${name}`, () => {
     const open: { transport: Transport; client: Client }[] = [];
     const sockets: Socket[] = [];
     const sessions: ClientHttp2Session[] = [];
@@ -97,7 +97,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
     const duplex = (handle: (stream: DuplexStream) => void): MethodHandler => ({ kind: "duplex", handle });
 
     describe("unary calls", () => {
-      it("answers with the bytes of the handler, given at once, as a promise or pending", async () => {
+      it("sends the handler's result, whether it is a value, a Promise or a Pending", async () => {
         const { client } = await start({
           "/t.T/Pending": {
             kind: "unary",
@@ -116,15 +116,15 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal((await call(client, "/t.T/Pending", Buffer.from("abc"))).toString(), "abc?");
       });
 
-      it("takes a message as large as it is told to, also beyond what a connection may usually keep", async () => {
+      it("accepts a message of messageBytesMax even if that exceeds http2PartialMessageBytesMax", async () => {
         const messageBytesMax = limits.http2PartialMessageBytesMax + 1_048_576;
         const size: MethodHandler = { kind: "unary", handle: ({ length }) => Buffer.from(String(length)) };
         const { client } = await start({ "/t.T/Size": size }, { messageBytesMax });
-        const told = await call(client, "/t.T/Size", Buffer.alloc(messageBytesMax));
-        assert.equal(told.toString(), String(messageBytesMax));
+        const response = await call(client, "/t.T/Size", Buffer.alloc(messageBytesMax));
+        assert.equal(response.toString(), String(messageBytesMax));
       });
 
-      it("keeps a thousand concurrent calls apart", async () => {
+      it("matches responses to requests among a thousand concurrent calls", async () => {
         const { client } = await start({
           "/t.T/Echo": {
             kind: "unary",
@@ -134,7 +134,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
             },
           },
         });
-        const answers = await Promise.all(
+        const responses = await Promise.all(
           Array.from({ length: 1_000 }, (_, i) => {
             const request = Buffer.alloc(2);
             request.writeUInt16BE(i);
@@ -142,12 +142,12 @@ export function describeTransport(name: string, create: TransportFactory): void 
           }),
         );
         assert.deepEqual(
-          answers.map((answer) => answer.readUInt16BE(0)),
+          responses.map((reply) => reply.readUInt16BE(0)),
           Array.from({ length: 1_000 }, (_, i) => i),
         );
       });
 
-      it("turns errors into their code and text, whether thrown, rejected or what a pending answer ends with", async () => {
+      it("converts thrown errors, rejected promises and rejected Pendings to a status code and message", async () => {
         const { client } = await start({
           "/t.T/Abandoned": {
             kind: "unary",
@@ -190,7 +190,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(unforeseen.details, "first line");
       });
 
-      it("refuses a message above the limit in grpc-go's words, by its declared length", async () => {
+      it("rejects a message whose declared length exceeds the limit, with grpc-go's error text", async () => {
         const { client, port } = await start({ "/t.T/Echo": echo });
         assert.equal(
           (await call(client, "/t.T/Echo", Buffer.alloc(MESSAGE_BYTES_MAX))).length,
@@ -204,12 +204,12 @@ export function describeTransport(name: string, create: TransportFactory): void 
             `grpc: received message larger than max \\(${MESSAGE_BYTES_MAX + 1} vs\\. ${MESSAGE_BYTES_MAX}\\)`,
           ),
         );
-        // 4 GiB are claimed and never sent.
+        // This prefix declares a message of 4 GiB that is never sent.
         const trailers = await rawCall(rawSession(port), "/t.T/Echo", Buffer.from([0, 255, 255, 255, 255]));
         assert.equal(trailers["grpc-status"], "8");
       });
 
-      it("names what it does not know: the service, or the method of a service it knows", async () => {
+      it("names the unknown service or the unknown method in an UNIMPLEMENTED error", async () => {
         const { client } = await start({ "/t.T/Echo": echo });
         const service = await failure(client, "/no.Such/Echo");
         assert.equal(service.code, status.UNIMPLEMENTED);
@@ -219,14 +219,14 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(method.details, "unknown method Other for service t.T");
       });
 
-      it("answers 'unexpected EOF' to a call without a message", async () => {
+      it('responds with "unexpected EOF" to a call without a message', async () => {
         const { port } = await start({ "/t.T/Echo": echo });
         const trailers = await rawCall(rawSession(port), "/t.T/Echo", undefined);
         assert.equal(trailers["grpc-status"], "13");
         assert.equal(decodeURI(String(trailers["grpc-message"])), "unexpected EOF");
       });
 
-      it("ends a call at its deadline and tells the handler", async () => {
+      it("ends a call at its deadline and notifies the handler", async () => {
         let seen: CallContext | undefined;
         const cancelled = createDeferred<void>();
         const { client } = await start({
@@ -246,7 +246,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.ok(seen.timeoutMs !== undefined && seen.timeoutMs > 0 && seen.timeoutMs <= 500);
       });
 
-      it("keeps a call alive whose deadline is years away", async () => {
+      it("does not time out a call whose deadline is years away", async () => {
         const { port } = await start({
           "/t.T/Slow": { kind: "unary", handle: () => delay(20).then(() => Buffer.from("ok")) },
         });
@@ -259,7 +259,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         }
       });
 
-      it("tells the handler when the caller cancels or its connection is lost", async () => {
+      it("notifies the handler when the client cancels the call or disconnects", async () => {
         const contexts: CallContext[] = [];
         const { client, port } = await start({
           "/t.T/Never": {
@@ -282,14 +282,14 @@ export function describeTransport(name: string, create: TransportFactory): void 
         await until(() => contexts.length === 2);
         session.destroy();
         await until(() => contexts[1]?.isCancelled === true);
-        let isTold = false;
+        let isNotified = false;
         contexts[1]?.onCancel(() => {
-          isTold = true;
+          isNotified = true;
         });
-        assert.ok(isTold, "a listener that comes late is told at once");
+        assert.ok(isNotified, "a listener added after the cancellation must be called immediately");
       });
 
-      it("hands over metadata in lower case, without binary keys, and the caller's address", async () => {
+      it("gives the handler the client's address and the metadata in lower case, without binary keys", async () => {
         let context: CallContext | undefined;
         const { client } = await start({
           "/t.T/Echo": {
@@ -321,7 +321,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.match(context.peer, /^127\.0\.0\.1:\d+$/);
       });
 
-      it("leaves metadata that is not ASCII to the services", async () => {
+      it("passes non-ASCII metadata to the handler unchanged", async () => {
         let value: string | undefined;
         const { port } = await start({
           "/t.T/Echo": {
@@ -364,7 +364,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         });
       });
 
-      it("echoes a bidi stream in order and goes on after the caller's half-close", async () => {
+      it("echoes a bidirectional stream in order and keeps sending after the client half-closes", async () => {
         const { client } = await start({
           "/t.T/Chat": duplex((stream) => {
             stream.onMessage((message) => stream.send(message));
@@ -385,7 +385,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.deepEqual(got, [...Array.from({ length: 500 }, (_, i) => String(i)), "after"]);
       });
 
-      it("survives thousands of tiny messages in one frame, while paused and after", async () => {
+      it("delivers none of thousands of tiny messages while paused, and all of them after resuming", async () => {
         let count = 0;
         let stream: DuplexStream | undefined;
         const { port } = await start({
@@ -407,7 +407,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         await until(() => count === 20_000);
       });
 
-      it("keeps a flood in the peer while paused: memory stays bounded", async () => {
+      it("applies flow control to a flooding client while the stream is paused", async () => {
         let received = 0;
         const { port } = await start({
           "/t.T/Chat": duplex((stream) => {
@@ -427,11 +427,11 @@ export function describeTransport(name: string, create: TransportFactory): void 
           request.write(frame);
           if (i % 500 === 0) await delay(1);
         }
-        assert.ok(isBlocked, "the peer could not get rid of its bytes");
+        assert.ok(isBlocked, "the client's writes must be blocked");
         assert.equal(received, 0);
       });
 
-      it("tells a sender that its peer does not read, counts what waits, and calls it back", async () => {
+      it("signals backpressure, reports the queued size and calls onDrain once the client reads", async () => {
         let stream: ServerStream | undefined;
         let drains = 0;
         const { port } = await start({
@@ -462,15 +462,15 @@ export function describeTransport(name: string, create: TransportFactory): void 
         await until(() => stream?.queuedBytes === 0 && stream.queuedMessages === 0);
       });
 
-      it("ends a stream with what its handler throws, wherever it throws", async () => {
-        const refuse = (): never => {
+      it("ends a stream with the error that its handler or any of its callbacks throws", async () => {
+        const fail = (): never => {
           throw new RequestError("leaseNotFound");
         };
         const { client } = await start({
-          "/t.T/AtOpen": duplex(refuse),
-          "/t.T/AtMessage": duplex((stream) => stream.onMessage(refuse)),
-          "/t.T/AtHalfClose": duplex((stream) => stream.onHalfClose(refuse)),
-          "/t.T/AtRequest": { kind: "serverStream", handle: refuse },
+          "/t.T/AtOpen": duplex(fail),
+          "/t.T/AtMessage": duplex((stream) => stream.onMessage(fail)),
+          "/t.T/AtHalfClose": duplex((stream) => stream.onHalfClose(fail)),
+          "/t.T/AtRequest": { kind: "serverStream", handle: fail },
         });
         for (const path of ["/t.T/AtOpen", "/t.T/AtMessage", "/t.T/AtHalfClose"]) {
           const chat = client.makeBidiStreamRequest(path, same, same);
@@ -480,11 +480,11 @@ export function describeTransport(name: string, create: TransportFactory): void 
           const [error] = await failed;
           assert.equal(error.code, status.NOT_FOUND, path);
         }
-        const answer = await collect(client, "/t.T/AtRequest", Buffer.alloc(0));
-        assert.equal(answer.details, "etcdserver: requested lease not found");
+        const reply = await collect(client, "/t.T/AtRequest", Buffer.alloc(0));
+        assert.equal(reply.details, "etcdserver: requested lease not found");
       });
 
-      it("holds a server stream to one request", async () => {
+      it("requires exactly one request for a server stream", async () => {
         const { port } = await start({ "/t.T/Pour": { kind: "serverStream", handle: () => {} } });
         const none = await rawCall(rawSession(port), "/t.T/Pour", undefined);
         assert.equal(decodeURI(String(none["grpc-message"])), "unexpected EOF");
@@ -492,30 +492,30 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(two["grpc-status"], "13");
       });
 
-      it("tells the handler of a server stream that a second request has ended it", async () => {
-        let isTold = false;
+      it("notifies the handler of a server stream when a second request ends the call", async () => {
+        let isNotified = false;
         const { port } = await start({
           "/t.T/Pour": {
             kind: "serverStream",
             handle: (_request, stream) => {
               stream.context.onCancel(() => {
-                isTold = true;
+                isNotified = true;
               });
             },
           },
         });
         await rawCall(rawSession(port), "/t.T/Pour", Buffer.alloc(10));
-        assert.ok(isTold);
+        assert.ok(isNotified);
       });
 
-      it("runs cancel listeners of a stream and takes nothing more", async () => {
+      it("runs the cancel listeners of a cancelled stream and rejects further sends", async () => {
         let stream: DuplexStream | undefined;
-        let isTold = false;
+        let isNotified = false;
         const { client } = await start({
           "/t.T/Chat": duplex((opened) => {
             stream = opened;
             opened.context.onCancel(() => {
-              isTold = true;
+              isNotified = true;
             });
           }),
         });
@@ -523,17 +523,17 @@ export function describeTransport(name: string, create: TransportFactory): void 
         chat.on("error", () => {});
         await until(() => stream !== undefined);
         chat.cancel();
-        await until(() => isTold);
+        await until(() => isNotified);
         assert.equal(stream?.send(Buffer.from("x")), false);
         stream.end(new RequestError("watchCanceled"));
       });
 
-      it("does not call the end of a call by its handler a cancellation", async () => {
-        let isTold = false;
+      it("does not report a cancellation when the handler ends the call", async () => {
+        let isNotified = false;
         const { client } = await start({
           "/t.T/Chat": duplex((stream) => {
             stream.context.onCancel(() => {
-              isTold = true;
+              isNotified = true;
             });
             stream.end(new RequestError("noLeader"));
           }),
@@ -543,12 +543,12 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(error.details, "etcdserver: no leader");
         assert.equal(error.code, status.UNAVAILABLE);
         await delay(20);
-        assert.equal(isTold, false);
+        assert.equal(isNotified, false);
       });
     });
 
     describe("the observer", () => {
-      it("sees each call once, with its code, and the bytes of its messages", async () => {
+      it("receives the start, message sizes and status code of each call once", async () => {
         const lines: string[] = [];
         const { client } = await start(
           {
@@ -593,8 +593,8 @@ export function describeTransport(name: string, create: TransportFactory): void 
       });
     });
 
-    describe("the port", () => {
-      it("gives HTTP/1.1 connections to their server and serves gRPC beside it", async () => {
+    describe("listening", () => {
+      it("serves HTTP/1.1 and gRPC on the same port", async () => {
         const http = createHttpServer((request, response) =>
           response.end(`${request.method} ${request.url}`),
         );
@@ -615,7 +615,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal((await call(client, "/t.T/Echo", Buffer.from("x"))).toString(), "x");
       });
 
-      it("tells the protocols apart when bytes come one by one", async () => {
+      it("detects the protocol when the bytes arrive one at a time", async () => {
         const http = createHttpServer((_request, response) => response.end("one"));
         const { port } = await start({}, { onHttp1: (socket) => http.emit("connection", socket) });
         const socket = rawSocket(port);
@@ -636,7 +636,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(settings[3], 4, "a SETTINGS frame");
       });
 
-      it("closes what is neither: a broken preface, and HTTP/1.1 where none is served", async () => {
+      it("closes a connection with an invalid preface, or with HTTP/1.1 if that is not served", async () => {
         const { port } = await start({});
         for (const text of [
           "PRI * HTTP/3.0\r\n\r\nSM\r\n\r\n",
@@ -649,7 +649,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         }
       });
 
-      it("closes a connection that shows no protocol within protocolSniffMsMax: silent, or slow at its first words (GHSA-6vch-q96h-7gc3)", async () => {
+      it("closes a silent or slow connection whose protocol is unknown after protocolSniffMsMax (GHSA-6vch-q96h-7gc3)", async () => {
         const timers: { delayMs: number; fn: () => void }[] = [];
         const clock = new SystemClock();
         clock.after = (delayMs, fn) => {
@@ -670,7 +670,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         await until(() => timers.length === 0);
       });
 
-      it("listens on several addresses, names and port 0", async () => {
+      it("listens on several addresses, including host names and port 0", async () => {
         const { transport, client } = await start(
           { "/t.T/Echo": echo },
           {
@@ -692,7 +692,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         }
       });
 
-      it("says why it cannot listen, and lets go of the addresses it had", async () => {
+      it("rejects with EADDRINUSE if one of its addresses is in use, and can then be closed", async () => {
         const { port } = await start({});
         const other = create(new Map(), {
           ...transportOptions,
@@ -728,7 +728,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(text, "over TLS");
       });
 
-      it("asks for a client certificate when it has an authority for them", async () => {
+      it("requires a client certificate if a client CA is configured", async () => {
         const { port } = await start(
           { "/t.T/Echo": echo },
           { tls: { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } } },
@@ -742,7 +742,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         certified.close();
       });
 
-      it("outlives plain text and broken handshakes on a TLS port, beside a plain one", async () => {
+      it("keeps serving a TLS and a plain port after plain text and aborted handshakes on the TLS port", async () => {
         const { transport, port } = await start(
           { "/t.T/Echo": echo },
           {
@@ -769,8 +769,8 @@ export function describeTransport(name: string, create: TransportFactory): void 
       });
     });
 
-    describe("hostile peers", () => {
-      it("refuses the claim of a 100 MB header with bounded memory, and lets the connection go", async () => {
+    describe("hostile clients", () => {
+      it("rejects a header that declares 100 MB without buffering it, and closes the connection", async () => {
         const clock = new SystemClock();
         const sweeps: (() => void)[] = [];
         clock.every = (_periodMs, fn) => {
@@ -786,9 +786,9 @@ export function describeTransport(name: string, create: TransportFactory): void 
         const socket = rawSocket(port);
         socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         socket.write(frame(4, 0, 0, Buffer.alloc(0)));
-        // A literal header whose value claims 100 MB, in CONTINUATION frames that never end.
-        const claim = [Buffer.from([0x00, 0x01, 0x61, 0x7f]), hpackInteger(100 * 1_048_576 - 127)];
-        socket.write(frame(1, 0, 1, Buffer.concat(claim)));
+        // Send a literal header whose value declares 100 MB, in CONTINUATION frames that never end.
+        const oversizedHeader = [Buffer.from([0x00, 0x01, 0x61, 0x7f]), hpackInteger(100 * 1_048_576 - 127)];
+        socket.write(frame(1, 0, 1, Buffer.concat(oversizedHeader)));
         let isClosed = false;
         socket.on("close", () => {
           isClosed = true;
@@ -799,16 +799,16 @@ export function describeTransport(name: string, create: TransportFactory): void 
           socket.write(filler);
           if (i % 50 === 0) await delay(1);
         }
-        assert.ok(isClosed || socket.writableLength >= 1_000_000, "the server does not read 100 MB");
-        assert.ok(process.memoryUsage().rss - before < 60_000_000, "memory stays bounded");
+        assert.ok(isClosed || socket.writableLength >= 1_000_000, "the server must not read 100 MB");
+        assert.ok(process.memoryUsage().rss - before < 60_000_000, "memory use must stay bounded");
         assert.equal((await call(client, "/t.T/Echo", Buffer.from("on"))).toString(), "on");
-        // Twice: the first look at a connection only takes note of what it has read.
+        // Sweep twice, because the first sweep only records how much the connection has read.
         for (const sweep of [...sweeps, ...sweeps]) sweep();
         await until(() => isClosed);
         assert.equal((await call(client, "/t.T/Echo", Buffer.from("on"))).toString(), "on");
       });
 
-      it("refuses headers above the limit and keeps the connection's other calls", async () => {
+      it("resets a call whose headers exceed the limit and keeps the connection usable", async () => {
         const { port } = await start({ "/t.T/Echo": echo }, { headerBytesMax: 16_384 });
         const session = rawSession(port);
         await once(session, "remoteSettings");
@@ -821,7 +821,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(trailers["grpc-status"], "0");
       });
 
-      it("outlives garbage, truncated frames and sessions that break off", async () => {
+      it("keeps serving after garbage, truncated frames and aborted sessions", async () => {
         const { client, port } = await start({
           "/t.T/Echo": echo,
           "/t.T/Chat": duplex((stream) => stream.onMessage((message) => stream.send(message))),
@@ -856,8 +856,8 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal((await call(client, "/t.T/Echo", Buffer.from("alive"))).toString(), "alive");
       });
 
-      it("lets calls wait while answers of http2QueuedBytesMax wait for their caller", async () => {
-        const answers = 96;
+      it("defers calls while unread responses exceed http2QueuedBytesMax", async () => {
+        const responses = 96;
         let served = 0;
         const { port } = await start({
           "/t.T/Large": {
@@ -869,23 +869,23 @@ export function describeTransport(name: string, create: TransportFactory): void 
           },
         });
         const session = rawSession(port);
-        const streams = Array.from({ length: answers }, () => {
+        const streams = Array.from({ length: responses }, () => {
           const stream = session.request(grpcHeaders("/t.T/Large"));
           stream.on("error", () => {});
           stream.end(Buffer.from([0, 0, 0, 0, 0]));
           return stream;
         });
-        const most = name === "@grpc/grpc-js" ? answers : limits.http2QueuedBytesMax / 1_048_576 + 8;
-        await until(() => served >= Math.min(most, answers) - 10);
+        const servedMax = name === "@grpc/grpc-js" ? responses : limits.http2QueuedBytesMax / 1_048_576 + 8;
+        await until(() => served >= Math.min(servedMax, responses) - 10);
         await delay(100);
-        assert.ok(served <= most, `${served} answers in memory`);
+        assert.ok(served <= servedMax, `${served} responses are in memory`);
         const ends = streams.map((stream) => once(stream, "end"));
         for (const stream of streams) stream.resume();
         await Promise.all(ends);
-        assert.equal(served, answers);
+        assert.equal(served, responses);
       });
 
-      it("outlives an illegal frame right behind the headers of a call, known or not", async () => {
+      it("keeps serving after an illegal frame that follows the headers of a known or unknown call", async () => {
         const { client, port } = await start({ "/t.T/Echo": echo });
         const headers = (path: string, contentType: string): Buffer => {
           const text = (value: string): Buffer => Buffer.from([value.length, ...Buffer.from(value)]);
@@ -911,7 +911,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         }
       });
 
-      it("answers compressed messages that are damaged or too large when opened with an error (CVE-2026-48068, GHSA-5375-pq7m-f5r2, GHSA-99f4-grh7-6pcq)", async () => {
+      it("rejects compressed messages that are corrupt or decompress beyond the limit (CVE-2026-48068, GHSA-5375-pq7m-f5r2, GHSA-99f4-grh7-6pcq)", async () => {
         const { port } = await start({ "/t.T/Echo": echo });
         const { gzipSync } = await import("node:zlib");
         const bomb = gzipSync(Buffer.alloc(10_000_000));
@@ -932,7 +932,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(odd["grpc-status"], "12");
       });
 
-      it("sends GOAWAY too_many_pings on the third early ping, and none to a client that is answered", async () => {
+      it("sends GOAWAY too_many_pings to a client that pings too often, but not to one that receives responses between pings", async () => {
         const { port } = await start({ "/t.T/Echo": echo });
         const rude = rawSession(port);
         await once(rude, "connect");
@@ -943,20 +943,21 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(data.toString(), "too_many_pings");
 
         const polite = rawSession(port);
-        let isRefused = false;
+        let hasGoaway = false;
         polite.on("goaway", () => {
-          isRefused = true;
+          hasGoaway = true;
         });
         await once(polite, "connect");
         for (let i = 0; i < 10; i++) {
           await rawCall(polite, "/t.T/Echo", Buffer.from([0, 0, 0, 0, 0]));
           await ping(polite);
         }
-        assert.equal(isRefused, false);
+        assert.equal(hasGoaway, false);
       });
 
       it("lets a client cancel thousands of calls without a GOAWAY", async function () {
-        // Earlier Node versions have the limit of nghttp2 (1,000 at once, 33 a second) without a way to set it.
+        // Node versions before 24 enforce nghttp2's reset limit (a burst of 1,000, then 33 per second) and
+        // cannot configure it.
         skipIf(
           this,
           name === "@grpc/grpc-js" && Number(process.versions.node.split(".")[0]) < 24 && "requires Node 24",
@@ -985,7 +986,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
     });
 
     describe("closing", () => {
-      it("lets open calls finish within the grace time", async () => {
+      it("lets open calls finish within the grace period", async () => {
         let hasBegun = false;
         const handle = async (): Promise<Buffer> => {
           hasBegun = true;
@@ -993,14 +994,14 @@ export function describeTransport(name: string, create: TransportFactory): void 
           return Buffer.from("done");
         };
         const { transport, client } = await start({ "/t.T/Slow": { kind: "unary", handle } });
-        const answer = call(client, "/t.T/Slow", Buffer.alloc(0));
+        const reply = call(client, "/t.T/Slow", Buffer.alloc(0));
         await until(() => hasBegun);
         const closing = transport.close(5_000);
-        assert.equal((await answer).toString(), "done");
+        assert.equal((await reply).toString(), "done");
         await closing;
       });
 
-      it("cuts calls that outlast the grace time, and takes no new connections", async () => {
+      it("cancels calls that outlast the grace period and refuses new connections", async () => {
         let stream: DuplexStream | undefined;
         const { transport, client, port } = await start({
           "/t.T/Chat": duplex((opened) => {
@@ -1020,7 +1021,7 @@ export function describeTransport(name: string, create: TransportFactory): void 
         assert.equal(error.code, "ECONNREFUSED");
       });
 
-      it("closes twice without harm, and before it ever listened", async () => {
+      it("can be closed twice, and without ever having listened", async () => {
         const { transport } = await start({});
         await transport.close(0);
         await transport.close(0);
@@ -1032,9 +1033,9 @@ export function describeTransport(name: string, create: TransportFactory): void 
 
 function call(client: Client, path: string, request: Buffer, metadata = new Metadata()): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(path, same, same, request, metadata, (error, answer) => {
+    client.makeUnaryRequest(path, same, same, request, metadata, (error, reply) => {
       if (error) reject(error);
-      else resolve(answer as Buffer);
+      else resolve(reply as Buffer);
     });
   });
 }
@@ -1072,7 +1073,10 @@ function grpcHeaders(path: string): Record<string, string> {
   return { ":method": "POST", ":path": path, "content-type": "application/grpc", te: "trailers" };
 }
 
-/** One call over a bare HTTP/2 session; `body` undefined: no message at all. Its trailers. */
+/**
+ * Makes a call over a raw HTTP/2 session and returns the response headers merged with the trailers. If `body`
+ * is undefined, no message is sent.
+ */
 function rawCall(
   session: ClientHttp2Session,
   path: string,
@@ -1135,7 +1139,7 @@ function frame(type: number, flags: number, streamId: number, payload: Buffer): 
   return Buffer.concat([header, payload]);
 }
 
-/** The continuation bytes of an HPACK integer. */
+/** Encodes the continuation bytes of an HPACK integer (RFC 7541, section 5.1). */
 function hpackInteger(value: number): Buffer {
   const bytes: number[] = [];
   let rest = value;
@@ -1150,7 +1154,7 @@ function hpackInteger(value: number): Buffer {
 async function until(condition: () => boolean): Promise<void> {
   const deadline = performance.now() + 15_000;
   while (!condition()) {
-    assert.ok(performance.now() < deadline, `in time: ${condition}`);
+    assert.ok(performance.now() < deadline, `timed out waiting for ${condition}`);
     await delay(2);
   }
 }

@@ -1,3 +1,8 @@
+/**
+ * A property test that checks the watch hub, on any engine, against the full history. It mixes random
+ * commits, watch requests, backpressure, compactions and snapshots.
+ */
+
 import { strict as assert } from "node:assert";
 import fc from "fast-check";
 import type { WatchCreateRequest, WatchId } from "../../src/codec/index.ts";
@@ -20,22 +25,22 @@ const keys = ["a", "b", "c", "d"];
 type Step =
   | { readonly kind: "commit"; readonly operations: Operation[] }
   | { readonly kind: "create"; readonly stream: number; readonly request: Shape }
-  /** One on each stream: they share what is read for them. */
+  /** Creates the same watcher on every stream, so that the watchers share batches. */
   | { readonly kind: "createAlike"; readonly request: Shape }
   | { readonly kind: "cancel"; readonly stream: number; readonly watch: number }
   | { readonly kind: "progress"; readonly stream: number }
-  | { readonly kind: "squeeze"; readonly stream: number; readonly room: number }
-  | { readonly kind: "resume"; readonly stream: number; readonly room: number }
+  | { readonly kind: "squeeze"; readonly stream: number; readonly capacity: number }
+  | { readonly kind: "resume"; readonly stream: number; readonly capacity: number }
   | { readonly kind: "compact"; readonly back: number }
   | { readonly kind: "snapshot"; readonly transactions: Operation[][]; readonly compactBack: number }
-  | { readonly kind: "turn" }
-  | { readonly kind: "disk"; readonly turns: number }
+  | { readonly kind: "timer" }
+  | { readonly kind: "disk"; readonly iterations: number }
   | { readonly kind: "wait"; readonly durationMs: number };
 
 interface Shape {
   readonly start: string;
   readonly end: string;
-  /** Added to the current revision; undefined = start_revision 0. */
+  /** Start revision relative to the current revision. Undefined means start_revision 0. */
   readonly offset: number | undefined;
   readonly filters: number[];
   readonly prevKv: boolean;
@@ -62,8 +67,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("createAlike" as const), request: shape }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("cancel" as const), stream, watch: fc.nat(3) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("progress" as const), stream }) },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant("squeeze" as const), stream, room: fc.nat(3) }) },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant("resume" as const), stream, room: fc.nat(4) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant("squeeze" as const), stream, capacity: fc.nat(3) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant("resume" as const), stream, capacity: fc.nat(4) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("compact" as const), back: fc.nat(6) }) },
   {
     weight: 1,
@@ -73,10 +78,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       compactBack: fc.nat(10),
     }),
   },
-  { weight: 6, arbitrary: fc.constant({ kind: "turn" as const }) },
+  { weight: 6, arbitrary: fc.constant({ kind: "timer" as const }) },
   {
     weight: 4,
-    arbitrary: fc.record({ kind: fc.constant("disk" as const), turns: fc.integer({ min: 1, max: 3 }) }),
+    arbitrary: fc.record({ kind: fc.constant("disk" as const), iterations: fc.integer({ min: 1, max: 3 }) }),
   },
   {
     weight: 2,
@@ -84,37 +89,37 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** What one watcher may see, known from its request and the full history. */
+/** The expected and the observed deliveries of one watcher. */
 interface Expectation {
   readonly request: WatchCreateRequest;
-  /** Every matching event from here on. */
+  /** The first revision whose matching events the watcher must receive. */
   readonly from: number;
   readonly seen: WatchDelivery[];
   ended: "no" | "cancelled" | "compacted";
-  /** No event at or below it may come any more. */
-  floor: number;
+  /** The revision of the latest progress notification. No event at or below it may follow. */
+  progressRevision: number;
 }
 
 class Checker {
-  readonly world: WatchFixture<EngineSource>;
+  readonly fixture: WatchFixture<EngineSource>;
   readonly stream: WatchStream;
   readonly sink: RecordingSink;
   readonly active = new Map<WatchId, Expectation>();
   readonly finished: Expectation[] = [];
-  /** Ids whose watcher a compaction has ended, and that the client has not cancelled. */
+  /** Ids of watchers that were cancelled as compacted and that the client has not cancelled yet. */
   readonly compacted = new Set<WatchId>();
   #pending: { request: WatchCreateRequest; from: number } | undefined;
 
-  constructor(world: WatchFixture<EngineSource>) {
-    this.world = world;
-    const { stream, sink } = world.open();
+  constructor(fixture: WatchFixture<EngineSource>) {
+    this.fixture = fixture;
+    const { stream, sink } = fixture.open();
     this.stream = stream;
     this.sink = sink;
     sink.onSend = (delivery) => this.#check(delivery);
   }
 
   create(shape: Shape): void {
-    const { currentRevision } = this.world.source;
+    const { currentRevision } = this.fixture.source;
     const request = createRequest({
       key: bytes(shape.start),
       rangeEnd: bytes(shape.end),
@@ -126,12 +131,12 @@ class Checker {
     const from = request.startRevision === 0 ? currentRevision + 1 : request.startRevision;
     this.#pending = { request, from };
     this.stream.create(request);
-    assert.equal(this.#pending, undefined, "each creation is answered at once");
+    assert.equal(this.#pending, undefined, "a create request must get its response synchronously");
   }
 
   #check(delivery: WatchDelivery): void {
     const { watchId, revision, events } = delivery;
-    const { source } = this.world;
+    const { source } = this.fixture;
     if (delivery.created) {
       this.#checkCreated(delivery);
       return;
@@ -139,12 +144,12 @@ class Checker {
     if (watchId === -1) {
       assert.equal(events.length, 0);
       assert.equal(revision, source.currentRevision);
-      for (const watcher of this.active.values()) watcher.floor = revision;
+      for (const watcher of this.active.values()) watcher.progressRevision = revision;
       return;
     }
     if (delivery.canceled && this.compacted.delete(watchId)) return;
     const watcher = this.active.get(watchId);
-    assert(watcher !== undefined, "nothing comes before created or after canceled");
+    assert(watcher !== undefined, 'nothing may be delivered before "created" or after "canceled"');
     if (delivery.canceled) {
       watcher.ended = delivery.compactRevision === 0 ? "cancelled" : "compacted";
       if (watcher.ended === "compacted") {
@@ -152,7 +157,7 @@ class Checker {
         assert.equal(revision, 0);
         assert.equal(delivery.compactRevision, source.compactRevision);
         const last = watcher.seen.at(-1)?.events.at(-1)?.event.kv.modRevision ?? 0;
-        assert(Math.max(watcher.from, last + 1, watcher.floor + 1) < source.compactRevision);
+        assert(Math.max(watcher.from, last + 1, watcher.progressRevision + 1) < source.compactRevision);
       }
       this.active.delete(watchId);
       this.finished.push(watcher);
@@ -161,11 +166,17 @@ class Checker {
     if (events.length === 0) {
       assert.equal(revision, source.currentRevision);
       assert(watcher.request.progressNotify);
-      watcher.floor = revision;
+      watcher.progressRevision = revision;
       return;
     }
-    assert(events[0]!.event.kv.modRevision > watcher.floor, "no event at or below a progress answer");
-    assert(events.at(-1)!.event.kv.modRevision <= revision, "the header is not behind the events");
+    assert(
+      events[0]!.event.kv.modRevision > watcher.progressRevision,
+      "no event may be at or below the revision of a progress notification",
+    );
+    assert(
+      events.at(-1)!.event.kv.modRevision <= revision,
+      "the header revision must not be below the events",
+    );
     for (const { event } of events) this.#checkPrevious(watcher, event);
     watcher.seen.push(delivery);
   }
@@ -182,11 +193,11 @@ class Checker {
     }
     assert.equal(delivery.canceled, false);
     assert(!this.active.has(delivery.watchId));
-    this.active.set(delivery.watchId, { request, from, seen: [], ended: "no", floor: 0 });
+    this.active.set(delivery.watchId, { request, from, seen: [], ended: "no", progressRevision: 0 });
   }
 
   #checkPrevious(watcher: Expectation, event: WatchDelivery["events"][number]["event"]): void {
-    const { source } = this.world;
+    const { source } = this.fixture;
     const { key, modRevision } = event.kv;
     const previous = source.atInFullHistory(key, modRevision - 1);
     const isWanted = watcher.request.prevKv && modRevision - 1 >= source.compactRevision;
@@ -195,9 +206,9 @@ class Checker {
   }
 
   checkAtEnd(): void {
-    assert.equal(this.sink.overruns, 0, "no events while the sink is full");
+    assert.equal(this.sink.overruns, 0, "no events may be sent while the sink is full");
     for (const watcher of [...this.active.values(), ...this.finished]) {
-      const expected = this.world.source.all.filter((record) => matches(record, watcher)).map(name);
+      const expected = this.fixture.source.all.filter((record) => matches(record, watcher)).map(name);
       const seen = watcher.seen.flatMap(({ events }) =>
         events.map(({ event }) => `${event.type}:${event.kv.key}@${event.kv.modRevision}`),
       );
@@ -218,23 +229,23 @@ function name(record: VersionedRecord): string {
   return `${record.tombstone ? 1 : 0}:${record.key}@${record.modRevision}`;
 }
 
-/** No revision in two responses, and no more than the limit in one. */
+/** Asserts that no revision is split across responses and that no response exceeds the revision limit. */
 function checkBatches({ seen }: Expectation): void {
   let last = 0;
   for (const { events } of seen) {
     const revisions = new Set(events.map(({ event }) => event.kv.modRevision));
     assert(revisions.size <= 3);
-    assert(Math.min(...revisions) > last, "a revision is never split");
+    assert(Math.min(...revisions) > last, "a revision must never be split");
     last = Math.max(...revisions);
   }
 }
 
-async function perform(world: WatchFixture<EngineSource>, checkers: Checker[], step: Step): Promise<void> {
-  const { source, hub, clock } = world;
+async function perform(fixture: WatchFixture<EngineSource>, checkers: Checker[], step: Step): Promise<void> {
+  const { source, hub, clock } = fixture;
   switch (step.kind) {
     case "commit":
       await source.load(step.operations);
-      world.commit(...step.operations);
+      fixture.commit(...step.operations);
       return;
     case "create":
       checkers[step.stream]!.create(step.request);
@@ -244,21 +255,21 @@ async function perform(world: WatchFixture<EngineSource>, checkers: Checker[], s
       return;
     case "cancel": {
       const checker = checkers[step.stream]!;
-      const isAnswered = checker.active.has(step.watch) || checker.compacted.has(step.watch);
+      const expectsResponse = checker.active.has(step.watch) || checker.compacted.has(step.watch);
       const before = checker.sink.deliveries.length;
       checker.stream.cancel(step.watch);
-      assert.equal(checker.sink.deliveries.length, before + (isAnswered ? 1 : 0));
+      assert.equal(checker.sink.deliveries.length, before + (expectsResponse ? 1 : 0));
       return;
     }
     case "progress":
       checkers[step.stream]!.stream.requestProgress();
       return;
     case "squeeze":
-      checkers[step.stream]!.sink.capacity = step.room;
+      checkers[step.stream]!.sink.capacity = step.capacity;
       return;
     case "resume": {
       const { sink, stream } = checkers[step.stream]!;
-      sink.capacity = step.room + 1;
+      sink.capacity = step.capacity + 1;
       sink.isFull = false;
       stream.resume();
       return;
@@ -274,9 +285,9 @@ async function perform(world: WatchFixture<EngineSource>, checkers: Checker[], s
       hub.storeReplaced();
       return;
     case "disk":
-      for (let i = 0; i < step.turns; i++) await yieldControl();
+      for (let i = 0; i < step.iterations; i++) await yieldControl();
       return;
-    case "turn":
+    case "timer":
       clock.runNext();
       return;
     case "wait":
@@ -284,10 +295,10 @@ async function perform(world: WatchFixture<EngineSource>, checkers: Checker[], s
   }
 }
 
-/** What the watch hub promises, over any engine. */
+/** Defines the watch hub's property test for one engine. */
 export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns: number): void {
-  describe(`WatchHub over ${name} against a model`, () => {
-    it("gives each watcher exactly the events of its range, in order, once, under any pressure", async () => {
+  describe(`WatchHub on ${name}, compared with a model`, () => {
+    it("delivers exactly the matching events to each watcher, once and in order, despite backpressure, compaction and snapshots", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { minLength: 5, maxLength: 80 }),
@@ -296,8 +307,8 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
           fc.constantFrom(1, 3),
           fc.constantFrom(1, 2, 256),
           fc.constantFrom(1, 2, 100),
-          async (steps, past, readStepMs, timeSliceMs, pageRecordsMax, dispatchRecordsMax) => {
-            const under = await createEngine();
+          async (steps, history, readStepMs, timeSliceMs, pageRecordsMax, dispatchRecordsMax) => {
+            const underTest = await createEngine();
             const limits = {
               batchRevisionsMax: 3,
               batchBytesMax: 40,
@@ -310,23 +321,23 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
               stepsPerTimeCheck: 1,
               timeSliceMs,
             };
-            const world = new WatchFixture(limits, new EngineSource(under.engine));
-            world.clock.readStepMs = readStepMs;
-            const checkers = [0, 1, 2].map(() => new Checker(world));
-            for (const transaction of past)
-              await perform(world, checkers, { kind: "commit", operations: transaction });
-            for (const one of steps) await perform(world, checkers, one);
+            const fixture = new WatchFixture(limits, new EngineSource(underTest.engine));
+            fixture.clock.readStepMs = readStepMs;
+            const checkers = [0, 1, 2].map(() => new Checker(fixture));
+            for (const transaction of history)
+              await perform(fixture, checkers, { kind: "commit", operations: transaction });
+            for (const one of steps) await perform(fixture, checkers, one);
             for (const { sink, stream } of checkers) {
               sink.capacity = Number.POSITIVE_INFINITY;
               sink.isFull = false;
               stream.resume();
             }
-            for (let round = 0; round < 40 + 4 * world.source.all.length; round++) {
-              world.clock.advance(100);
-              await under.settle?.();
+            for (let round = 0; round < 40 + 4 * fixture.source.all.length; round++) {
+              fixture.clock.advance(100);
+              await underTest.settle?.();
             }
             for (const checker of checkers) checker.checkAtEnd();
-            const { slow, pendingEvents, watchers } = world.hub.metrics();
+            const { slow, pendingEvents, watchers } = fixture.hub.metrics();
             assert.deepEqual({ slow, pendingEvents }, { slow: 0, pendingEvents: 0 });
             assert.equal(
               watchers,
@@ -336,11 +347,11 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
               sink.take();
               stream.requestProgress();
               const isWaiting = [...active.values()].some(
-                ({ request }) => request.startRevision > world.source.currentRevision,
+                ({ request }) => request.startRevision > fixture.source.currentRevision,
               );
               assert.equal(sink.deliveries.length, active.size > 0 && !isWaiting ? 1 : 0);
             }
-            await under.close?.();
+            await underTest.close?.();
           },
         ),
         { numRuns },

@@ -183,7 +183,7 @@ export const nodeMutants: readonly Mutant[] = [
     number: 125,
     rule: "a read that found no leader asks as soon as there is one",
     file: "read-index.ts",
-    from: "    if (!round.isAsked) {\n",
+    from: "    if (!round.isReceived) {\n",
     to: "    if (round.contexts.size === 0) {\n",
   },
   {
