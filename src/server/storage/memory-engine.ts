@@ -20,7 +20,7 @@ import { KeyHistory } from "./key-history.ts";
 import { KeyOrder } from "./key-order.ts";
 import { KeyTable } from "./key-table.ts";
 import { costOf } from "./record-cost.ts";
-import { RecordLog } from "./wal/index.ts";
+import { RecordLog } from "./record-log.ts";
 
 /**
  * The first this many keys of a range are each compared with the range's end. For a longer range the keys are

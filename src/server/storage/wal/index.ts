@@ -1,9 +1,9 @@
 /** The write-ahead log (WAL), which stores Raft entries, the hard state and snapshot records. */
+
 export { readUint64, writeUint64 } from "./format/layout.ts";
 export { decodeRecords, encodeSnapshotRecord, snapshotRecordBytes } from "./format/record.ts";
 export { parseSegmentName } from "./format/segment.ts";
 export { createWal, type OpenedWal, openWal } from "./open.ts";
 export { readWal } from "./read.ts";
-export { RecordLog } from "./record-log.ts";
 export type { WalBatch, WalOptions, WalStats, WalSync } from "./types.ts";
 export { Wal } from "./wal.ts";

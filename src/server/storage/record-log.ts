@@ -1,6 +1,6 @@
-import { assert } from "../../../lib/assert.ts";
-import type { RecordCursor, VersionedRecord } from "../engine.ts";
-import type { KeyHistory } from "../key-history.ts";
+import { assert } from "../../lib/assert.ts";
+import type { RecordCursor, VersionedRecord } from "./engine.ts";
+import type { KeyHistory } from "./key-history.ts";
 
 const CHUNK_RECORDS_MAX = 512;
 
