@@ -242,8 +242,8 @@ export class Store implements KvReader, KvWriter {
 
   assertAffordable(request: TxnRequest): void {
     if (
-      !isAffordable(request, this.#txnKeysMax, (interval, isPast) =>
-        this.#engine.countVisitedKeys(interval, isPast),
+      !isAffordable(request, this.#txnKeysMax, (interval, isHistorical) =>
+        this.#engine.countVisitedKeys(interval, isHistorical),
       )
     )
       throw new RequestError("txnKeysTooMany");
@@ -359,13 +359,13 @@ export class Store implements KvReader, KvWriter {
     const compactRevision = this.#compactRevision;
     const state = { currentRevision, compactRevision };
     const { finishedRevision } = this.#compactor;
-    const isAtHand = this.loader === undefined;
+    const isInMemory = this.loader === undefined;
     // In memory it is cheap to omit compacted records. They then need not be loaded and removed again, and
     // their removal can continue.
-    const omitsCompacted = isAtHand && finishedRevision < compactRevision;
+    const omitsCompacted = isInMemory && finishedRevision < compactRevision;
     const kept = omitsCompacted ? this.#engine.kept?.(from, currentRevision, compactRevision) : undefined;
     assert(!omitsCompacted || kept !== undefined, "an engine without a loader must implement kept()");
-    const hold = isAtHand ? undefined : this.#compactor.hold();
+    const hold = isInMemory ? undefined : this.#compactor.hold();
     const release = hold?.release ?? this.#compactor.pin(compactRevision);
     if (kept !== undefined) {
       const pages = pagesKept(kept, check, this.#yieldControl);
@@ -376,7 +376,7 @@ export class Store implements KvReader, KvWriter {
     return {
       ...state,
       finishedCompactRevision: finishedRevision,
-      pages: pagesOf(reader, isAtHand, check),
+      pages: pagesOf(reader, isInMemory, check),
       close: () => {
         reader.close();
         release();
@@ -537,10 +537,15 @@ export class Store implements KvReader, KvWriter {
     const { loader, deletesPerSliceMax: keysPerPageMax } = this;
     // Begin the write before the first yield.
     const writes = this.#begin(loader === undefined || !isLoaded ? keysPerPageMax : 0);
-    const answerBytesMax = isAwaited && loader !== undefined ? loader.responseBytesMax : 0;
+    const responseBytesMax = isAwaited && loader !== undefined ? loader.responseBytesMax : 0;
     const prefetcher = isLoaded
       ? undefined
-      : new TxnPrefetcher({ engine: this.#engine, writes, keysPerPageMax, responseBytesMax: answerBytesMax });
+      : new TxnPrefetcher({
+          engine: this.#engine,
+          writes,
+          keysPerPageMax,
+          responseBytesMax: responseBytesMax,
+        });
     const timeSlice = new TxnTimeSlice(this.#engine.keysPerSlice);
     const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, timeSlice, prefetcher);
     yield* assertRunnable(chosen, this.#engine, this.#leases, this, prefetcher);

@@ -114,11 +114,11 @@ export class DiskLayer {
     const previous = this.#superseded[index];
     into.push({ key: layout.record(record), value: encodeRecord(record) });
     if (previous !== undefined) {
-      into.push({ key: layout.oldVersions(previous.key, previous), value: encodeOldVersion(false) });
+      into.push({ key: layout.oldVersion(previous.key, previous), value: encodeOldVersion(false) });
       into.push({ key: layout.garbage(record, garbageKind.superseded), value: encodeGarbage(previous) });
     }
     if (!record.tombstone) return;
-    into.push({ key: layout.oldVersions(record.key, record), value: encodeOldVersion(true) });
+    into.push({ key: layout.oldVersion(record.key, record), value: encodeOldVersion(true) });
     const successor = this.#supersededTombstones.get(record);
     // A tombstone must survive a compaction at its own revision, unless the same revision put the key again.
     const removableAt = successor ?? { modRevision: record.modRevision + 1, sub: record.sub };

@@ -93,7 +93,7 @@ export class DiskLayout {
     return readPosition(bytes, PREFIX_BYTES);
   }
 
-  oldVersions(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
+  oldVersion(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
     const name = this.#prefix + space.oldVersions + escaped(key);
     const bytes = Buffer.allocUnsafe(name.length + POSITION_BYTES);
     bytes.write(name, 0, "latin1");

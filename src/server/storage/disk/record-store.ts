@@ -744,7 +744,7 @@ export class RecordStore {
         for (const { key, value } of page) {
           const garbage = decodeGarbage(value);
           operations.push({ key: layout.record(garbage), value: undefined });
-          operations.push({ key: layout.oldVersions(garbage.key, garbage), value: undefined });
+          operations.push({ key: layout.oldVersion(garbage.key, garbage), value: undefined });
           operations.push({ key, value: undefined });
           records++;
           sizeBytes += garbage.key.length + garbage.valueBytes + RECORD_OVERHEAD_BYTES;

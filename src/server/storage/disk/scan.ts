@@ -71,7 +71,7 @@ export async function newestOldVersion(
 ): Promise<VersionedRecord | undefined> {
   const iterator = database.iterate({
     start: layout.oldVersionsStart(key),
-    end: layout.oldVersions(key, { modRevision: revision + 1, sub: 0 }),
+    end: layout.oldVersion(key, { modRevision: revision + 1, sub: 0 }),
     isReverse: true,
   });
   let found: DiskPair | undefined;

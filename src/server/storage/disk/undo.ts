@@ -103,7 +103,7 @@ async function undo(
       if (existedAt(before, last)) {
         if (bytes === undefined) throw corruptDatabase(`the record ${before.modRevision}.${before.sub}`);
         restored = decodeRecord(before, bytes);
-        remove(layout.oldVersions(key, before));
+        remove(layout.oldVersion(key, before));
         if (restored.lease !== 0n)
           operations.push({ key: layout.attachment(restored.lease, key), value: Buffer.alloc(0) });
       }
@@ -112,7 +112,7 @@ async function undo(
     }
     if (lease !== 0n && settled.get(key)?.lease !== lease) remove(layout.attachment(lease, key));
     remove(layout.record(record));
-    remove(layout.oldVersions(key, record));
+    remove(layout.oldVersion(key, record));
     remove(layout.garbage(record, garbageKind.superseded));
     remove(layout.garbage({ modRevision: modRevision + 1, sub }, garbageKind.removal));
   }
