@@ -16,6 +16,7 @@ export * from "./request-validation.ts";
 export { FIRST_REVISION, NEVER_COMPACTED } from "./revision.ts";
 export { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 export * from "./store.ts";
+export type { StoreRestore, StoreSnapshot, StoreState } from "./store-snapshot.ts";
 export * from "./types.ts";
 export {
   hasPrevious,

@@ -9,7 +9,7 @@ import type {
   TxnResponse,
 } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
-import type { MaybeAsyncIterable, MaybePromise } from "../../lib/async/maybe-promise.ts";
+import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, compare, EMPTY } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -31,12 +31,19 @@ import {
   Compactor,
   type CompactorOptions,
 } from "./compaction.ts";
-import { type HashScope, hashRecords } from "./hash.ts";
+import { lastChangeAsync, lastChangeIn } from "./last-change.ts";
+import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
-import { prefetchAtRevision, readSetOfRange, readSetOfTxn } from "./prefetch.ts";
-import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./range/pagination.ts";
+import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
 import { readRange } from "./range/range-read.ts";
 import { assertReadable, FIRST_REVISION, NEVER_COMPACTED, type RevisionWindow } from "./revision.ts";
+import { StoreHasher } from "./store-hasher.ts";
+import {
+  openStoreSnapshot,
+  type StoreRestore,
+  type StoreSnapshot,
+  type StoreState,
+} from "./store-snapshot.ts";
 import { assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTimeSlice } from "./txn/txn.ts";
 import { isAffordable } from "./txn/txn-budget.ts";
 import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
@@ -76,42 +83,6 @@ export interface StoreOptions {
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
 
-/** The store's revisions, which a snapshot holds in addition to the records. */
-export interface StoreState {
-  readonly currentRevision: number;
-  readonly compactRevision: number;
-  /**
-   * The revision of the last compaction that had completed when the snapshot was taken. At most
-   * `compactRevision`.
-   */
-  readonly finishedCompactRevision: number;
-}
-
-/**
- * The store's history as of the time the snapshot was opened. Later writes and compactions do not affect it.
- */
-export interface StoreSnapshot extends StoreState {
-  /**
-   * The records in ascending (modRevision, sub) order. Iterate only once. Throws the RequestError
-   * leaderChanged if the store is restored from another snapshot meanwhile.
-   */
-  readonly pages: MaybeAsyncIterable<RecordPage>;
-  /** Lets compaction resume. Call this exactly once, also after an error. */
-  close(): void;
-}
-
-/**
- * A hash computation in progress. A request for the same hash shares it, and a request for another waits for
- * it to end.
- */
-interface RunningHash {
-  readonly scope: HashScope;
-  readonly epoch: number;
-  readonly hash: Promise<number>;
-  /** Resolves when the computation has ended. Never rejects. */
-  readonly ended: Promise<void>;
-}
-
 /**
  * The multi-version key-value store, which executes every read and write of keys with etcd's semantics (see
  * DESIGN.md in this folder).
@@ -127,8 +98,8 @@ export class Store implements KvReader, KvWriter {
   /** Maximum number of keys deleted in one time slice. */
   readonly deletesPerSliceMax: number;
   readonly #txnKeysMax: number;
-  readonly #observed: StoreOptions["observed"];
   readonly #compactor: Compactor;
+  readonly #hasher: StoreHasher;
   readonly #operations = new OperationCounts();
   readonly #commitListeners: CommitListener[] = [];
   #currentRevision = FIRST_REVISION;
@@ -143,11 +114,6 @@ export class Store implements KvReader, KvWriter {
    * iteration, they would block the loop as one long read does.
    */
   #readQueue: Promise<void> = Promise.resolve();
-  /**
-   * The running hash computation. Only one runs at a time, because it takes seconds on a large store and
-   * clients retry when they time out.
-   */
-  #hashing: RunningHash | undefined;
 
   constructor(options: StoreOptions) {
     const { engine, leases, yieldControl, observed } = options;
@@ -158,12 +124,19 @@ export class Store implements KvReader, KvWriter {
     this.#yieldControl = yieldControl;
     this.deletesPerSliceMax = options.deletesPerSliceMax ?? DELETES_PER_SLICE_MAX;
     this.#txnKeysMax = options.txnKeysMax ?? limits.txnKeysMax;
-    this.#observed = observed;
     const recordsWritten = (): number => this.#recordsWritten;
     this.#compactor = new Compactor(
       { engine, recordsWritten, yieldControl, pause, batchRecordsMax, observed },
       NEVER_COMPACTED,
     );
+    this.#hasher = new StoreHasher({
+      engine,
+      compactor: this.#compactor,
+      store: this,
+      epochOf: () => this.#epoch,
+      yieldControl,
+      observed,
+    });
   }
 
   get currentRevision(): number {
@@ -220,7 +193,7 @@ export class Store implements KvReader, KvWriter {
     const { loader } = this;
     return loader === undefined
       ? lastChangeIn(this.#engine, key, this)
-      : this.#lastChangeAsync(loader, key, this.#window());
+      : lastChangeAsync(loader, key, this.#window());
   }
 
   range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
@@ -304,45 +277,8 @@ export class Store implements KvReader, KvWriter {
     return this.#compactor.finished();
   }
 
-  async hashKv(revision: number): Promise<ContentHash> {
-    for (;;) {
-      const remembered = revision === 0 ? undefined : this.#compactor.hashOf(revision);
-      if (remembered !== undefined) {
-        return { hash: remembered.hash, compactRevision: remembered.compactRevision, hashRevision: revision };
-      }
-      if (revision > 0) assertReadable(revision, this);
-      const epoch = this.#epoch;
-      const hashRevision = revision === 0 ? this.#currentRevision : revision;
-      const compactRevision = this.#compactRevision;
-      const scope = { compactRevision, revision: hashRevision, keptTombstones: "none" } as const;
-      const isSameHash =
-        this.#hashing?.epoch === epoch &&
-        this.#hashing.scope.revision === hashRevision &&
-        this.#hashing.scope.compactRevision === compactRevision;
-      if (this.#hashing !== undefined && !isSameHash) {
-        await this.#hashing.ended;
-        continue;
-      }
-      this.#hashing ??= this.#beginHash(scope);
-      const hash = await this.#hashing.hash;
-      // If the store was restored meanwhile, the hash mixes two states and must be computed again.
-      if (epoch === this.#epoch) return { hash, compactRevision, hashRevision };
-    }
-  }
-
-  #beginHash(scope: HashScope): RunningHash {
-    const unpin = this.#compactor.pin(scope.compactRevision);
-    const startMs = this.#observed?.clock.nowMs() ?? 0;
-    const hash = hashRecords(this.#engine, scope, this.#yieldControl);
-    const end = (): void => {
-      unpin();
-      this.#hashing = undefined;
-    };
-    const ended = hash.then(() => {
-      end();
-      this.#observed?.observer.hashed(this.#observed.clock.nowMs() - startMs);
-    }, end);
-    return { scope, epoch: this.#epoch, hash, ended };
+  hashKv(revision: number): Promise<ContentHash> {
+    return this.#hasher.hashKv(revision);
   }
 
   /**
@@ -354,34 +290,14 @@ export class Store implements KvReader, KvWriter {
     const check = (): void => {
       if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
     };
-    const from = afterRevision + 1;
-    const currentRevision = this.#currentRevision;
-    const compactRevision = this.#compactRevision;
-    const state = { currentRevision, compactRevision };
-    const { finishedRevision } = this.#compactor;
-    const isInMemory = this.loader === undefined;
-    // In memory it is cheap to omit compacted records. They then need not be loaded and removed again, and
-    // their removal can continue.
-    const omitsCompacted = isInMemory && finishedRevision < compactRevision;
-    const kept = omitsCompacted ? this.#engine.kept?.(from, currentRevision, compactRevision) : undefined;
-    assert(!omitsCompacted || kept !== undefined, "an engine without a loader must implement kept()");
-    const hold = isInMemory ? undefined : this.#compactor.hold();
-    const release = hold?.release ?? this.#compactor.pin(compactRevision);
-    if (kept !== undefined) {
-      const pages = pagesKept(kept, check, this.#yieldControl);
-      return { ...state, finishedCompactRevision: compactRevision, pages, close: release };
-    }
-    const cursor = this.#engine.records(from, currentRevision);
-    const reader = new PageReader(hold === undefined ? cursor : cursorFrom(hold.begun, cursor));
-    return {
-      ...state,
-      finishedCompactRevision: finishedRevision,
-      pages: pagesOf(reader, isInMemory, check),
-      close: () => {
-        reader.close();
-        release();
-      },
-    };
+    return openStoreSnapshot(
+      this.#engine,
+      this.#compactor,
+      this.#window(),
+      afterRevision,
+      check,
+      this.#yieldControl,
+    );
   }
 
   /**
@@ -448,14 +364,6 @@ export class Store implements KvReader, KvWriter {
 
   #window(): RevisionWindow {
     return { currentRevision: this.#currentRevision, compactRevision: this.#compactRevision };
-  }
-
-  async #lastChangeAsync(
-    loader: EngineLoader,
-    key: ByteString,
-    window: RevisionWindow,
-  ): Promise<LastChange | undefined> {
-    return lastChangeIn(await loader.view([prefetchAtRevision(key, window.currentRevision)]), key, window);
   }
 
   async #rangeAsync(
@@ -616,44 +524,4 @@ function* ascending(keys: readonly ByteString[], perSliceMax: number): WriteStep
 
 function* keysOf(sorted: SortedMap<true>): Generator<ByteString> {
   for (const cursor = sorted.seek(EMPTY); !cursor.isDone; cursor.advance()) yield cursor.key;
-}
-
-function lastChangeIn(view: EngineView, key: ByteString, window: RevisionWindow): LastChange | undefined {
-  const record = view.newest(key, window.currentRevision);
-  // Members differ in whether compaction has already removed this tombstone, but must return the same result.
-  if (record === undefined || (record.tombstone && record.modRevision < window.compactRevision))
-    return undefined;
-  return { revision: record.modRevision, isRemoval: record.tombstone };
-}
-
-/**
- * Tracks the lease of each key while a snapshot's records are loaded. Scanning all keys at the end would
- * block the event loop.
- */
-class LeaseAttachments {
-  readonly #leases = new Map<ByteString, bigint>();
-
-  follow(records: RecordPage): void {
-    for (const { key, lease } of records) {
-      if (lease !== 0n) this.#leases.set(key, lease);
-      else if (this.#leases.size > 0) this.#leases.delete(key);
-    }
-  }
-
-  attach(directory: LeaseDirectory): void {
-    for (const [key, lease] of this.#leases) directory.attach(lease, key);
-  }
-}
-
-/** Receives the records of a snapshot that is being restored. */
-export interface StoreRestore {
-  /**
-   * Adds records, in ascending (modRevision, sub) order across all calls. Await the result before the next
-   * call.
-   */
-  append(records: RecordPage): MaybePromise<void>;
-  /** Finishes loading. Call this after the last append() and before finish(). */
-  prepare(): Promise<void>;
-  /** Atomically replaces the store's contents. Call this only once. */
-  finish(): void;
 }

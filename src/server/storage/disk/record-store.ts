@@ -1,6 +1,5 @@
 import { assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import {
@@ -9,24 +8,21 @@ import {
   type KeyInterval,
   type KeyPage,
   type KeyPrefetchRequest,
-  keysLoadedMin,
   type PrefetchRequest,
   type RangeRead,
   type RecordCursor,
   type VersionedRecord,
 } from "../engine.ts";
-import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
+import { costOf } from "../record-cost.ts";
+import { collectGarbage, nextBatchStart } from "./compaction.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import { HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
+import { encodeCountChanges, encodeLayer, splitFullBuckets } from "./layer-flusher.ts";
 import {
   type DiskLayout,
   decodeCount,
-  decodeGarbage,
-  decodeNewest,
-  encodeCount,
-  garbageKind,
   type RecordPosition,
   type RootFormat,
   rootFormat,
@@ -34,7 +30,8 @@ import {
 } from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
-import { isBefore, newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
+import { isBefore, type ReadPoint } from "./scan.ts";
+import { ReadBudget, ViewReader } from "./view-reader.ts";
 
 /**
  * Once the active layer exceeds this size in bytes, load() waits for it to be written to the database
@@ -51,12 +48,6 @@ const LAYER_SHARE = 1 / 16;
  * several loads.
  */
 const LOADED_PARTS_MAX = 4;
-/** Maximum number of keys per database lookup. The size of the values is known only after the lookup. */
-const LOOKUP_KEYS_MAX = 128;
-/** Number of records or keys that are encoded per time slice. */
-const ENCODE_RECORDS = 256;
-/** Approximate maximum size of a page of keys that an incremental write loads, in bytes. */
-const PAGE_BYTES_MAX = 1_048_576;
 /** Default for RecordStoreOptions.partBytesMax. */
 export const PART_BYTES_MAX = 4 * 1_048_576;
 
@@ -124,6 +115,7 @@ export class RecordStore {
   /** The layers, oldest first. Appends go to the last one. */
   #layers: DiskLayer[];
   #loaded: LoadedReads | undefined;
+  readonly #reader: ViewReader;
   /** Totals including the layers. */
   #totals: StoreTotals;
   /** Totals of the last complete state in the database. */
@@ -167,6 +159,7 @@ export class RecordStore {
   constructor(options: RecordStoreOptions) {
     this.#options = options;
     this.#cache = new RecordCache(options.cacheSizeBytes);
+    this.#reader = new ViewReader(this.#cache, this.counts, () => this.#appends);
     this.#totals = options.totals;
     this.#stored = options.totals;
     this.#storedCheckpoint = options.storedCheckpoint;
@@ -366,45 +359,9 @@ export class RecordStore {
       (min, { revision }) => Math.min(min, revision ?? point.revision),
       point.revision,
     );
-    return this.#whileReading(oldestRevision, async () => {
-      // Start the reads together, so that all see the same state. For commands, unlimited ranges come first
-      // (see #readUnlimitedRanges).
-      const keys = readSet.filter((prefetch) => prefetch.kind === "key");
-      const counted = readSet.filter((prefetch) => prefetch.kind === "count");
-      const ranges = readSet.filter((prefetch) => prefetch.kind === "range");
-      const pages = readSet.filter((prefetch) => prefetch.kind === "page");
-      const extra = isForCommands
-        ? await this.#readUnlimitedRanges(point, ranges, keys.length, loaded, budget)
-        : 0;
-      const [count] = await Promise.all([
-        this.#readKeys(point, keys, loaded, areKeysBounded ? budget : undefined),
-        ...counted.map((prefetch) => this.#readCount(point, prefetch, loaded)),
-        ...pages.map((prefetch) => this.#readPage(point, prefetch, loaded)),
-        ...(isForCommands ? ranges.filter(({ limit }) => limit > 0) : ranges).map((prefetch) =>
-          this.#readRange(point, prefetch, extra, loaded, budget),
-        ),
-      ]);
-      if (keys.length === readSet.length) return { loaded, count };
-      return { loaded, count: budget.isSpent || count < keys.length ? 0 : readSet.length };
-    });
-  }
-
-  /**
-   * Reads the ranges that have no limit, for commands. Returns how many extra keys the limited ranges must
-   * load, because the command may delete that many keys before it reads one of those ranges.
-   */
-  async #readUnlimitedRanges(
-    point: ReadPoint,
-    ranges: readonly (PrefetchRequest & { kind: "range" })[],
-    keyCount: number,
-    loaded: LoadedReads,
-    budget: ReadBudget,
-  ): Promise<number> {
-    const unlimited = ranges.filter(({ limit }) => limit === 0);
-    const counts = await Promise.all(
-      unlimited.map((prefetch) => this.#readRange(point, prefetch, 0, loaded, budget)),
+    return this.#whileReading(oldestRevision, () =>
+      this.#reader.read(point, readSet, loaded, budget, isForCommands, areKeysBounded),
     );
-    return counts.reduce((sum, count) => sum + count, keyCount);
   }
 
   async #whileReading<T>(revision: number, work: () => Promise<T>): Promise<T> {
@@ -423,167 +380,6 @@ export class RecordStore {
       this.#readsEnded = [];
       for (const resume of waiting) resume();
     }
-  }
-
-  /**
-   * Reads single keys and returns how many were read, counted from the first. Stops when the budget is spent,
-   * but not before keysLoadedMin keys.
-   */
-  async #readKeys(
-    point: ReadPoint,
-    readSet: readonly KeyPrefetchRequest[],
-    loaded: LoadedReads,
-    budget: ReadBudget | undefined,
-  ): Promise<number> {
-    const appends = this.#appends;
-    const missing: { readonly prefetch: KeyPrefetchRequest; readonly index: number }[] = [];
-    for (const [index, prefetch] of readSet.entries()) {
-      const { key, revision = point.revision } = prefetch;
-      const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
-      const record = found === undefined ? this.#cache.get(key) : found.record;
-      if (found !== undefined || (record !== undefined && record.modRevision <= revision))
-        loaded.addKey(key, prefetch.revision, record);
-      else missing.push({ prefetch, index });
-    }
-    const { database, layout } = this.#options;
-    for (let at = 0; at < missing.length; ) {
-      const { index: next } = missing[at] as (typeof missing)[number];
-      if (budget?.isSpent === true && next >= keysLoadedMin) return next;
-      const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
-      const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
-      for (const [i, { prefetch, index }] of batch.entries()) {
-        if (budget?.isSpent === true && index >= keysLoadedMin) return index;
-        const found = this.#recordOf(point, prefetch, values[i], appends === this.#appends);
-        const record = found instanceof Promise ? await found : found;
-        loaded.addKey(prefetch.key, prefetch.revision, record);
-        if (record !== undefined) budget?.spend(costOf(record));
-      }
-      at += batch.length;
-    }
-    return readSet.length;
-  }
-
-  /**
-   * Returns the record of a key at the requested revision. `value` is the key's N entry in the database.
-   * `isCurrent` is true if nothing has been appended since the read began.
-   */
-  #recordOf(
-    point: ReadPoint,
-    { key, revision }: KeyPrefetchRequest,
-    value: Buffer | undefined,
-    isCurrent: boolean,
-  ): MaybePromise<VersionedRecord | undefined> {
-    const record = value === undefined ? undefined : decodeNewest(key, value);
-    if (record !== undefined && record.modRevision <= (revision ?? point.revision)) {
-      if (isCurrent && revision === undefined) this.#cache.set(record);
-      return record;
-    }
-    if (record === undefined && revision === undefined && isCurrent) return undefined;
-    // The N entry is missing or too new, so the requested record can only be among the old versions.
-    return newestOldVersion(point, key, revision ?? point.revision);
-  }
-
-  async #readRange(
-    point: ReadPoint,
-    { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
-    extra: number,
-    loaded: LoadedReads,
-    /** The memory budget shared by all parts of the read. */
-    budget: ReadBudget,
-  ): Promise<number> {
-    const records: VersionedRecord[] = [];
-    const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
-    let isTruncated = false;
-    const options = { interval, revision: revision ?? point.revision, limit: limit === 0 ? 0 : countMax };
-    let counting =
-      limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, options.revision);
-    let count: number | undefined;
-    try {
-      await scan(point, options, (_key, found) => {
-        isTruncated = records.length >= countMax;
-        if (isTruncated) return false;
-        const record = isKeysOnly ? { ...found, value: EMPTY } : found;
-        records.push(record);
-        budget.spend(costOf(record));
-        return !budget.isSpent;
-      });
-      if (budget.isSpent) {
-        loaded.markRangeTooLarge(interval, revision);
-        return 0;
-      }
-      if (isTruncated) {
-        const ending = counting?.end(records);
-        counting = undefined;
-        count = await ending;
-      }
-    } finally {
-      counting?.drop();
-    }
-    const read = { records, count: count ?? records.length };
-    if (isKeysOnly) loaded.addKeysOfRange(interval, revision, read);
-    else loaded.addRange(interval, revision, read);
-    return records.length;
-  }
-
-  async #readPage(
-    point: ReadPoint,
-    { interval, limit }: PrefetchRequest & { kind: "page" },
-    loaded: LoadedReads,
-  ): Promise<void> {
-    const records: VersionedRecord[] = [];
-    let sizeBytes = 0;
-    let isLast = true;
-    await scan(point, { interval, revision: point.revision, limit }, (_key, record) => {
-      isLast = records.length < limit && sizeBytes < PAGE_BYTES_MAX;
-      if (isLast) records.push(record);
-      sizeBytes += costOf(record);
-      return isLast;
-    });
-    loaded.addPage(interval, { records, isLast });
-  }
-
-  async #readCount(
-    point: ReadPoint,
-    { interval, revision }: PrefetchRequest & { kind: "count" },
-    loaded: LoadedReads,
-  ): Promise<void> {
-    const count = await this.#beginCount(point, interval, revision ?? point.revision).end([]);
-    loaded.addCount(interval, revision, count);
-  }
-
-  /**
-   * Starts counting the keys in `interval` at `revision`. Call this before anything is appended after the
-   * read point.
-   *
-   * The caller must call one of the two returned functions. `end` completes the count by scanning what whole
-   * buckets do not cover; it skips the part that `first`, the already loaded first records of the interval,
-   * covers. `drop` cancels the count.
-   */
-  #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
-    const isNewest = revision >= point.revision;
-    const { count, rest } = isNewest
-      ? this.counts.count(interval.start, interval.end)
-      : { count: 0, rest: [interval] };
-    const parts = rest.map(({ start, end }) => {
-      const part = { start, end: end === EMPTY ? OPEN : end };
-      return { ...part, keys: scanKeys(point, part, revision) };
-    });
-    return {
-      end: async (first: readonly VersionedRecord[]): Promise<number> => {
-        let total = count;
-        const lastKey = first.at(-1)?.key ?? EMPTY;
-        const counting = parts.map(({ start, end, keys }) => {
-          if (start !== interval.start || end === OPEN || end > lastKey) return keys.visit(() => total++);
-          total += first.findIndex(({ key }) => key >= end);
-          return keys.drop();
-        });
-        await Promise.all(counting);
-        return total;
-      },
-      drop: (): void => {
-        for (const { keys } of parts) keys.drop();
-      },
-    };
   }
 
   // ---- History.
@@ -643,11 +439,7 @@ export class RecordStore {
     // so they agree.
     const checkpoint = this.#options.checkpoint();
     const operations: DiskOperation[] = [...checkpoint.operations];
-    for (const { start, count } of this.counts.takeChanges())
-      operations.push({
-        key: layout.count(start),
-        value: count === undefined ? undefined : encodeCount(count),
-      });
+    encodeCountChanges(this.counts, layout, operations);
     await this.#closeLayer(operations);
     const root = checkpoint.root(totals, rootFormat.whole);
     if (root !== undefined) operations.push(root);
@@ -657,7 +449,7 @@ export class RecordStore {
     this.#storedCheckpoint = checkpoint;
     this.#written = totals.last;
     this.#layers.shift();
-    await this.#splitCounts();
+    await splitFullBuckets(this.counts, () => this.#readPoint());
   }
 
   /**
@@ -677,32 +469,11 @@ export class RecordStore {
   }
 
   /** Starts a new active layer, and adds the operations that store the previous one to `operations`. */
-  async #closeLayer(operations: DiskOperation[]): Promise<void> {
+  #closeLayer(operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;
     const layer = this.#active;
     this.#layers.push(new DiskLayer(this.#totals.last.modRevision));
-    for (let at = 0; at < layer.records.length; at += ENCODE_RECORDS) {
-      layer.encodeRecords(layout, at, ENCODE_RECORDS, operations);
-      await yieldControl();
-    }
-    let encoded = 0;
-    for (const operation of layer.encodeKeys(layout)) {
-      operations.push(operation);
-      if (++encoded % ENCODE_RECORDS === 0) await yieldControl();
-    }
-  }
-
-  /** Splits the key count buckets that have grown too large. */
-  async #splitCounts(): Promise<void> {
-    for (;;) {
-      const bucket = this.counts.beginSplit();
-      if (bucket === undefined) return;
-      const point = this.#readPoint();
-      const keys: ByteString[] = [];
-      const interval = { start: bucket.start, end: bucket.end === EMPTY ? OPEN : bucket.end };
-      await scanKeys(point, interval, point.revision).visit((key) => keys.push(key));
-      this.counts.endSplit(bucket, keys);
-    }
+    return encodeLayer(layer, layout, operations, yieldControl);
   }
 
   /**
@@ -729,30 +500,8 @@ export class RecordStore {
   async #removeBatch(revision: number, recordsMax: number): Promise<boolean> {
     if (this.#isRetired) return true;
     const { database, layout } = this.#options;
-    const iterator = database.iterate({
-      start: this.#garbageFrom ?? layout.start(space.garbage),
-      end: layout.garbage({ modRevision: revision + 1, sub: 0 }, garbageKind.superseded),
-    });
-    const operations: DiskOperation[] = [];
-    let records = 0;
-    let sizeBytes = 0;
-    let isFinished = false;
-    try {
-      while (records < recordsMax && !isFinished) {
-        const page = await iterator.next(recordsMax - records);
-        isFinished = page.length === 0;
-        for (const { key, value } of page) {
-          const garbage = decodeGarbage(value);
-          operations.push({ key: layout.record(garbage), value: undefined });
-          operations.push({ key: layout.oldVersion(garbage.key, garbage), value: undefined });
-          operations.push({ key, value: undefined });
-          records++;
-          sizeBytes += garbage.key.length + garbage.valueBytes + RECORD_OVERHEAD_BYTES;
-        }
-      }
-    } finally {
-      await iterator.close();
-    }
+    const batch = await collectGarbage(database, layout, this.#garbageFrom, revision, recordsMax);
+    const { operations, records, sizeBytes, isFinished } = batch;
     if (records === 0) return isFinished;
     const without = (totals: StoreTotals): StoreTotals => ({
       ...totals,
@@ -765,7 +514,7 @@ export class RecordStore {
     await database.write(root === undefined ? operations : [...operations, root], { isSynced: false });
     this.#stored = stored;
     this.#totals = without(this.#totals);
-    this.#garbageFrom = Buffer.concat([operations.at(-1)!.key, NUL]);
+    this.#garbageFrom = nextBatchStart(batch);
     return isFinished;
   }
 
@@ -811,24 +560,3 @@ export class RecordStore {
     return this.#failure;
   }
 }
-
-/** Tracks how many more bytes a read may load into memory. */
-class ReadBudget {
-  #sizeBytesLeft: number;
-
-  constructor(sizeBytes: number) {
-    this.#sizeBytesLeft = sizeBytes;
-  }
-
-  get isSpent(): boolean {
-    return this.#sizeBytesLeft < 0;
-  }
-
-  spend(sizeBytes: number): void {
-    this.#sizeBytesLeft -= sizeBytes;
-  }
-}
-
-const OPEN = "\0" as ByteString;
-/** Appending this byte to a key gives the smallest greater key. */
-const NUL = Buffer.alloc(1);

@@ -1,0 +1,22 @@
+import type { ByteString } from "../../lib/bytes.ts";
+import type { RecordPage } from "./range/pagination.ts";
+import type { LeaseDirectory } from "./types.ts";
+
+/**
+ * Tracks the lease of each key while a snapshot's records are loaded. Scanning all keys at the end would
+ * block the event loop.
+ */
+export class LeaseAttachments {
+  readonly #leases = new Map<ByteString, bigint>();
+
+  follow(records: RecordPage): void {
+    for (const { key, lease } of records) {
+      if (lease !== 0n) this.#leases.set(key, lease);
+      else if (this.#leases.size > 0) this.#leases.delete(key);
+    }
+  }
+
+  attach(directory: LeaseDirectory): void {
+    for (const [key, lease] of this.#leases) directory.attach(lease, key);
+  }
+}

@@ -1,0 +1,100 @@
+import type { Clock } from "../../lib/clock.ts";
+import type { Engine } from "../storage/index.ts";
+import type { Compactor } from "./compaction.ts";
+import { type HashScope, hashRecords } from "./hash.ts";
+import { assertReadable, type RevisionWindow } from "./revision.ts";
+import type { ContentHash } from "./types.ts";
+
+export interface StoreHasherOptions {
+  readonly engine: Engine;
+  readonly compactor: Compactor;
+  /** The store's revisions. They are read again for each attempt. */
+  readonly store: RevisionWindow;
+  /** Returns a number that changes whenever the store is restored. */
+  readonly epochOf: () => number;
+  readonly yieldControl: () => Promise<void>;
+  readonly observed:
+    | { readonly clock: Pick<Clock, "nowMs">; readonly observer: { hashed(durationMs: number): void } }
+    | undefined;
+}
+
+/**
+ * A hash computation in progress. A request for the same hash shares it, and a request for another waits for
+ * it to end.
+ */
+interface RunningHash {
+  readonly scope: HashScope;
+  readonly epoch: number;
+  readonly hash: Promise<number>;
+  /** Resolves when the computation has ended. Never rejects. */
+  readonly ended: Promise<void>;
+}
+
+/**
+ * Serves a store's HashKV requests. It returns the hash that a compaction has left if there is one, and
+ * otherwise computes the hash (hash.ts).
+ */
+export class StoreHasher {
+  readonly #engine: Engine;
+  readonly #compactor: Compactor;
+  readonly #store: RevisionWindow;
+  readonly #epochOf: () => number;
+  readonly #yieldControl: () => Promise<void>;
+  readonly #observed: StoreHasherOptions["observed"];
+  /**
+   * The running hash computation. Only one runs at a time, because it takes seconds on a large store and
+   * clients retry when they time out.
+   */
+  #hashing: RunningHash | undefined;
+
+  constructor(options: StoreHasherOptions) {
+    this.#engine = options.engine;
+    this.#compactor = options.compactor;
+    this.#store = options.store;
+    this.#epochOf = options.epochOf;
+    this.#yieldControl = options.yieldControl;
+    this.#observed = options.observed;
+  }
+
+  /** Returns the hash of the history up to `revision` (see KvReader.hashKv). */
+  async hashKv(revision: number): Promise<ContentHash> {
+    for (;;) {
+      const remembered = revision === 0 ? undefined : this.#compactor.hashOf(revision);
+      if (remembered !== undefined) {
+        return { hash: remembered.hash, compactRevision: remembered.compactRevision, hashRevision: revision };
+      }
+      if (revision > 0) assertReadable(revision, this.#store);
+      const epoch = this.#epochOf();
+      const hashRevision = revision === 0 ? this.#store.currentRevision : revision;
+      const compactRevision = this.#store.compactRevision;
+      const scope = { compactRevision, revision: hashRevision, keptTombstones: "none" } as const;
+      const isSameHash =
+        this.#hashing?.epoch === epoch &&
+        this.#hashing.scope.revision === hashRevision &&
+        this.#hashing.scope.compactRevision === compactRevision;
+      if (this.#hashing !== undefined && !isSameHash) {
+        await this.#hashing.ended;
+        continue;
+      }
+      this.#hashing ??= this.#beginHash(scope);
+      const hash = await this.#hashing.hash;
+      // If the store was restored meanwhile, the hash mixes two states and must be computed again.
+      if (epoch === this.#epochOf()) return { hash, compactRevision, hashRevision };
+    }
+  }
+
+  #beginHash(scope: HashScope): RunningHash {
+    const unpin = this.#compactor.pin(scope.compactRevision);
+    const startMs = this.#observed?.clock.nowMs() ?? 0;
+    const hash = hashRecords(this.#engine, scope, this.#yieldControl);
+    const end = (): void => {
+      unpin();
+      this.#hashing = undefined;
+    };
+    const ended = hash.then(() => {
+      end();
+      this.#observed?.observer.hashed(this.#observed.clock.nowMs() - startMs);
+    }, end);
+    return { scope, epoch: this.#epochOf(), hash, ended };
+  }
+}

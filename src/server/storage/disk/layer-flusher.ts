@@ -1,0 +1,54 @@
+/**
+ * The steps of a flush that do not depend on the record store's state: encoding a closed layer and the key
+ * counts as database operations, and splitting count buckets afterwards. RecordStore decides when they run.
+ */
+
+import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import type { DiskOperation } from "./database.ts";
+import type { KeyCounts } from "./key-counts.ts";
+import type { DiskLayer } from "./layer.ts";
+import { type DiskLayout, encodeCount } from "./layout.ts";
+import { type ReadPoint, scanKeys } from "./scan.ts";
+
+/** Number of records or keys that are encoded per time slice. */
+const ENCODE_RECORDS = 256;
+
+/** Adds the operations that store a closed layer to `operations`, in time slices. */
+export async function encodeLayer(
+  layer: DiskLayer,
+  layout: DiskLayout,
+  operations: DiskOperation[],
+  yieldControl: () => Promise<void>,
+): Promise<void> {
+  for (let at = 0; at < layer.records.length; at += ENCODE_RECORDS) {
+    layer.encodeRecords(layout, at, ENCODE_RECORDS, operations);
+    await yieldControl();
+  }
+  let encoded = 0;
+  for (const operation of layer.encodeKeys(layout)) {
+    operations.push(operation);
+    if (++encoded % ENCODE_RECORDS === 0) await yieldControl();
+  }
+}
+
+/** Adds the operations that store the changed key counts to `operations`. */
+export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operations: DiskOperation[]): void {
+  for (const { start, count } of counts.takeChanges())
+    operations.push({
+      key: layout.count(start),
+      value: count === undefined ? undefined : encodeCount(count),
+    });
+}
+
+/** Splits the key count buckets that have grown too large. */
+export async function splitFullBuckets(counts: KeyCounts, readPoint: () => ReadPoint): Promise<void> {
+  for (;;) {
+    const bucket = counts.beginSplit();
+    if (bucket === undefined) return;
+    const point = readPoint();
+    const keys: ByteString[] = [];
+    const interval = { start: bucket.start, end: bucket.end === EMPTY ? OPEN_END : bucket.end };
+    await scanKeys(point, interval, point.revision).visit((key) => keys.push(key));
+    counts.endSplit(bucket, keys);
+  }
+}

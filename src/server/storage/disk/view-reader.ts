@@ -1,0 +1,269 @@
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
+import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import {
+  type KeyInterval,
+  type KeyPrefetchRequest,
+  keysLoadedMin,
+  type PrefetchRequest,
+  type VersionedRecord,
+} from "../engine.ts";
+import { costOf } from "../record-cost.ts";
+import type { KeyCounts } from "./key-counts.ts";
+import { decodeNewest } from "./layout.ts";
+import type { LoadedReads } from "./loaded-reads.ts";
+import type { RecordCache } from "./record-cache.ts";
+import { newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
+
+/** Maximum number of keys per database lookup. The size of the values is known only after the lookup. */
+const LOOKUP_KEYS_MAX = 128;
+/** Approximate maximum size of a page of keys that an incremental write loads, in bytes. */
+const PAGE_BYTES_MAX = 1_048_576;
+
+/**
+ * Prefetches a read set for a RecordStore. It reads keys, ranges, pages and counts as of one point in time
+ * from the layers, the cache and the database, within a memory budget.
+ */
+export class ViewReader {
+  readonly #cache: RecordCache;
+  readonly #counts: KeyCounts;
+  readonly #appendCount: () => number;
+
+  /** `appendCount` returns the number of appends to the store so far. */
+  constructor(cache: RecordCache, counts: KeyCounts, appendCount: () => number) {
+    this.#cache = cache;
+    this.#counts = counts;
+    this.#appendCount = appendCount;
+  }
+
+  /**
+   * Loads `readSet` into `loaded`. Call this before anything is appended after `point`. The result's `count`
+   * is defined as for EngineLoader.load.
+   *
+   * @param isForCommands - True if commands will change the data before they read it.
+   * @param areKeysBounded - True if single keys count against the budget.
+   */
+  async read(
+    point: ReadPoint,
+    readSet: readonly PrefetchRequest[],
+    loaded: LoadedReads,
+    budget: ReadBudget,
+    isForCommands: boolean,
+    areKeysBounded: boolean,
+  ): Promise<{ readonly loaded: LoadedReads; readonly count: number }> {
+    // Start the reads together, so that all see the same state. For commands, unlimited ranges come first
+    // (see #readUnlimitedRanges).
+    const keys = readSet.filter((prefetch) => prefetch.kind === "key");
+    const counted = readSet.filter((prefetch) => prefetch.kind === "count");
+    const ranges = readSet.filter((prefetch) => prefetch.kind === "range");
+    const pages = readSet.filter((prefetch) => prefetch.kind === "page");
+    const extra = isForCommands
+      ? await this.#readUnlimitedRanges(point, ranges, keys.length, loaded, budget)
+      : 0;
+    const [count] = await Promise.all([
+      this.#readKeys(point, keys, loaded, areKeysBounded ? budget : undefined),
+      ...counted.map((prefetch) => this.#readCount(point, prefetch, loaded)),
+      ...pages.map((prefetch) => this.#readPage(point, prefetch, loaded)),
+      ...(isForCommands ? ranges.filter(({ limit }) => limit > 0) : ranges).map((prefetch) =>
+        this.#readRange(point, prefetch, extra, loaded, budget),
+      ),
+    ]);
+    if (keys.length === readSet.length) return { loaded, count };
+    return { loaded, count: budget.isSpent || count < keys.length ? 0 : readSet.length };
+  }
+
+  /**
+   * Reads the ranges that have no limit, for commands. Returns how many extra keys the limited ranges must
+   * load, because the command may delete that many keys before it reads one of those ranges.
+   */
+  async #readUnlimitedRanges(
+    point: ReadPoint,
+    ranges: readonly (PrefetchRequest & { kind: "range" })[],
+    keyCount: number,
+    loaded: LoadedReads,
+    budget: ReadBudget,
+  ): Promise<number> {
+    const unlimited = ranges.filter(({ limit }) => limit === 0);
+    const counts = await Promise.all(
+      unlimited.map((prefetch) => this.#readRange(point, prefetch, 0, loaded, budget)),
+    );
+    return counts.reduce((sum, count) => sum + count, keyCount);
+  }
+
+  /**
+   * Reads single keys and returns how many were read, counted from the first. Stops when the budget is spent,
+   * but not before keysLoadedMin keys.
+   */
+  async #readKeys(
+    point: ReadPoint,
+    readSet: readonly KeyPrefetchRequest[],
+    loaded: LoadedReads,
+    budget: ReadBudget | undefined,
+  ): Promise<number> {
+    const appends = this.#appendCount();
+    const missing: { readonly prefetch: KeyPrefetchRequest; readonly index: number }[] = [];
+    for (const [index, prefetch] of readSet.entries()) {
+      const { key, revision = point.revision } = prefetch;
+      const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
+      const record = found === undefined ? this.#cache.get(key) : found.record;
+      if (found !== undefined || (record !== undefined && record.modRevision <= revision))
+        loaded.addKey(key, prefetch.revision, record);
+      else missing.push({ prefetch, index });
+    }
+    const { database, layout } = point;
+    for (let at = 0; at < missing.length; ) {
+      const { index: next } = missing[at] as (typeof missing)[number];
+      if (budget?.isSpent === true && next >= keysLoadedMin) return next;
+      const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
+      const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
+      for (const [i, { prefetch, index }] of batch.entries()) {
+        if (budget?.isSpent === true && index >= keysLoadedMin) return index;
+        const found = this.#recordOf(point, prefetch, values[i], appends === this.#appendCount());
+        const record = found instanceof Promise ? await found : found;
+        loaded.addKey(prefetch.key, prefetch.revision, record);
+        if (record !== undefined) budget?.spend(costOf(record));
+      }
+      at += batch.length;
+    }
+    return readSet.length;
+  }
+
+  /**
+   * Returns the record of a key at the requested revision. `value` is the key's N entry in the database.
+   * `isCurrent` is true if nothing has been appended since the read began.
+   */
+  #recordOf(
+    point: ReadPoint,
+    { key, revision }: KeyPrefetchRequest,
+    value: Buffer | undefined,
+    isCurrent: boolean,
+  ): MaybePromise<VersionedRecord | undefined> {
+    const record = value === undefined ? undefined : decodeNewest(key, value);
+    if (record !== undefined && record.modRevision <= (revision ?? point.revision)) {
+      if (isCurrent && revision === undefined) this.#cache.set(record);
+      return record;
+    }
+    if (record === undefined && revision === undefined && isCurrent) return undefined;
+    // The N entry is missing or too new, so the requested record can only be among the old versions.
+    return newestOldVersion(point, key, revision ?? point.revision);
+  }
+
+  async #readRange(
+    point: ReadPoint,
+    { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
+    extra: number,
+    loaded: LoadedReads,
+    /** The memory budget shared by all parts of the read. */
+    budget: ReadBudget,
+  ): Promise<number> {
+    const records: VersionedRecord[] = [];
+    const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
+    let isTruncated = false;
+    const options = { interval, revision: revision ?? point.revision, limit: limit === 0 ? 0 : countMax };
+    let counting =
+      limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, options.revision);
+    let count: number | undefined;
+    try {
+      await scan(point, options, (_key, found) => {
+        isTruncated = records.length >= countMax;
+        if (isTruncated) return false;
+        const record = isKeysOnly ? { ...found, value: EMPTY } : found;
+        records.push(record);
+        budget.spend(costOf(record));
+        return !budget.isSpent;
+      });
+      if (budget.isSpent) {
+        loaded.markRangeTooLarge(interval, revision);
+        return 0;
+      }
+      if (isTruncated) {
+        const ending = counting?.end(records);
+        counting = undefined;
+        count = await ending;
+      }
+    } finally {
+      counting?.drop();
+    }
+    const read = { records, count: count ?? records.length };
+    if (isKeysOnly) loaded.addKeysOfRange(interval, revision, read);
+    else loaded.addRange(interval, revision, read);
+    return records.length;
+  }
+
+  async #readPage(
+    point: ReadPoint,
+    { interval, limit }: PrefetchRequest & { kind: "page" },
+    loaded: LoadedReads,
+  ): Promise<void> {
+    const records: VersionedRecord[] = [];
+    let sizeBytes = 0;
+    let isLast = true;
+    await scan(point, { interval, revision: point.revision, limit }, (_key, record) => {
+      isLast = records.length < limit && sizeBytes < PAGE_BYTES_MAX;
+      if (isLast) records.push(record);
+      sizeBytes += costOf(record);
+      return isLast;
+    });
+    loaded.addPage(interval, { records, isLast });
+  }
+
+  async #readCount(
+    point: ReadPoint,
+    { interval, revision }: PrefetchRequest & { kind: "count" },
+    loaded: LoadedReads,
+  ): Promise<void> {
+    const count = await this.#beginCount(point, interval, revision ?? point.revision).end([]);
+    loaded.addCount(interval, revision, count);
+  }
+
+  /**
+   * Starts counting the keys in `interval` at `revision`. Call this before anything is appended after the
+   * read point.
+   *
+   * The caller must call one of the two returned functions. `end` completes the count by scanning what whole
+   * buckets do not cover; it skips the part that `first`, the already loaded first records of the interval,
+   * covers. `drop` cancels the count.
+   */
+  #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
+    const isNewest = revision >= point.revision;
+    const { count, rest } = isNewest
+      ? this.#counts.count(interval.start, interval.end)
+      : { count: 0, rest: [interval] };
+    const parts = rest.map(({ start, end }) => {
+      const part = { start, end: end === EMPTY ? OPEN_END : end };
+      return { ...part, keys: scanKeys(point, part, revision) };
+    });
+    return {
+      end: async (first: readonly VersionedRecord[]): Promise<number> => {
+        let total = count;
+        const lastKey = first.at(-1)?.key ?? EMPTY;
+        const counting = parts.map(({ start, end, keys }) => {
+          if (start !== interval.start || end === OPEN_END || end > lastKey) return keys.visit(() => total++);
+          total += first.findIndex(({ key }) => key >= end);
+          return keys.drop();
+        });
+        await Promise.all(counting);
+        return total;
+      },
+      drop: (): void => {
+        for (const { keys } of parts) keys.drop();
+      },
+    };
+  }
+}
+
+/** Tracks how many more bytes a read may load into memory. */
+export class ReadBudget {
+  #sizeBytesLeft: number;
+
+  constructor(sizeBytes: number) {
+    this.#sizeBytesLeft = sizeBytes;
+  }
+
+  get isSpent(): boolean {
+    return this.#sizeBytesLeft < 0;
+  }
+
+  spend(sizeBytes: number): void {
+    this.#sizeBytesLeft -= sizeBytes;
+  }
+}
