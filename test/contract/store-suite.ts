@@ -22,7 +22,7 @@ import {
   StoreDriver,
   yieldControl,
 } from "../unit/server/mvcc/store-fixture.ts";
-import type { CreateEngine } from "./engine-suite.ts";
+import type { CreateEngine } from "./engine-fixture.ts";
 
 const KEYS = ["a", "b", "ba", "bb", "c", "\xff"];
 const LEASES = [0n, 0n, 0n, 1n, 2n];

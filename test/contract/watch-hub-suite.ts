@@ -18,7 +18,7 @@ import {
   type RecordingSink,
   WatchFixture,
 } from "../unit/server/watch/watch-fixture.ts";
-import type { CreateEngine } from "./engine-suite.ts";
+import type { CreateEngine } from "./engine-fixture.ts";
 
 const keys = ["a", "b", "c", "d"];
 

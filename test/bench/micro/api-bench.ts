@@ -18,7 +18,7 @@ import { parseArgs } from "node:util";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { encodePutRequest, encodePutResponse, encodeRangeRequest } from "../../../src/codec/index.ts";
 import { createMethodTable, Operations } from "../../../src/server/api/index.ts";
-import { transportOptions } from "../../contract/transport-suite.ts";
+import { transportOptions } from "../../contract/transport-fixture.ts";
 import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
 import { FakeNode } from "../../unit/server/api/fake-node.ts";

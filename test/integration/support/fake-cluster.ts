@@ -4,7 +4,7 @@ import {
   Operations,
   type Transport,
 } from "../../../src/server/api/index.ts";
-import { transportOptions } from "../../contract/transport-suite.ts";
+import { transportOptions } from "../../contract/transport-fixture.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
 import { FakeNode } from "../../unit/server/api/fake-node.ts";
 

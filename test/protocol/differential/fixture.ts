@@ -4,7 +4,7 @@ import {
   type Transport,
   type TransportFactory,
 } from "../../../src/server/api/index.ts";
-import { transportOptions } from "../../contract/transport-suite.ts";
+import { transportOptions } from "../../contract/transport-fixture.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
 import { FakeNode } from "../../unit/server/api/fake-node.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";

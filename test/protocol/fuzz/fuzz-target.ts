@@ -3,7 +3,7 @@ import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../../src/server/api/index.ts";
-import { transportOptions } from "../../contract/transport-suite.ts";
+import { transportOptions } from "../../contract/transport-fixture.ts";
 import { CallRecords } from "../differential/call-records.ts";
 import { HastyClock } from "../hostile/fast-clock.ts";
 import { grpcMessage } from "../http2-frames.ts";

@@ -6,7 +6,7 @@ import { Pending } from "../../../../src/lib/async/pending.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { createGrpcServer } from "../../../../src/server/api/grpc/index.ts";
 import type { ClientCall } from "../../../../src/server/node/index.ts";
-import { transportOptions } from "../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../contract/transport-fixture.ts";
 import { FakeApi, until } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { HttpFixture } from "./http/http-fixture.ts";

@@ -22,7 +22,7 @@ import {
   Operations,
   type Transport,
 } from "../../../../src/server/api/index.ts";
-import { transportOptions } from "../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../contract/transport-fixture.ts";
 import { tableOptions, until } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { putRequest, rangeRequest, watchCreate } from "./requests.ts";

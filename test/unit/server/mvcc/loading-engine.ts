@@ -16,7 +16,7 @@ import {
   type RecordCursor,
   type VersionedRecord,
 } from "../../../../src/server/storage/index.ts";
-import type { EngineUnderTest } from "../../../contract/engine-suite.ts";
+import type { EngineUnderTest } from "../../../contract/engine-fixture.ts";
 
 /**
  * A memory engine that behaves as one on disk may: what is read must have been named before, answers come some turns

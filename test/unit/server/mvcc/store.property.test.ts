@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DiskEngine, MemoryEngine } from "../../../../src/server/storage/index.ts";
-import type { EngineUnderTest } from "../../../contract/engine-suite.ts";
+import type { EngineUnderTest } from "../../../contract/engine-fixture.ts";
 import { storeSuite } from "../../../contract/store-suite.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { createLoadingEngine } from "./loading-engine.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
-import { put, tombstone } from "../../../contract/engine-suite.ts";
+import { put, tombstone } from "../../../contract/engine-fixture.ts";
 
 /** Puts at 2, 4 and 6, a tombstone at 8, a put at 10. */
 function createHistory(): KeyHistory {

@@ -6,7 +6,7 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { KeyOrder } from "../../../../src/server/storage/key-order.ts";
 import { costOf } from "../../../../src/server/storage/record-cost.ts";
-import { put, tombstone } from "../../../contract/engine-suite.ts";
+import { put, tombstone } from "../../../contract/engine-fixture.ts";
 
 const RUN = 8_192;
 const noTurn = (): Promise<void> => Promise.resolve();

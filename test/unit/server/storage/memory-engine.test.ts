@@ -5,7 +5,8 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import type { VersionedRecord } from "../../../../src/server/storage/engine.ts";
 import { MemoryEngine } from "../../../../src/server/storage/memory-engine.ts";
 import { RECORD_OVERHEAD_BYTES } from "../../../../src/server/storage/record-cost.ts";
-import { engineSuite, put, tombstone } from "../../../contract/engine-suite.ts";
+import { put, tombstone } from "../../../contract/engine-fixture.ts";
+import { engineSuite } from "../../../contract/engine-suite.ts";
 
 engineSuite("MemoryEngine", () => ({ engine: new MemoryEngine() }));
 

@@ -3,7 +3,7 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import type { RecordCursor, VersionedRecord } from "../../../../src/server/storage/engine.ts";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { RecordLog } from "../../../../src/server/storage/record-log.ts";
-import { put } from "../../../contract/engine-suite.ts";
+import { put } from "../../../contract/engine-fixture.ts";
 
 /** Its key has no other record, as far as the log is told. */
 const append = (log: RecordLog, record: VersionedRecord): void =>

@@ -6,7 +6,7 @@ import { Duplex } from "node:stream";
 import { setImmediate as turnEnd } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
 import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
-import { transportOptions } from "../../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-fixture.ts";
 
 const AT_A_TIME = 4;
 const ITERATIONS = 1_600;

@@ -18,7 +18,8 @@ import { ConnectionLimiter } from "../../../../../src/server/api/transport/conne
 import { responseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { CallContext, MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import type { CertifiedKey } from "../../../../../src/tls/index.ts";
-import { describeTransport, transportOptions } from "../../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-fixture.ts";
+import { describeTransport } from "../../../../contract/transport-suite.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { authority, certificate } from "../../../tls/tls-fixture.ts";
 

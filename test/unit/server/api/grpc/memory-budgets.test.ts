@@ -10,7 +10,7 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
 import { responseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
-import { transportOptions } from "../../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { until } from "../fake-call.ts";
 
 /** Runs periodic timers 50 times as fast, so that slow readers are detected within a fraction of a second. */

@@ -13,7 +13,7 @@ import {
   metricsConnectionsMax,
 } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import type { MethodTable } from "../../../../../src/server/api/transport/transport.ts";
-import { transportOptions } from "../../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-fixture.ts";
 
 describe("ConnectionLimiter", () => {
   const warnings: string[] = [];

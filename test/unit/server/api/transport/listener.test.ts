@@ -7,7 +7,7 @@ import type { Duplex } from "node:stream";
 import { setTimeout as sleep, setImmediate as turnEnd } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import { Listeners } from "../../../../../src/server/api/transport/listener.ts";
-import { transportOptions } from "../../../../contract/transport-suite.ts";
+import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { abandonHandshake } from "../../../tls/tls-fixture.ts";
 
 const tlsFile = (name: string): Buffer =>

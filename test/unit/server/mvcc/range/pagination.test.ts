@@ -7,7 +7,7 @@ import {
   type RecordPage,
 } from "../../../../../src/server/mvcc/range/pagination.ts";
 import type { KeptCursor, RecordCursor } from "../../../../../src/server/storage/index.ts";
-import { put } from "../../../../contract/engine-suite.ts";
+import { put } from "../../../../contract/engine-fixture.ts";
 
 const pages: RecordPage[] = [[put("a", 2, 0)], [put("b", 3, 0)], []];
 

@@ -6,7 +6,8 @@ import type { DiskDatabase } from "../../../../../src/server/storage/disk/databa
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { rootKey } from "../../../../../src/server/storage/disk/layout.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
-import { type EngineUnderTest, engineSuite, put, tombstone } from "../../../../contract/engine-suite.ts";
+import { type EngineUnderTest, put, tombstone } from "../../../../contract/engine-fixture.ts";
+import { engineSuite } from "../../../../contract/engine-suite.ts";
 import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
 import { PlainDiskDatabase } from "./plain-disk-database.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { RecordCache } from "../../../../../src/server/storage/disk/record-cache.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
-import { put } from "../../../../contract/engine-suite.ts";
+import { put } from "../../../../contract/engine-fixture.ts";
 
 /** What 100 records of these take: 1 of key, 43 of value, 256 beside. */
 const SIZE_BYTES = 30_000;

@@ -5,7 +5,7 @@ import { DiskLayer, type LayerEntry } from "../../../../../src/server/storage/di
 import { DiskLayout } from "../../../../../src/server/storage/disk/layout.ts";
 import { type ReadPoint, scan } from "../../../../../src/server/storage/disk/scan.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
-import { put, tombstone } from "../../../../contract/engine-suite.ts";
+import { put, tombstone } from "../../../../contract/engine-fixture.ts";
 import { PlainDiskDatabase } from "./plain-disk-database.ts";
 
 /** Tells how many keys were looked at. */

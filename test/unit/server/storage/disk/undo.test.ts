@@ -9,7 +9,7 @@ import {
 } from "../../../../../src/server/storage/disk/layout.ts";
 import { undoAfter } from "../../../../../src/server/storage/disk/undo.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
-import { put, tombstone } from "../../../../contract/engine-suite.ts";
+import { put, tombstone } from "../../../../contract/engine-fixture.ts";
 import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
 
 const KEYS = 900;
