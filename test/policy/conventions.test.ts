@@ -364,6 +364,10 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/mvcc/lease-attachments.ts": "test/unit/server/mvcc/store.test.ts",
   "src/server/mvcc/store-snapshot.ts": "test/unit/server/mvcc/store.test.ts",
   "src/server/mvcc/store-hasher.ts": "test/unit/server/mvcc/hash.test.ts",
+  "src/server/storage/disk/rocks/rocks-binding.ts":
+    "test/unit/server/storage/disk/rocks/rocks-database.test.ts",
+  "src/server/storage/disk/rocks/rocks-iterator.ts":
+    "test/unit/server/storage/disk/rocks/rocks-database.test.ts",
   "src/server/storage/disk/record-store.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/history-cursor.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/layer.ts": "test/unit/server/storage/disk/engine.test.ts",

@@ -13,24 +13,21 @@ import {
   type VersionedRecord,
 } from "../engine.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
+import type { Checkpoint } from "./layer-flusher.ts";
 import {
   DiskLayout,
   type DiskRoot,
   decodeRoot,
+  emptyTotals,
   encodeRoot,
   generationStart,
   rootFormat,
   rootKey,
   type Space,
+  type StoreTotals,
   space,
 } from "./layout.ts";
-import {
-  type Checkpoint,
-  emptyTotals,
-  PART_BYTES_MAX,
-  RecordStore,
-  type StoreTotals,
-} from "./record-store.ts";
+import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
 import { undoAfter } from "./undo.ts";
 
 /**

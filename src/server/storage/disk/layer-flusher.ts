@@ -7,11 +7,21 @@ import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import type { DiskOperation } from "./database.ts";
 import type { KeyCounts } from "./key-counts.ts";
 import type { DiskLayer } from "./layer.ts";
-import { type DiskLayout, encodeCount } from "./layout.ts";
+import { type DiskLayout, encodeCount, type RootFormat, type StoreTotals } from "./layout.ts";
 import { type ReadPoint, scanKeys } from "./scan.ts";
 
 /** Number of records or keys that are encoded per time slice. */
 const ENCODE_RECORDS = 256;
+
+/** The state machine's data that is written atomically with a layer, captured when the layer is closed. */
+export interface Checkpoint {
+  readonly operations: readonly DiskOperation[];
+  /**
+   * Returns the operation that updates the root entry, or undefined if this generation is not the current
+   * one.
+   */
+  root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
+}
 
 /** Adds the operations that store a closed layer to `operations`, in time slices. */
 export async function encodeLayer(

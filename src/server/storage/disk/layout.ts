@@ -313,6 +313,21 @@ export function decodeCount(bytes: Buffer): number {
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
 
+/** Record count and sizes as in EngineStats, and the position of the last record. */
+export interface StoreTotals {
+  readonly records: number;
+  readonly sizeBytes: number;
+  readonly sizeInUseBytes: number;
+  readonly last: RecordPosition;
+}
+
+export const emptyTotals: StoreTotals = {
+  records: 0,
+  sizeBytes: 0,
+  sizeInUseBytes: 0,
+  last: { modRevision: 0, sub: 0 },
+};
+
 /** The root entry, which describes the database as a whole. It is stored as JSON under rootKey. */
 export interface DiskRoot {
   readonly format: RootFormat;

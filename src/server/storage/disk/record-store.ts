@@ -19,13 +19,13 @@ import type { DiskDatabase, DiskOperation } from "./database.ts";
 import { HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
-import { encodeCountChanges, encodeLayer, splitFullBuckets } from "./layer-flusher.ts";
+import { type Checkpoint, encodeCountChanges, encodeLayer, splitFullBuckets } from "./layer-flusher.ts";
 import {
   type DiskLayout,
   decodeCount,
   type RecordPosition,
-  type RootFormat,
   rootFormat,
+  type StoreTotals,
   space,
 } from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
@@ -50,31 +50,6 @@ const LAYER_SHARE = 1 / 16;
 const LOADED_PARTS_MAX = 4;
 /** Default for RecordStoreOptions.partBytesMax. */
 export const PART_BYTES_MAX = 4 * 1_048_576;
-
-/** Record count and sizes as in EngineStats, and the position of the last record. */
-export interface StoreTotals {
-  readonly records: number;
-  readonly sizeBytes: number;
-  readonly sizeInUseBytes: number;
-  readonly last: RecordPosition;
-}
-
-export const emptyTotals: StoreTotals = {
-  records: 0,
-  sizeBytes: 0,
-  sizeInUseBytes: 0,
-  last: { modRevision: 0, sub: 0 },
-};
-
-/** The state machine's data that is written atomically with a layer, captured when the layer is closed. */
-export interface Checkpoint {
-  readonly operations: readonly DiskOperation[];
-  /**
-   * Returns the operation that updates the root entry, or undefined if this generation is not the current
-   * one.
-   */
-  root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
-}
 
 export interface RecordStoreOptions {
   readonly database: DiskDatabase;

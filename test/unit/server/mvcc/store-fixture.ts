@@ -15,7 +15,8 @@ import {
   readSetOfPut,
   readSetOfTxn,
 } from "../../../../src/server/mvcc/prefetch.ts";
-import { Store, type StoreOptions, type StoreSnapshot } from "../../../../src/server/mvcc/store.ts";
+import { Store, type StoreOptions } from "../../../../src/server/mvcc/store.ts";
+import type { StoreSnapshot } from "../../../../src/server/mvcc/store-snapshot.ts";
 import type { KvReader, KvWriter, LeaseDirectory } from "../../../../src/server/mvcc/types.ts";
 import {
   type Engine,

@@ -1,0 +1,230 @@
+import type { DiskIterator, DiskPair, DiskRange } from "../database.ts";
+import { type RocksRange, type RocksSession, type RocksStream, readFailure } from "./rocks-binding.ts";
+
+const EMPTY = Buffer.alloc(0);
+/** Maximum number of pairs per native read. Each pair occupies the main thread for a few microseconds. */
+const PAGE_PAIRS_MAX = 1_024;
+/**
+ * Page sizes, in pairs, for reads with a byte limit. The binding can only limit the number of pairs, so the
+ * first page is small and later pages are sized from the previous one. The cap bounds memory use when large
+ * values follow small ones.
+ */
+const FIRST_PAGE_PAIRS = 16;
+const LOW_MEMORY_FIRST_PAGE_PAIRS = 2;
+const SIZED_PAGE_PAIRS_MAX = 128;
+const PAGE_SIZE_BYTES = 1 << 20;
+/** Number of pairs that the binding's stream reads ahead, whatever their size. */
+const READ_AHEAD_PAIRS = 16;
+
+/** Iterates over a range of a RocksDB snapshot in pages, adapting the page size to the size of the values. */
+export class RocksIterator implements DiskIterator {
+  readonly #snapshot: RocksSession;
+  readonly #path: string;
+  readonly #range: DiskRange;
+  readonly #isMemoryLow: boolean;
+  readonly #onClosed: () => void;
+  #closing: Promise<void> | undefined;
+  /** Pairs that have been read but not yet returned. */
+  #ahead: DiskPair[] = [];
+  #lastKey: Buffer | undefined;
+  #pagePairs: number;
+  #isAtEnd: boolean;
+  /** The read-ahead stream, which reads with a byte limit use after their first page. */
+  #stream: PairStream | undefined;
+  /** Resolves when all discarded native iterators are closed. */
+  #discarded: Promise<void> = Promise.resolve();
+
+  constructor(
+    snapshot: RocksSession,
+    path: string,
+    range: DiskRange,
+    isMemoryLow: boolean,
+    onClosed: () => void,
+  ) {
+    this.#snapshot = snapshot;
+    this.#path = path;
+    this.#range = range;
+    this.#onClosed = onClosed;
+    this.#isMemoryLow = isMemoryLow;
+    const firstPagePairs = isMemoryLow ? LOW_MEMORY_FIRST_PAGE_PAIRS : FIRST_PAGE_PAIRS;
+    this.#pagePairs = range.isKeysOnly === true ? PAGE_PAIRS_MAX : firstPagePairs;
+    // Detect an empty range here, because RocksDB treats an empty bound as no bound.
+    this.#isAtEnd = Buffer.compare(range.start, range.end) >= 0;
+  }
+
+  async next(countMax: number, sizeBytesMax = Number.POSITIVE_INFINITY): Promise<DiskPair[]> {
+    let pairs: DiskPair[] = [];
+    let sizeBytes = 0;
+    while (pairs.length < countMax && sizeBytes < sizeBytesMax) {
+      if (this.#ahead.length === 0) {
+        if (this.#isAtEnd) break;
+        const count = countMax - pairs.length;
+        const isSized = sizeBytesMax !== Number.POSITIVE_INFINITY;
+        this.#ahead = await (isSized ? this.#readSizedPage(count) : this.#readPage(count));
+      }
+      let taken = 0;
+      while (taken < this.#ahead.length && pairs.length + taken < countMax && sizeBytes < sizeBytesMax) {
+        sizeBytes += sizeBytesOf(this.#ahead[taken++]!);
+      }
+      const page = this.#ahead.splice(0, taken);
+      pairs = pairs.length === 0 ? page : pairs.concat(page);
+    }
+    return pairs;
+  }
+
+  close(): Promise<void> {
+    // Ignore errors. The snapshot was only read, and is released when the process exits at the latest.
+    this.#closing ??= this.#close().then(this.#onClosed, this.#onClosed);
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    this.#isAtEnd = true;
+    this.#ahead = [];
+    if (this.#stream !== undefined) this.#discard(this.#stream);
+    await this.#discarded;
+    await this.#snapshot.close();
+  }
+
+  /** Reads up to `countMax` pairs in one native read, without reading ahead. */
+  #readPage(countMax: number): Promise<DiskPair[]> {
+    return this.#trackPage(async () => {
+      const ahead = this.#stream;
+      this.#stream = undefined;
+      if (ahead !== undefined) this.#discard(ahead);
+      return this.#readOnce(Math.min(PAGE_PAIRS_MAX, countMax));
+    });
+  }
+
+  /**
+   * Reads a page for a caller with a byte limit. Most ranges end on the first page, so read-ahead starts with
+   * the second.
+   */
+  #readSizedPage(countMax: number): Promise<DiskPair[]> {
+    return this.#trackPage(async () => {
+      const isFirst = this.#lastKey === undefined;
+      const isReadAheadTooLarge = this.#isMemoryLow && this.#pagePairs < READ_AHEAD_PAIRS;
+      const page = await (isFirst || isReadAheadTooLarge
+        ? this.#readOnce(Math.min(this.#pagePairs, countMax))
+        : this.#readFromStream());
+      if (page.length > 0) this.#resizePages(page);
+      return page;
+    });
+  }
+
+  async #trackPage(read: () => Promise<DiskPair[]>): Promise<DiskPair[]> {
+    try {
+      const page = await read();
+      this.#isAtEnd ||= page.length === 0;
+      this.#lastKey = page.at(-1)?.key ?? this.#lastKey;
+      return page;
+    } catch (error) {
+      throw readFailure(this.#path, error);
+    }
+  }
+
+  async #readOnce(count: number): Promise<DiskPair[]> {
+    const stream = this.#open(count, count + 1);
+    try {
+      const page = await stream.next();
+      this.#isAtEnd = page.length < count;
+      return page;
+    } finally {
+      this.#discard(stream);
+    }
+  }
+
+  #discard(stream: PairStream): void {
+    stream.close();
+    this.#discarded = this.#discarded.then(() => stream.closed);
+  }
+
+  /** Returns the next page from the read-ahead stream, opening the stream if necessary. */
+  #readFromStream(): Promise<DiskPair[]> {
+    this.#stream ??= this.#open(Number.POSITIVE_INFINITY, this.#pagePairs);
+    return this.#stream.next();
+  }
+
+  /**
+   * Adapts the page size to the size of recent pairs. A stream's page size is fixed, so a large change
+   * discards the stream.
+   */
+  #resizePages(page: readonly DiskPair[]): void {
+    const sizeBytes = page.reduce((sum, pair) => sum + sizeBytesOf(pair), 0);
+    const fitting = Math.floor((PAGE_SIZE_BYTES * page.length) / sizeBytes);
+    const pairsMax = this.#range.isKeysOnly === true ? PAGE_PAIRS_MAX : SIZED_PAGE_PAIRS_MAX;
+    const pairs = Math.min(pairsMax, Math.max(1, fitting));
+    const isNear = pairs > this.#pagePairs / 4 && pairs < this.#pagePairs * 4;
+    if (this.#stream !== undefined && isNear) return;
+    this.#pagePairs = pairs;
+    if (this.#stream !== undefined) this.#discard(this.#stream);
+    this.#stream = undefined;
+  }
+
+  /**
+   * Opens a native iterator on the rest of the range. With `capacity` above `limit`, the binding needs no
+   * second read to find the end.
+   */
+  #open(limit: number, capacity: number): PairStream {
+    const { isReverse = false, isKeysOnly = false } = this.#range;
+    const options = { reverse: isReverse, values: !isKeysOnly, limit, capacity };
+    return new PairStream(this.#snapshot.iterator(this.#remainingRange(), options));
+  }
+
+  #remainingRange(): RocksRange {
+    const { start, end, isReverse } = this.#range;
+    if (this.#lastKey === undefined) return { gte: start, lt: end };
+    return isReverse === true ? { gte: start, lt: this.#lastKey } : { gt: this.#lastKey, lt: end };
+  }
+}
+
+/** Reads the pairs of a native iterator in pages, one native read at a time. */
+class PairStream {
+  readonly #stream: RocksStream;
+  /** Resolves when the stream has closed. Never rejects. */
+  readonly closed: Promise<void>;
+  #isClosed = false;
+  #failure: Error | undefined;
+  #wake: () => void = () => {};
+
+  constructor(stream: RocksStream) {
+    this.#stream = stream;
+    stream.on("readable", () => this.#wake());
+    stream.on("error", (error) => {
+      this.#failure = error;
+    });
+    this.closed = new Promise((resolve) => {
+      stream.on("close", () => {
+        this.#isClosed = true;
+        this.#wake();
+        resolve();
+      });
+    });
+  }
+
+  /**
+   * Returns the next pairs, or an empty array at the end. Calls must not overlap. Rejects with RocksDB's
+   * error.
+   */
+  async next(): Promise<DiskPair[]> {
+    const pairs: DiskPair[] = [];
+    for (;;) {
+      for (let pair = this.#stream.read(); pair !== null; pair = this.#stream.read()) {
+        pairs.push({ key: pair.key, value: pair.value ?? EMPTY });
+      }
+      if (this.#failure !== undefined) throw this.#failure;
+      if (pairs.length > 0 || this.#isClosed) return pairs;
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+  }
+
+  close(): void {
+    this.#stream.destroy();
+  }
+}
+
+function sizeBytesOf(pair: DiskPair): number {
+  return pair.key.length + pair.value.length;
+}
