@@ -360,7 +360,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/disk/layer-flusher.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/compaction.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/recovery-hint.ts": "test/unit/server/storage/data-dir.test.ts",
-  "src/server/mvcc/last-change.ts": "test/unit/server/mvcc/store.test.ts",
+  "src/server/mvcc/range/last-change.ts": "test/unit/server/mvcc/store.test.ts",
   "src/server/mvcc/lease-attachments.ts": "test/unit/server/mvcc/store.test.ts",
   "src/server/mvcc/store-snapshot.ts": "test/unit/server/mvcc/store.test.ts",
   "src/server/mvcc/store-hasher.ts": "test/unit/server/mvcc/hash.test.ts",

@@ -31,10 +31,10 @@ import {
   Compactor,
   type CompactorOptions,
 } from "./compaction.ts";
-import { lastChangeAsync, lastChangeIn } from "./last-change.ts";
 import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
+import { lastChangeAsync, lastChangeIn } from "./range/last-change.ts";
 import { readRange } from "./range/range-read.ts";
 import { assertReadable, FIRST_REVISION, NEVER_COMPACTED, type RevisionWindow } from "./revision.ts";
 import { StoreHasher } from "./store-hasher.ts";

@@ -1,10 +1,10 @@
 /** Looks up the most recent change to a key, including its deletion. */
 
-import type { ByteString } from "../../lib/bytes.ts";
-import type { EngineLoader, EngineView } from "../storage/index.ts";
-import { prefetchAtRevision } from "./prefetch.ts";
-import type { RevisionWindow } from "./revision.ts";
-import type { LastChange } from "./types.ts";
+import type { ByteString } from "../../../lib/bytes.ts";
+import type { EngineLoader, EngineView } from "../../storage/index.ts";
+import { prefetchAtRevision } from "../prefetch.ts";
+import type { RevisionWindow } from "../revision.ts";
+import type { LastChange } from "../types.ts";
 
 /** Returns the last change to `key` (see KvReader.lastChange). */
 export function lastChangeIn(
