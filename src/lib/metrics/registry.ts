@@ -18,6 +18,11 @@ export interface MetricFamily {
   readonly labelNames?: readonly string[];
 }
 
+/** A registered metric family and its Prometheus type, such as "counter". */
+export interface MetricDescription extends Required<MetricFamily> {
+  readonly type: string;
+}
+
 /** One time series of a counter. Callers add to `value` directly, and a scrape reads it. */
 export interface CounterCell {
   value: number;
@@ -160,6 +165,15 @@ export class MetricsRegistry {
       .getMetricsAsArray()
       .map((metric) => metric.name)
       .sort();
+  }
+
+  /** Describes all metric families, sorted by name, without collecting their values. */
+  describe(): MetricDescription[] {
+    // The elements are the metric objects themselves; prom-client's types omit their `labelNames`.
+    const metrics = this.#registry.getMetricsAsArray() as unknown as MetricDescription[];
+    return metrics
+      .map(({ name, help, type, labelNames }) => ({ name, help, type, labelNames: [...labelNames].sort() }))
+      .sort((left, right) => (left.name < right.name ? -1 : 1));
   }
 
   /** Renders all metrics in the Prometheus text exposition format 0.0.4. */

@@ -14,7 +14,7 @@ export interface OpenedMember {
 
 /**
  * Opens the storage, and decides how to start if the directory is new or unused. A directory is unused if its
- * member has never voted or acknowledged an entry. If the flags now produce a different identity, an unused
+ * member was not restored and has never seen an election. If the flags now produce a different identity, an unused
  * directory is discarded and created again. Errors from `open` and `decide` propagate.
  */
 export async function openByFlags(

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../lib/clock.ts";
 import { EventLoopLag } from "../../lib/metrics/event-loop-lag.ts";
-import { type CounterFamily, MetricsRegistry } from "../../lib/metrics/registry.ts";
+import { type CounterFamily, type MetricDescription, MetricsRegistry } from "../../lib/metrics/registry.ts";
 import type { CheckKind, HealthObserver, MetricsPage } from "../api/http/index.ts";
 import type { TransportObserver } from "../api/index.ts";
 import type { PeerObserver } from "../peer/index.ts";
@@ -127,6 +127,11 @@ export class ServerMetrics implements MetricsPage {
   /** Returns the sorted names of all metric families. */
   names(): string[] {
     return this.#registry.names();
+  }
+
+  /** Describes all metric families, for docs/reference/metrics.md. */
+  describe(): MetricDescription[] {
+    return this.#registry.describe();
   }
 
   close(): void {

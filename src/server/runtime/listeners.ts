@@ -109,7 +109,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     metrics,
     auditLog,
     tls,
-    room: connectionLimiter,
+    connectionLimiter,
     streamLimit,
     clock,
     log,
@@ -197,7 +197,7 @@ function createTransport(
       isUnary: (path) => methods.get(path)?.kind === "unary",
       ...{ clock, log },
     }),
-    ...{ connectionLimiter: connectionLimiter, streamLimit, clock, log },
+    ...{ connectionLimiter, streamLimit, clock, log },
   });
 }
 
