@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { NodeFs } from "../../src/lib/fs/fs.ts";
 import { skipIf } from "../support/harness/skip.ts";
-import { ServerWorld } from "../unit/server/server-fixture.ts";
+import { ServerFixture } from "../unit/server/server-fixture.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
 describe("A RocksDB member on a nearly full disk", () => {
   it("starts without the requested defragmentation, rejects Defragment, and accepts writes", async function () {
     skipIf(this, rocksSkipReason);
     this.timeout(60_000);
-    const world = new ServerWorld();
+    const world = new ServerFixture();
     const { freeBytes } = NodeFs.prototype;
     try {
       const first = await world.start({ storage: "rocksdb", "log-format": "json" });

@@ -1,4 +1,7 @@
-/** What etcd, Node or a library had to publish (SECURITY.md), where it takes a whole server to try it. */
+/**
+ * Regression tests for vulnerabilities and bugs published for etcd, Node or a library (see SECURITY.md) that
+ * need a complete server.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
@@ -20,12 +23,12 @@ import {
   routes,
 } from "./api/api-clients.ts";
 import { failureOf, newServerFixture, spanOf } from "./api/auth-fixture.ts";
-import type { ServerWorld } from "./server-fixture.ts";
+import type { ServerFixture } from "./server-fixture.ts";
 
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const oneOf = <T>(prng: Prng, all: readonly T[]): T => all[prng.below(all.length)] as T;
 
-/** The names of the fields of a request, by proto/. */
+/** Returns the field names of an RPC's request message, as declared in proto/. */
 function fieldsOf(rpc: string): string[] {
   const { field } = methodOf(rpc).requestType.type as { field: { name: string }[] };
   return field.map(({ name }) =>
@@ -51,7 +54,10 @@ const oddValues = [
   "{}",
 ];
 
-/** As text: an object cannot be given a field named __proto__ in passing. */
+/**
+ * Returns a random JSON object with unusual values. It is built as text because an object literal cannot
+ * easily hold a `__proto__` field.
+ */
 function oddObject(prng: Prng, names: readonly string[], depth = 0): string {
   const value = (): string => {
     if (depth > 2 || prng.below(4) > 0) return oneOf(prng, oddValues);
@@ -68,17 +74,17 @@ function heapBytes(): number {
   return process.memoryUsage().heapUsed;
 }
 
-describe("A server that is tried with what went wrong elsewhere", function () {
+describe("Server, tested against known vulnerabilities and bugs", function () {
   this.timeout(60_000);
-  let world: ServerWorld;
+  let fixture: ServerFixture;
   let address: string;
   let keysAddress: string;
   let grpc: ApiClient;
   let gateway: ApiClient;
 
   before(async () => {
-    world = await newServerFixture();
-    const server = await world.start({
+    fixture = await newServerFixture();
+    const server = await fixture.start({
       "bcrypt-cost": 4,
       "max-learners": 3,
       "password-min-length": 4,
@@ -88,13 +94,15 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     keysAddress = server.addresses.keys ?? "";
     [grpc, gateway] = [new GrpcApiClient(address), new GatewayApiClient(address)];
   });
-  afterEach(() => grpc.invoke("KV/Put", { key: base64("it goes on") }));
+  afterEach(() => grpc.invoke("KV/Put", { key: base64("still serving") }));
   after(async () => {
-    for (const door of [grpc, gateway]) door.close();
-    await world.end();
+    for (const client of [grpc, gateway]) client.close();
+    await fixture.end();
   });
 
-  /** The status of the answer. What would wait for something is ended by its deadline. */
+  /**
+   * Sends an HTTP request and returns the response status. A short deadline ends requests that would block.
+   */
   async function statusOf(at: string, method: string, path: string, body = "", more = {}): Promise<number> {
     const [host, port] = at.split(":");
     const headers = { "grpc-timeout": "300m", ...more };
@@ -104,7 +112,7 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     return incoming.statusCode ?? 0;
   }
 
-  it("spends no time to speak of on paths and headers that are made for patterns to go astray (redos, CVE-2024-45296, CVE-2026-4926)", async () => {
+  it("uses little CPU on paths and headers crafted to cause regular expression backtracking (redos, CVE-2024-45296, CVE-2026-4926)", async () => {
     const tryAll = async (length: number): Promise<number> => {
       const before = process.cpuUsage();
       for (const at of [address, keysAddress])
@@ -120,14 +128,14 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     };
     const shortMs = await tryAll(30);
     const longMs = await tryAll(15_000);
-    // One pattern that goes back and forth takes a fifth of a second for each request that it sees.
-    assert.ok(longMs < 2 * shortMs + 300, `${longMs} ms, and ${shortMs} ms for short ones`);
+    // A single backtracking pattern would add about 200 ms to each request that it sees.
+    assert.ok(longMs < 2 * shortMs + 300, `long inputs took ${longMs} ms of CPU, short inputs ${shortMs} ms`);
   });
 
-  it("gives no object a field through JSON that names its prototype (proto-keys)", async () => {
+  it("does not pollute Object.prototype when JSON or a query contains __proto__ or constructor keys (proto-keys)", async () => {
     const before = Object.getOwnPropertyDescriptors(Object.prototype);
-    const planted = '{"planted":1,"key":"YQ=="}';
-    for (const fields of [`"__proto__":${planted}`, `"constructor":{"prototype":${planted}}`]) {
+    const injected = '{"planted":1,"key":"YQ=="}';
+    for (const fields of [`"__proto__":${injected}`, `"constructor":{"prototype":${injected}}`]) {
       const within = ["create_request", "perm", "options", "leader"].map((name) => `"${name}":{${fields}}`);
       for (const route of Object.values(routes).filter((each) => !/snapshot|lock|campaign/.test(each)))
         await statusOf(
@@ -136,16 +144,20 @@ describe("A server that is tried with what went wrong elsewhere", function () {
           `/v3/${route}`,
           `{${[fields, ...within, `"success":[{${fields}}]`]}}`,
         );
-      assert.equal(await statusOf(address, "POST", "/v3/kv/put", `{${fields}}`), 400, "it has no key");
+      assert.equal(
+        await statusOf(address, "POST", "/v3/kv/put", `{${fields}}`),
+        400,
+        "the key must not be inherited from the prototype",
+      );
     }
     for (const at of [address, keysAddress])
       await statusOf(at, "PUT", "/__proto__?__proto__[planted]=1&constructor[prototype][planted]=1", "1");
     assert.deepEqual(Object.getOwnPropertyDescriptors(Object.prototype), before);
   });
 
-  it(`answers random JSON at every route of the gateway, and never by an error that nobody foresaw (openapi-fuzz; seed ${seed})`, async () => {
+  it(`handles random JSON on every gateway route without an unexpected error (openapi-fuzz; seed ${seed})`, async () => {
     const prng = createPrng(seed);
-    // Alarms would end the writes of the tests behind this one: test:requests raises them.
+    // Skip Alarm, because an alarm would block the writes of later tests. The request fuzzer covers it.
     const rpcs = Object.keys(routes).filter((rpc) => rpc !== "Maintenance/Alarm");
     const bodies = rpcs.map((rpc) =>
       Array.from({ length: 20 }, () => oddObject(prng, [...fieldsOf(rpc), "other"])),
@@ -159,17 +171,17 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     );
     assert.ok(statuses.has(200) && statuses.has(400));
     assert.deepEqual(
-      world.logged().filter((line) => /unexpected error/.test(line)),
+      fixture.logged().filter((line) => /unexpected error/.test(line)),
       [],
     );
   });
 
-  it("refuses an election's request that names no leader at the gateway (etcd PR 9379)", async () => {
+  it("rejects Proclaim and Resign without a leader field at the gateway (etcd PR 9379)", async () => {
     for (const rpc of ["Election/Proclaim", "Election/Resign"])
       await assert.rejects(gateway.invoke(rpc, {}), /"leader" field must be provided/);
   });
 
-  it("takes no new password that is shorter than --password-min-length (CVE-2020-15115)", async () => {
+  it("rejects a new password that is shorter than --password-min-length (CVE-2020-15115)", async () => {
     const tooShort = /3 etcdserver: a password must have 4 characters/;
     for (const password of ["", "abc", "🔑🔑🔑"])
       await assert.rejects(grpc.invoke("Auth/UserAdd", { name: "alice", password }), tooShort);
@@ -188,7 +200,7 @@ describe("A server that is tried with what went wrong elsewhere", function () {
   const untilNoWatchers = () =>
     until("no watcher is left", 10_000, async () => (await watchers()) === "0" || undefined);
 
-  it("goes on when watchers at the gateway leave while their events are being sent (etcd PR 19522)", async () => {
+  it("keeps serving when gateway watchers disconnect while events are being sent to them (etcd PR 19522)", async () => {
     const key = base64("busy");
     for (let round = 0; round < 5; round++) {
       const calls = Array.from({ length: 10 }, () =>
@@ -203,7 +215,7 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     await untilNoWatchers();
   });
 
-  it("keeps nothing of watches that were cancelled, or whose call has ended (watch-churn, etcd PR 18784, etcd PR 11850)", async () => {
+  it("does not leak memory for canceled watches or closed watch streams (watch-churn, etcd PR 18784, etcd PR 11850)", async () => {
     const lasting = grpc.open("Watch/Watch", { progress_request: {} }, {});
     let id = 0;
     const churn = async (rounds: number): Promise<void> => {
@@ -225,29 +237,29 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     await churn(50);
     const before = heapBytes();
     await churn(150);
-    // 15,000 watchers or 1,500 calls that were kept would take two megabytes or more.
+    // Leaking the 15,000 watchers or the 1,500 streams would take at least 2 MB.
     const grownBytes = heapBytes() - before;
-    assert.ok(grownBytes < 1_500_000, `${grownBytes} bytes more`);
+    assert.ok(grownBytes < 1_500_000, `the heap grew by ${grownBytes} bytes`);
     lasting.close();
   });
 
-  it("closes a connection after its GOAWAY, though the client stays and goes on sending (CVE-2026-48937)", async () => {
+  it("closes a connection after sending GOAWAY even if the client keeps sending (CVE-2026-48937)", async () => {
     const [host = "", port] = address.split(":");
     const frame = (hex: string): Buffer => Buffer.from(hex, "hex");
     const socket = connect({ host, port: Number(port), allowHalfOpen: true }).on("error", () => {});
     const received: Buffer[] = [];
     socket.on("data", (piece: Buffer) => received.push(piece));
     socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-    // SETTINGS, and a WINDOW_UPDATE by which the connection's window overflows.
+    // Send SETTINGS, then a WINDOW_UPDATE that overflows the connection's window.
     socket.write(frame("000000040000000000" + "0000040800000000007fffffff"));
-    await until("the server has closed it", 15_000, () => {
+    await until("the server has closed the connection", 15_000, () => {
       socket.write(frame("0000080600000000000000000000000000"));
       return socket.destroyed || undefined;
     });
     assert.ok(Buffer.concat(received).includes(frame("070000000000")), "GOAWAY");
   });
 
-  it(`keeps its list of members through random changes, also of members that are gone or never were (etcd PR 20051; seed ${seed})`, async () => {
+  it(`keeps a correct member list through random changes, including changes to removed or unknown members (etcd PR 20051; seed ${seed})`, async () => {
     const prng = createPrng(seed);
     const list = async (): Promise<Json[]> => (await grpc.invoke("Cluster/MemberList", {}))["members"];
     const urlOf = new Map((await list()).map(({ ID, peerURLs }) => [ID, peerURLs[0]]));
@@ -255,110 +267,112 @@ describe("A server that is tried with what went wrong elsewhere", function () {
     for (let step = 1; step <= 80; step++) {
       const [ID, url] = [oneOf(prng, ids), `http://127.0.0.1:${step}`];
       const change = oneOf(prng, ["Add", "Promote", "Update", "Remove"]);
-      const asked = grpc.invoke(`Cluster/Member${change}`, { ID, peerURLs: [url], isLearner: true });
-      // A learner that was never started is not fit to vote.
+      const pending = grpc.invoke(`Cluster/Member${change}`, { ID, peerURLs: [url], isLearner: true });
+      // A learner that has never started cannot be promoted.
       const isPossible = change === "Add" ? urlOf.size < 4 : change !== "Promote" && urlOf.has(ID);
-      const failure = await failureOf(asked);
+      const failure = await failureOf(pending);
       assert.equal(failure === undefined, isPossible, `${change} ${ID}: ${failure}`);
       if (isPossible && change === "Remove") urlOf.delete(ID);
       if (isPossible && change === "Update") urlOf.set(ID, url);
-      if (isPossible && change === "Add") urlOf.set(ids[ids.push((await asked)["member"].ID) - 1], url);
+      if (isPossible && change === "Add") urlOf.set(ids[ids.push((await pending)["member"].ID) - 1], url);
       assert.deepEqual(new Map((await list()).map(({ ID, peerURLs }) => [ID, peerURLs[0]])), urlOf);
     }
   });
 });
 
-describe("Three members under writes", function () {
+describe("Three-member cluster under write load", function () {
   this.timeout(60_000);
-  let world: ServerWorld;
-  let doors: ApiClient[] = [];
+  let fixture: ServerFixture;
+  let clients: ApiClient[] = [];
 
   before(async () => {
-    world = await newServerFixture();
+    fixture = await newServerFixture();
     const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     const start = (url: string, at: number) =>
-      world.start({
-        ...{ name: `m${at}`, "data-dir": join(world.folder, `m${at}`), "bcrypt-cost": 4 },
+      fixture.start({
+        ...{ name: `m${at}`, "data-dir": join(fixture.folder, `m${at}`), "bcrypt-cost": 4 },
         ...{ "listen-peer-urls": url, "initial-advertise-peer-urls": url },
         "initial-cluster": urls.map((each, its) => `m${its}=${each}`).join(","),
       });
-    doors = (await Promise.all(urls.map(start))).map(
+    clients = (await Promise.all(urls.map(start))).map(
       ({ addresses }) => new GrpcApiClient(addresses.client[0] ?? ""),
     );
   });
   after(async () => {
-    for (const door of doors) door.close();
-    await world.end();
+    for (const client of clients) client.close();
+    await fixture.end();
   });
 
-  it("have the same keys, the answered ones, while authentication is switched on and off (etcd issue 14571)", async () => {
-    const [first] = doors as [ApiClient];
+  it("stores exactly the acknowledged writes on every member while authentication is toggled (etcd issue 14571)", async () => {
+    const [first] = clients as [ApiClient];
     await first.invoke("Auth/UserAdd", { name: "root", password: "root" });
     await first.invoke("Auth/UserGrantRole", { user: "root", role: "root" });
-    const [answered, refused, unknown] = [[], [], []] as [string[], string[], string[]];
+    const [acknowledged, rejected, unknown] = [[], [], []] as [string[], string[], string[]];
     let isOver = false;
-    const writers = [...doors, ...doors].map(async (door, writer) => {
+    const writers = [...clients, ...clients].map(async (client, writer) => {
       for (let count = 0; !isOver; count++) {
         const key = base64(`${writer}/${count}`);
-        const failure = await failureOf(door.invoke("KV/Put", { key }));
-        if (failure === undefined) answered.push(key);
-        else (/user name is empty/.test(failure) ? refused : unknown).push(key);
+        const failure = await failureOf(client.invoke("KV/Put", { key }));
+        if (failure === undefined) acknowledged.push(key);
+        else (/user name is empty/.test(failure) ? rejected : unknown).push(key);
       }
     });
     const untilMore = (keys: string[], count = keys.length) =>
       until("more writes", 10_000, () => keys.length > count + 10 || undefined);
     try {
-      for (const door of [...doors, ...doors]) {
-        await door.invoke("Auth/AuthEnable", {});
-        await untilMore(refused);
-        const { token } = await door.invoke("Auth/Authenticate", { name: "root", password: "root" });
-        await door.invoke("Auth/AuthDisable", {}, { token });
-        await untilMore(answered);
+      for (const client of [...clients, ...clients]) {
+        await client.invoke("Auth/AuthEnable", {});
+        await untilMore(rejected);
+        const { token } = await client.invoke("Auth/Authenticate", { name: "root", password: "root" });
+        await client.invoke("Auth/AuthDisable", {}, { token });
+        await untilMore(acknowledged);
       }
     } finally {
       isOver = true;
       await Promise.all(writers);
     }
     const { revision } = (await first.invoke("KV/Put", { key: base64("the last") }))["header"];
-    const read = (door: ApiClient) => door.invoke("KV/Range", { ...spanOf("0", "9"), revision });
-    const [kvs = [], ...others] = (await Promise.all(doors.map(read))).map((answer): Json[] => answer["kvs"]);
+    const read = (client: ApiClient) => client.invoke("KV/Range", { ...spanOf("0", "9"), revision });
+    const [kvs = [], ...others] = (await Promise.all(clients.map(read))).map(
+      (response): Json[] => response["kvs"],
+    );
     assert.deepEqual(others, [kvs, kvs]);
     const keys = kvs.map(({ key }) => key).filter((key) => !unknown.includes(key));
-    assert.deepEqual(keys.toSorted(), answered.toSorted());
+    assert.deepEqual(keys.toSorted(), acknowledged.toSorted());
   });
 });
 
-describe("A server with authentication that has started from a snapshot", () => {
-  it("ends leases when their time is over, and their keys with them (etcd PR 13205)", async function () {
+describe("Server with authentication, restarted from a snapshot", () => {
+  it("expires leases and deletes their keys (etcd PR 13205)", async function () {
     this.timeout(60_000);
-    const world = await newServerFixture();
+    const fixture = await newServerFixture();
     const flags = { "bcrypt-cost": 4, "snapshot-count": 5 };
-    const first = await world.start(flags);
-    let door = new GrpcApiClient(first.addresses.client[0] ?? "");
+    const first = await fixture.start(flags);
+    let client = new GrpcApiClient(first.addresses.client[0] ?? "");
     try {
-      await door.invoke("Auth/UserAdd", { name: "root", password: "root" });
-      await door.invoke("Auth/UserGrantRole", { user: "root", role: "root" });
-      await door.invoke("Auth/AuthEnable", {});
-      const { token } = await door.invoke("Auth/Authenticate", { name: "root", password: "root" });
+      await client.invoke("Auth/UserAdd", { name: "root", password: "root" });
+      await client.invoke("Auth/UserGrantRole", { user: "root", role: "root" });
+      await client.invoke("Auth/AuthEnable", {});
+      const { token } = await client.invoke("Auth/Authenticate", { name: "root", password: "root" });
       const key = base64("leased");
-      await door.invoke("Lease/LeaseGrant", { ID: 7, TTL: 4 }, { token });
-      // So much log that a snapshot is worth it.
+      await client.invoke("Lease/LeaseGrant", { ID: 7, TTL: 4 }, { token });
+      // Write enough log to trigger a snapshot.
       for (let count = 0; count < 20; count++) {
-        await door.invoke("Lease/LeaseKeepAlive", { ID: 7 }, { token });
-        await door.invoke("KV/Put", { key, lease: 7, value: "AAAA".repeat(300_000) }, { token });
+        await client.invoke("Lease/LeaseKeepAlive", { ID: 7 }, { token });
+        await client.invoke("KV/Put", { key, lease: 7, value: "AAAA".repeat(300_000) }, { token });
       }
-      const files = () => readdirSync(world.folder, { recursive: true }).join("\n");
+      const files = () => readdirSync(fixture.folder, { recursive: true }).join("\n");
       await until("there is a snapshot", 10_000, () => /\.snap$/m.test(files()) || undefined);
-      door.close();
+      client.close();
       await first.close();
-      door = new GrpcApiClient((await world.start(flags)).addresses.client[0] ?? "");
-      await assert.rejects(door.invoke("KV/Range", { key }), /user name is empty/);
+      client = new GrpcApiClient((await fixture.start(flags)).addresses.client[0] ?? "");
+      await assert.rejects(client.invoke("KV/Range", { key }), /user name is empty/);
       const isGone = async () =>
-        (await door.invoke("KV/Range", { key }, { token }))["kvs"] === undefined || undefined;
+        (await client.invoke("KV/Range", { key }, { token }))["kvs"] === undefined || undefined;
       await until("the key is gone", 20_000, isGone);
     } finally {
-      door.close();
-      await world.end();
+      client.close();
+      await fixture.end();
     }
   });
 });

@@ -2,10 +2,13 @@ import assert from "node:assert/strict";
 import { op } from "../../../src/client/index.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { ServerWorld } from "./server-fixture.ts";
+import { ServerFixture } from "./server-fixture.ts";
 
-/** Families that a healthy member leaves at zero; what feeds each of them is tested where it is counted. */
-const restingFamilies = new Set([
+/**
+ * Metrics that stay at zero on a healthy single member. The code that updates them is tested in its own
+ * module.
+ */
+const idleFamilies = new Set([
   "etcd_server_is_learner",
   "etcd_server_health_failures",
   "etcd_server_proposals_failed_total",
@@ -20,10 +23,10 @@ const restingFamilies = new Set([
   "etcd_debugging_snap_save_total_duration_seconds",
   "etcd_disk_defrag_inflight",
   "metastore_grpc_unknown_methods_total",
-  // All records are at hand.
+  // The memory engine does not read or write a database.
   "metastore_apply_load_duration_seconds",
   "etcd_disk_backend_commit_duration_seconds",
-  // There is nobody to talk to.
+  // A single member has no peers.
   "etcd_server_heartbeat_send_failures_total",
   "etcd_server_learner_promote_successes",
   "etcd_server_snapshot_apply_in_progress_total",
@@ -45,7 +48,7 @@ const restingFamilies = new Set([
   "etcd_network_snapshot_receive_inflights_total",
 ]);
 
-/** Families of the exposition with the sum of their samples, buckets left out. */
+/** Returns the sum of each metric family's samples in a /metrics response, excluding histogram buckets. */
 function sumsOf(text: string): Map<string, number> {
   const sums = new Map<string, number>();
   for (const [, family = ""] of text.matchAll(/^# TYPE (\S+)/gm)) sums.set(family, 0);
@@ -57,16 +60,16 @@ function sumsOf(text: string): Map<string, number> {
   return sums;
 }
 
-describe("The metrics of a running server", () => {
-  let world: ServerWorld;
+describe("Metrics of a running server", () => {
+  let fixture: ServerFixture;
   beforeEach(() => {
-    world = new ServerWorld();
+    fixture = new ServerFixture();
   });
-  afterEach(() => world.end());
+  afterEach(() => fixture.end());
 
-  it("are all fed by what a server does, or are known to rest", async () => {
-    const server = await world.start({ metrics: "extensive" });
-    const client = world.connect(server);
+  it("updates every metric during a typical workload, except those expected to stay at zero", async () => {
+    const server = await fixture.start({ metrics: "extensive" });
+    const client = fixture.connect(server);
     const address = server.addresses.client[0];
     const page = async (path: string): Promise<string> =>
       await (await fetch(`http://${address}${path}`)).text();
@@ -92,11 +95,11 @@ describe("The metrics of a running server", () => {
     await held.created;
     for (const path of ["/health", "/livez", "/readyz", "/metrics"]) await page(path);
     const text = await page("/metrics");
-    const unfed = [...sumsOf(text)]
+    const stillZero = [...sumsOf(text)]
       .filter(([family, sum]) => sum === 0 && /^(?:etcd|metastore|grpc|os|promhttp)_/.test(family))
       .map(([family]) => family)
-      .filter((family) => !restingFamilies.has(family));
-    assert.deepEqual(unfed, []);
+      .filter((family) => !idleFamilies.has(family));
+    assert.deepEqual(stillZero, []);
     for (const line of [
       'etcd_server_apply_duration_seconds_count{op="Put",success="true",version="v3"} 3',
       'etcd_server_apply_duration_seconds_count{op="Compaction",success="true",version="v3"} 1',
@@ -115,9 +118,12 @@ describe("The metrics of a running server", () => {
     held.cancel();
   });
 
-  it("show a compaction in as small batches and with as long rests as its flags ask for", async () => {
-    const server = await world.start({ "compaction-batch-limit": "2", "compaction-sleep-interval": "50ms" });
-    const { kv } = world.connect(server);
+  it("shows that compaction follows --compaction-batch-limit and --compaction-sleep-interval", async () => {
+    const server = await fixture.start({
+      "compaction-batch-limit": "2",
+      "compaction-sleep-interval": "50ms",
+    });
+    const { kv } = fixture.connect(server);
     for (let i = 0; i < 6; i++) await kv.put("a", `${i}`);
     const { header } = await kv.put("a", "last");
     await kv.compact(header.revision, { physical: true });
@@ -126,13 +132,13 @@ describe("The metrics of a running server", () => {
     const totalMs = /^etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_sum (.+)$/m.exec(
       text,
     )?.[1];
-    assert.ok(Number(totalMs) > 140, `three rests in ${totalMs} ms`);
+    assert.ok(Number(totalMs) > 140, `three pauses took only ${totalMs} ms`);
   });
 
-  it("tell how long commands wait for their records where these are on disk", async function () {
+  it("records the prefetch time of commands with the RocksDB engine", async function () {
     skipIf(this, rocksSkipReason);
-    const server = await world.start({ storage: "rocksdb", metrics: "extensive" });
-    await world.connect(server).kv.put("a", "1");
+    const server = await fixture.start({ storage: "rocksdb", metrics: "extensive" });
+    await fixture.connect(server).kv.put("a", "1");
     const text = await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
     assert.match(text, /^metastore_apply_load_duration_seconds_count [1-9]/m);
   });

@@ -8,7 +8,7 @@ import { ServerProcess } from "../../support/harness/index.ts";
 import { GatewayApiClient, GrpcApiClient } from "./api/api-clients.ts";
 import { failureOf } from "./api/auth-fixture.ts";
 
-describe("A password that a server was told", function () {
+describe("Passwords sent to a server", function () {
   this.timeout(120_000);
   let folder: string;
   let server: ServerProcess;
@@ -25,35 +25,39 @@ describe("A password that a server was told", function () {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it("is in no object of its heap, no file, no metric and no error (secret-lifetime, CVE-2021-28235, GHSA-528j-9r78-wffx, etcd PR 11943)", async () => {
+  it("do not remain in the heap, files, metrics or error messages (secret-lifetime, CVE-2021-28235, GHSA-528j-9r78-wffx, etcd PR 11943)", async () => {
     const secret = randomUUID();
-    const doors = [new GrpcApiClient(server.endpoint), new GatewayApiClient(server.endpoint)] as const;
-    await doors[0].invoke("Auth/UserAdd", { name: "root", password: `${secret} of root` });
-    await doors[0].invoke("Auth/UserGrantRole", { user: "root", role: "root" });
-    await doors[0].invoke("Auth/AuthEnable", {});
-    // What the search must find, or it finds nothing at all.
+    const clients = [new GrpcApiClient(server.endpoint), new GatewayApiClient(server.endpoint)] as const;
+    await clients[0].invoke("Auth/UserAdd", { name: "root", password: `${secret} of root` });
+    await clients[0].invoke("Auth/UserGrantRole", { user: "root", role: "root" });
+    await clients[0].invoke("Auth/AuthEnable", {});
+    // The user name is a positive control: the search must find it.
     const name = randomUUID();
-    const told: unknown[] = [];
-    for (const door of doors) {
-      const { token } = await door.invoke("Auth/Authenticate", {
+    const outputs: unknown[] = [];
+    for (const client of clients) {
+      const { token } = await client.invoke("Auth/Authenticate", {
         name: "root",
         password: `${secret} of root`,
       });
       const root = { authorization: token };
-      told.push(await failureOf(door.invoke("Auth/UserAdd", { name, password: `${secret} first` }, root)));
-      await door.invoke("Auth/UserChangePassword", { name, password: `${secret} second` }, root);
-      told.push(await failureOf(door.invoke("Auth/Authenticate", { name, password: `${secret} wrong` })));
-      await door.invoke("Auth/Authenticate", { name, password: `${secret} second` });
+      outputs.push(
+        await failureOf(client.invoke("Auth/UserAdd", { name, password: `${secret} first` }, root)),
+      );
+      await client.invoke("Auth/UserChangePassword", { name, password: `${secret} second` }, root);
+      outputs.push(
+        await failureOf(client.invoke("Auth/Authenticate", { name, password: `${secret} wrong` })),
+      );
+      await client.invoke("Auth/Authenticate", { name, password: `${secret} second` });
     }
     process.kill(server.pid, "SIGUSR2");
-    await until("the heap is being written", 60_000, () =>
+    await until("the heap snapshot file exists", 60_000, () =>
       readdirSync(folder).find((file) => /heapsnapshot/.test(file)),
     );
-    // It answers when it has written all.
-    told.push(await (await fetch(`http://${server.endpoint}/metrics`)).text());
-    for (const door of doors) door.close();
+    // The server responds only after it has finished writing the heap snapshot.
+    outputs.push(await (await fetch(`http://${server.endpoint}/metrics`)).text());
+    for (const client of clients) client.close();
     await server.stop();
-    assert.ok(!told.join().includes(secret));
+    assert.ok(!outputs.join().includes(secret));
     const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((each) =>
       each.isFile(),
     );

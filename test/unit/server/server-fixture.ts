@@ -9,8 +9,11 @@ import { type RunningServer, startServer } from "../../../src/server/server.ts";
 export const tlsFile = (name: string): string =>
   fileURLToPath(new URL(`../../support/fixtures/tls/localhost.${name}.pem`, import.meta.url));
 
-/** Servers on real files and ports of loopback; end() closes and removes all of them. */
-export class ServerWorld {
+/**
+ * Starts in-process servers that use real files and loopback ports. end() closes them and removes their
+ * files.
+ */
+export class ServerFixture {
   readonly folder = mkdtempSync(join(tmpdir(), "metastore-server-"));
   readonly #servers: RunningServer[] = [];
   readonly #clients: MetaStoreClient[] = [];
@@ -42,7 +45,7 @@ export class ServerWorld {
     return client;
   }
 
-  /** Messages of the servers' log, in order. */
+  /** Returns the messages that the servers have logged, in order. */
   logged(): string[] {
     return readFileSync(join(this.folder, "server.log"), "utf8")
       .trim()

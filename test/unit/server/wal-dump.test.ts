@@ -49,7 +49,7 @@ function markSnapshot(wal: Wal, index: number, term: number): Promise<void> {
   return wal.appendSnapshotRecord({ index, term, confState });
 }
 
-/** Creates a member in /data whose log `write` fills. */
+/** Creates a member in /data and calls `write` to fill its WAL. */
 async function memberWith(write: (wal: Wal) => Promise<void>): Promise<SimFs> {
   const fs = new SimFs({ seed: 1 });
   const identity = { clusterId: 0xcn, memberId: 0xan };

@@ -170,7 +170,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "duration",
     default: "2h",
     support: "supported",
-    help: "Time after which the server pings an idle client connection to check that it is alive.",
+    help: "Maximum interval between the server's checks that a client connection is still alive.",
   },
   {
     name: "grpc-keepalive-timeout",

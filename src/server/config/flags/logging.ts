@@ -32,8 +32,8 @@ export const loggingFlags: readonly FlagSpec[] = [
     default: "json",
     support: "supported",
     help:
-      "Log format: json, or console for human-readable columns. Defaults to console when logging to a " +
-      "terminal.",
+      "Log format: json, or console for human-readable columns. If not set, console is used when " +
+      "logging to a terminal.",
   },
   {
     name: "log-outputs",

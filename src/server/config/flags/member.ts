@@ -51,8 +51,8 @@ export const memberFlags: readonly FlagSpec[] = [
     default: "http://localhost:2379",
     support: "supported",
     help:
-      "Client URLs to publish in the member list. They must be reachable from the clients. Defaults to " +
-      "--listen-client-urls.",
+      "Client URLs to publish in the member list. They must be reachable from the clients. If not set, " +
+      "they follow --listen-client-urls.",
   },
   {
     name: "listen-metrics-urls",
@@ -83,7 +83,9 @@ export const memberFlags: readonly FlagSpec[] = [
     type: "urls",
     default: "http://localhost:2380",
     support: "supported",
-    help: "URLs to listen on for traffic from other members. Defaults to this member's advertised peer URLs.",
+    help:
+      "URLs to listen on for traffic from other members. If not set, they follow this member's " +
+      "advertised peer URLs.",
   },
   {
     name: "initial-advertise-peer-urls",

@@ -3,7 +3,7 @@
  * permissions.
  */
 
-import type { ServerWorld } from "../server-fixture.ts";
+import type { ServerFixture } from "../server-fixture.ts";
 import {
   type ApiClient,
   base64,
@@ -49,8 +49,8 @@ export async function failureOf(call: Promise<unknown>): Promise<string | undefi
  * Mixing the two would load the error classes twice and break `instanceof`, so the whole server is loaded
  * with `import`.
  */
-export async function newServerFixture(): Promise<ServerWorld> {
-  return new (await import("../server-fixture.ts")).ServerWorld();
+export async function newServerFixture(): Promise<ServerFixture> {
+  return new (await import("../server-fixture.ts")).ServerFixture();
 }
 
 /**
@@ -58,7 +58,7 @@ export async function newServerFixture(): Promise<ServerWorld> {
  * equals its name.
  */
 export class AuthFixture {
-  #servers: ServerWorld | undefined;
+  #servers: ServerFixture | undefined;
   clients!: Readonly<Record<ClientName, ApiClient>>;
   address = "";
   rootHeaders: Headers = {};

@@ -6,7 +6,7 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { StreamLimit, streamsMaxOf, streamWeightOf } from "../../../../src/server/api/stream-limit.ts";
 import { startServer } from "../../../../src/server/server.ts";
-import { ServerWorld } from "../server-fixture.ts";
+import { ServerFixture } from "../server-fixture.ts";
 
 describe("StreamLimit", () => {
   let limit: StreamLimit;
@@ -73,7 +73,7 @@ describe("StreamLimit", () => {
 
 describe("A member at its stream limit", () => {
   it("rejects a client that floods it with idle streams, and still serves others (anonymous-streams)", async () => {
-    const fixture = new ServerWorld();
+    const fixture = new ServerFixture();
     const config = fixture.config({});
     const server = await startServer({ ...config, memory: { ...config.memory, storeBytes: 1 << 20 } });
     const flood = connect(`http://${server.addresses.client[0]}`).on("error", () => {});

@@ -19,8 +19,8 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 import { createState, inMemory } from "../../../simulation/members/state-member.ts";
 import { findProgram, freePorts, ServerProcess } from "../../../support/harness/index.ts";
 import { skip, skipIf } from "../../../support/harness/skip.ts";
-import { saying } from "../config/config-fixture.ts";
-import { ServerWorld } from "../server-fixture.ts";
+import { usageError } from "../config/config-fixture.ts";
+import { ServerFixture } from "../server-fixture.ts";
 import { backupOf, busyState } from "./backup-fixture.ts";
 
 const etcdutl = findProgram("etcdutl");
@@ -34,7 +34,7 @@ describe("A data directory that etcdutl has restored", function () {
   this.timeout(120_000);
   const source = busyState(3, 60);
   let folder: string;
-  let world: ServerWorld;
+  let world: ServerFixture;
   let restores = 0;
 
   before(function () {
@@ -44,7 +44,7 @@ describe("A data directory that etcdutl has restored", function () {
   });
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), "metastore-take-over-"));
-    world = new ServerWorld();
+    world = new ServerFixture();
     writeFileSync(join(folder, "backup.db"), await backupOf(source));
   });
   afterEach(async () => {
@@ -132,7 +132,7 @@ describe("A data directory that etcdutl has restored", function () {
     assert.deepEqual([store.currentRevision, store.compactRevision], [revision, revision]);
     await assert.rejects(
       bumped(limits.restoredRevisionMax),
-      saying(/was restored with revision \d+, beyond/),
+      usageError(/was restored with revision \d+, beyond/),
     );
   });
 
@@ -176,14 +176,20 @@ describe("A data directory that etcdutl has restored", function () {
     const flipped = Buffer.from(files[segment]!);
     flipped[flipped.indexOf("localhost")]! ^= 1;
     const cases: [Record<string, Buffer>, (error: unknown) => boolean][] = [
-      [{ [database]: files[database]! }, saying(/its log is not in/)],
-      [{ ...files, [segment]: flipped }, saying(/its log is not one that a restore has written/)],
+      [{ [database]: files[database]! }, usageError(/its log is not in/)],
+      [{ ...files, [segment]: flipped }, usageError(/its log is not one that a restore has written/)],
       [
         { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
-        saying(/an etcd has run on it/),
+        usageError(/an etcd has run on it/),
       ],
-      [{ ...files, "member/wal/0.tmp": Buffer.alloc(files[segment]!.length) }, saying(/an etcd runs on it/)],
-      [{ ...files, [database]: await backupOf(source) }, saying(/its database is not where its log ends/)],
+      [
+        { ...files, "member/wal/0.tmp": Buffer.alloc(files[segment]!.length) },
+        usageError(/an etcd runs on it/),
+      ],
+      [
+        { ...files, [database]: await backupOf(source) },
+        usageError(/its database is not where its log ends/),
+      ],
       [
         { ...files, [database]: files[database]!.subarray(0, 8_192) },
         (error) => error instanceof StorageFailure,
@@ -236,7 +242,7 @@ describe("A data directory that etcdutl has restored", function () {
         () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
       );
       const options = { fs: new NodeFs(), log: silentLogger, path: dataDir, engine: "memory" } as const;
-      await assert.rejects(importEtcdDirectory(options), saying(/an etcd runs on it/));
+      await assert.rejects(importEtcdDirectory(options), usageError(/an etcd runs on it/));
     } finally {
       await etcd.kill();
     }

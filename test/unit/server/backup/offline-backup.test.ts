@@ -9,8 +9,8 @@ import { replayLog } from "../../../../src/server/node/index.ts";
 import { rocksSkipReason } from "../../../contract/rocks-module.ts";
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
-import { saying } from "../config/config-fixture.ts";
-import { ServerWorld } from "../server-fixture.ts";
+import { usageError } from "../config/config-fixture.ts";
+import { ServerFixture } from "../server-fixture.ts";
 import { fileOf, joined } from "./backup-fixture.ts";
 import { StoppedWorld } from "./stopped-fixture.ts";
 
@@ -50,11 +50,11 @@ describe("A backup of a member that does not run", () => {
   it("is refused while a server uses the directory, and where there is no member", async () => {
     const world = await new StoppedWorld().ofThree().write(0);
     const running = await world.open();
-    await assert.rejects(save(world), saying(/the data directory \/data is in use by process/));
+    await assert.rejects(save(world), usageError(/the data directory \/data is in use by process/));
     await running.close();
-    await assert.rejects(save(world, "/elsewhere"), saying(/^no member's data is in \/elsewhere$/));
+    await assert.rejects(save(world, "/elsewhere"), usageError(/^no member's data is in \/elsewhere$/));
     assert.equal(await world.fs.stat("/elsewhere"), undefined, "nothing is made there");
-    await assert.rejects(save(await new StoppedWorld().write(0)), saying(/^no member's data/));
+    await assert.rejects(save(await new StoppedWorld().write(0)), usageError(/^no member's data/));
   });
 
   it("includes several megabytes of uncommitted entries if the records are on disk", async () => {
@@ -67,7 +67,7 @@ describe("A backup of a member that does not run", () => {
     it(`writes nothing to the data directory, so that it can be read-only (${storage})`, async function () {
       skipIf(this, storage === "rocksdb" && rocksSkipReason);
       this.timeout(60_000);
-      const world = new ServerWorld();
+      const world = new ServerFixture();
       const [dataDir, scratch] = [join(world.folder, "data"), join(world.folder, "scratch")];
       const changeTimes = () =>
         ["", ...readdirSync(dataDir, { recursive: true, encoding: "utf8" })].map((name) => [

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import type { InitialMember, InitialMembers } from "../../../../src/server/config/sections/members.ts";
 import { confChangeType, encodeConfChange } from "../../../../src/server/raft/index.ts";
-import { saying } from "../config/config-fixture.ts";
+import { usageError } from "../config/config-fixture.ts";
 
 const nobody: FetchMembers = () => Promise.reject(new Error("connection refused"));
 
@@ -165,7 +165,7 @@ describe("How a member begins", () => {
           onDisk: undefined,
           fetchMembers: () => Promise.resolve({ clusterId: 5875831484075345359n, members }),
         }),
-        saying(/member 62b0a90d1dbf05e has already been bootstrapped/),
+        usageError(/member 62b0a90d1dbf05e has already been bootstrapped/),
         state,
       );
     }
@@ -184,7 +184,7 @@ describe("How a member begins", () => {
     // A replacement with the flags of the first member, a forgotten --join, another token or one URL too few.
     for (const clusterId of [identity.clusterId, 0xabcn]) {
       await assert.rejects(start(clusterId, [...two, remoteMember(6n, 24_380)]), (error: unknown) => {
-        assert.ok(saying(/waits for this member, 6 at http:\/\/127.0.0.1:24380/)(error));
+        assert.ok(usageError(/waits for this member, 6 at http:\/\/127.0.0.1:24380/)(error));
         const all = "n1=http://127.0.0.1:24380,n2=http://127.0.0.1:24381,n3=http://127.0.0.1:24382";
         const { hint } = error as { hint: string };
         const byNumber =
@@ -196,13 +196,13 @@ describe("How a member begins", () => {
     }
     await assert.rejects(
       start(identity.clusterId, two),
-      saying(/no member of it is at .*24380: this one was removed/),
+      usageError(/no member of it is at .*24380: this one was removed/),
     );
     // It has replaced a first member, or the cluster was restored from a backup: its disk is lost in either case.
     for (const clusterId of [identity.clusterId, 0xabcn]) {
       await assert.rejects(
         start(clusterId, [remoteMember(6n, 24_380, "n1"), ...two]),
-        saying(/member 6 has already been bootstrapped/),
+        usageError(/member 6 has already been bootstrapped/),
       );
     }
     assert.equal((await start(identity.clusterId, [])).kind, "bootstrap", "the others begin just now");
@@ -217,7 +217,7 @@ describe("How a member begins", () => {
       });
     await assert.rejects(
       beside([remoteMember(6n, 1, "n6")]),
-      saying(/already form the cluster abc; .* cluster 518b259a705e05cf \(cluster ID mismatch\)/),
+      usageError(/already form the cluster abc; .* cluster 518b259a705e05cf \(cluster ID mismatch\)/),
     );
     for (const waiting of [[], [remoteMember(6n, 1, "")]]) {
       await assert.rejects(beside(waiting), (error: Error & { hint?: string }) => {
@@ -261,20 +261,20 @@ describe("Joining a cluster", () => {
   it("refuses another number of members, naming who is too many or missing", async () => {
     await assert.rejects(
       join(initial([...ports, 24_383], 4, "existing"), three),
-      saying(
+      usageError(
         /^member count is unequal: the flags name 4, the cluster has 3; no member of the cluster has http:\/\/127.0.0.1:24383$/,
       ),
     );
     await assert.rejects(
       join(initial([24_380, 24_382], 2, "existing"), three),
-      saying(/member count is unequal: .* do not name member 14 \(http:\/\/127.0.0.1:24381\)/),
+      usageError(/member count is unequal: .* do not name member 14 \(http:\/\/127.0.0.1:24381\)/),
     );
   });
 
   it("refuses members with other peer URLs", async () => {
     await assert.rejects(
       join(initial([24_380, 24_399, 24_382], 3, "existing"), three),
-      saying(
+      usageError(
         /unmatched member: no member of the cluster has http:\/\/127.0.0.1:24399; the flags do not name member 14/,
       ),
     );
@@ -305,19 +305,19 @@ describe("Joining a cluster", () => {
     const served = remoteMember(30n, 24_382, "c");
     await assert.rejects(
       start([served, ...three.slice(1), more], 99n),
-      saying(/member 1e has already been bootstrapped/),
+      usageError(/member 1e has already been bootstrapped/),
     );
-    await assert.rejects(start(three.slice(1), 98n), saying(/member count is unequal/));
+    await assert.rejects(start(three.slice(1), 98n), usageError(/member count is unequal/));
   });
 
   it("needs somebody to ask, and an answer", async () => {
     await assert.rejects(
       decideClusterStart({ initial: initial([1], 1, "existing"), onDisk: undefined, fetchMembers: never }),
-      saying(/no other member is named and the data directory holds no member/),
+      usageError(/no other member is named and the data directory holds no member/),
     );
     await assert.rejects(
       decideClusterStart({ initial: initial(ports, 1, "existing"), onDisk: undefined, fetchMembers: nobody }),
-      saying(/could not retrieve cluster information from the given URLs .*: connection refused/),
+      usageError(/could not retrieve cluster information from the given URLs .*: connection refused/),
     );
   });
 });

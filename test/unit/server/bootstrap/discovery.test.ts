@@ -3,16 +3,16 @@ import { join } from "node:path";
 import { findMembers } from "../../../../src/cli/cluster/discovery.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 import { type RunningServer, startServer } from "../../../../src/server/server.ts";
-import { ServerWorld } from "../server-fixture.ts";
+import { ServerFixture } from "../server-fixture.ts";
 
 const token = "t-1";
 const registry = `/_etcd/registry/${token}`;
 
 describe("Members that find each other by way of another cluster", () => {
-  let world: ServerWorld;
+  let world: ServerFixture;
   const started: RunningServer[] = [];
   beforeEach(() => {
-    world = new ServerWorld();
+    world = new ServerFixture();
   });
   afterEach(async () => {
     await Promise.all(started.splice(0).map((server) => server.close()));

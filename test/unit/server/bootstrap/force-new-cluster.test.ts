@@ -7,7 +7,7 @@ import { replayLog } from "../../../../src/server/node/index.ts";
 import { confChangeType, encodeConfChange, entryType } from "../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { others, StoppedWorld, self } from "../backup/stopped-fixture.ts";
-import { saying } from "../config/config-fixture.ts";
+import { usageError } from "../config/config-fixture.ts";
 
 const nobody: FetchMembers = () => Promise.reject(new Error("connection refused"));
 
@@ -124,7 +124,7 @@ describe("A member that is forced to go on alone", () => {
       urls[0] === "http://h:3" ? { clusterId: 0xc1n, members: [] } : nobody(urls);
     await assert.rejects(
       force(world, storage, { fetchMembers }),
-      saying(/^--force-new-cluster: the member 53 at http:\/\/h:3 runs$/),
+      usageError(/^--force-new-cluster: the member 53 at http:\/\/h:3 runs$/),
     );
     await storage.close();
     const removed = await new StoppedWorld()
@@ -132,7 +132,7 @@ describe("A member that is forced to go on alone", () => {
       .change({ type: confChangeType.removeNode, nodeId: self })
       .write(0);
     const gone = await removed.open();
-    await assert.rejects(force(removed, gone), saying(/is not, or no longer, one of the cluster/));
+    await assert.rejects(force(removed, gone), usageError(/is not, or no longer, one of the cluster/));
     await gone.close();
   });
 });

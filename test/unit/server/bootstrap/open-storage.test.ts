@@ -11,7 +11,7 @@ import type { StateMachine } from "../../../../src/server/state/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { applyTo, createState, digestOf, inMemory } from "../../../simulation/members/state-member.ts";
-import { saying } from "../config/config-fixture.ts";
+import { usageError } from "../config/config-fixture.ts";
 import { putRequest } from "../node/node-fixture.ts";
 
 const fresh = { clusterId: 0xc1n, memberId: 0x51n };
@@ -149,7 +149,7 @@ describe("The storage of a member", () => {
   it("is refused to a second one, and free again once the first is closed", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await open(fs);
-    await assert.rejects(open(fs), saying(/data/));
+    await assert.rejects(open(fs), usageError(/data/));
     await first.close();
     await (await open(fs)).close();
   });

@@ -4,14 +4,14 @@ import { type Config, loadConfig } from "../../../../src/server/config/config.ts
 export interface GivenConfig {
   readonly flags?: Record<string, string | number | boolean | undefined>;
   readonly env?: Record<string, string>;
-  /** Files by path. */
+  /** File contents by path. */
   readonly files?: Record<string, string>;
   readonly isTerminal?: boolean;
 }
 
 export function load({ flags = {}, env = {}, files = {}, isTerminal = false }: GivenConfig = {}): Config {
   return loadConfig({
-    // Enough for every default and quota in these tests, whatever the host has.
+    // Use fixed memory that fits every quota in these tests, so that they do not depend on the host.
     memory: { totalBytes: 2 ** 37, heapBytes: 2 ** 36 },
     ...{ flags, env, isTerminal },
     readFile(path) {
@@ -22,7 +22,7 @@ export function load({ flags = {}, env = {}, files = {}, isTerminal = false }: G
   });
 }
 
-/** Whether `error` is a UsageError that says `message` and has a hint. */
-export function saying(message: RegExp): (error: unknown) => boolean {
+/** Returns a predicate that accepts a UsageError with a matching message and a non-empty hint. */
+export function usageError(message: RegExp): (error: unknown) => boolean {
   return (error) => error instanceof UsageError && message.test(error.message) && error.hint !== "";
 }

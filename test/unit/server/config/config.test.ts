@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../src/lib/limits.ts";
 import { serveFlags } from "../../../../src/server/config/flags/flags.ts";
-import { load, saying } from "./config-fixture.ts";
+import { load, usageError } from "./config-fixture.ts";
 
-describe("The configuration", () => {
-  it("without any flag serves 127.0.0.1:2379 with data in default.metastore", () => {
+describe("loadConfig", () => {
+  it("defaults to localhost:2379 and the data directory default.metastore", () => {
     const config = load();
     assert.deepEqual(config.clientListeners, [
       { host: "localhost", port: 2379, isTls: false, url: "http://localhost:2379" },
@@ -17,7 +17,7 @@ describe("The configuration", () => {
     assert.deepEqual(config.peers.self, { name: "default", peerUrls: ["http://localhost:2380"] });
   });
 
-  it("has etcd's defaults", () => {
+  it("uses etcd's defaults", () => {
     const config = load();
     assert.equal(config.snapshotCount, 10_000);
     assert.equal(config.slowApplyMs, 100);
@@ -34,11 +34,11 @@ describe("The configuration", () => {
     assert.deepEqual(config.log, { level: "info", format: "json", outputs: ["stderr"] });
   });
 
-  it("has a finite number of streams per connection", () => {
+  it("limits the number of streams per connection by default", () => {
     assert.equal(load().concurrentStreamsMax, 65_536);
   });
 
-  it("understands the short flags of the README", () => {
+  it("accepts the short flags --id, --cluster, --port, --grpc-addr and --storage", () => {
     const config = load({
       flags: {
         id: 1,
@@ -64,16 +64,16 @@ describe("The configuration", () => {
     assert.equal(config.warnings.length, 1);
   });
 
-  it("derives the data directory from the name, and never outside the working directory", () => {
+  it("derives the data directory from the name, and rejects names that would leave the working directory", () => {
     assert.equal(load({ flags: { name: "n1" } }).dataDir, "n1.metastore");
     assert.equal(load({ flags: { name: "n1", "data-dir": "/var/lib/x" } }).dataDir, "/var/lib/x");
     for (const name of ["../up", "a/b", "..", "a\\b"]) {
-      assert.throws(() => load({ flags: { name } }), saying(/cannot name a data directory/), name);
+      assert.throws(() => load({ flags: { name } }), usageError(/cannot derive a data directory/), name);
       assert.equal(load({ flags: { name, "data-dir": "d" } }).dataDir, "d");
     }
   });
 
-  it("reads every number with its bounds", () => {
+  it("accepts integers within each flag's bounds and rejects other values", () => {
     const bounded: [string, keyof ReturnType<typeof load>, string, string[]][] = [
       ["snapshot-count", "snapshotCount", "7", ["0", "-1"]],
       ["heartbeat-interval", "heartbeatIntervalMs", "10", ["0", "-1", "10001"]],
@@ -85,13 +85,13 @@ describe("The configuration", () => {
     for (const [flag, field, good, bad] of bounded) {
       assert.equal(load({ flags: { [flag]: good } })[field], Number(good), flag);
       for (const text of [...bad, "NaN", "1e99", "1.5", "0x10", "many", "99999999999999999999"]) {
-        const wrong = saying(/whole number/);
+        const wrong = usageError(/not an integer/);
         assert.throws(() => load({ flags: { [flag]: text } }), wrong, `${flag}=${text}`);
       }
     }
   });
 
-  it("reads the quota as etcd does: 0 is the default, negative is none", () => {
+  it("treats a quota of 0 as the default and a negative quota as unlimited, as etcd does", () => {
     assert.equal(load({ flags: { "quota-backend-bytes": 0 } }).quotaBytes, limits.quotaBytes);
     assert.equal(
       load({ flags: { "quota-backend-bytes": -1, storage: "rocksdb" } }).quotaBytes,
@@ -104,18 +104,20 @@ describe("The configuration", () => {
       () => load({ flags: { "storage-cache-bytes": limits.storageCacheBytesMin - 1 } }),
       /storage-cache-bytes/,
     );
-    assert.throws(() => load({ flags: { "quota-backend-bytes": "8GB" } }), saying(/whole number/));
+    assert.throws(() => load({ flags: { "quota-backend-bytes": "8GB" } }), usageError(/not an integer/));
   });
 
-  it("keeps the election time-out at five heartbeats or more", () => {
+  it("requires an election timeout of at least five heartbeat intervals", () => {
     assert.throws(
       () => load({ flags: { "heartbeat-interval": 300 } }),
-      saying(/--election-timeout\[1000ms\] should be at least as 5 times as --heartbeat-interval\[300ms\]/),
+      usageError(
+        /--election-timeout\[1000ms\] should be at least as 5 times as --heartbeat-interval\[300ms\]/,
+      ),
     );
     assert.equal(load({ flags: { "heartbeat-interval": 200 } }).heartbeatIntervalMs, 200);
   });
 
-  it("reads the durations of keep-alive and progress notices", () => {
+  it("parses the keepalive and watch progress intervals", () => {
     const config = load({
       flags: {
         "grpc-keepalive-min-time": "1s",
@@ -126,23 +128,29 @@ describe("The configuration", () => {
     });
     assert.deepEqual(config.keepalive, { minTimeMs: 1_000, intervalMs: 90_000, timeoutMs: 500 });
     assert.equal(config.watchProgressIntervalMs, 100);
-    assert.throws(() => load({ flags: { "watch-progress-notify-interval": "99ms" } }), saying(/below 100ms/));
-    assert.throws(() => load({ flags: { "grpc-keepalive-timeout": "20" } }), saying(/no duration/));
+    assert.throws(
+      () => load({ flags: { "watch-progress-notify-interval": "99ms" } }),
+      usageError(/must be at least 100ms/),
+    );
+    assert.throws(
+      () => load({ flags: { "grpc-keepalive-timeout": "20" } }),
+      usageError(/not a valid duration/),
+    );
   });
 
-  it("syncs whatever it is told", () => {
-    assert.match(load({ flags: { "unsafe-no-fsync": true } }).warnings.join(), /writes are always synced/);
+  it("warns that --unsafe-no-fsync has no effect", () => {
+    assert.match(load({ flags: { "unsafe-no-fsync": true } }).warnings.join(), /always syncs writes/);
   });
 
-  it("wants certificates for https, and https for certificates", () => {
+  it("requires a certificate for https URLs, and warns about a certificate without an https URL", () => {
     const https = { "listen-client-urls": "https://127.0.0.1:2379" };
     assert.throws(
       () => load({ flags: https }),
-      saying(/TLS key\/cert .* must be provided for client url https/),
+      usageError(/TLS key\/cert .* must be provided for client url https/),
     );
     assert.throws(
       () => load({ flags: { "listen-metrics-urls": "https://127.0.0.1:9000" } }),
-      saying(/client TLS key\/cert .* must be provided for metrics secure url/),
+      usageError(/client TLS key\/cert .* must be provided for metrics secure url/),
     );
     const files = { "cert-file": "c.pem", "key-file": "k.pem" };
     assert.equal(load({ flags: { ...https, ...files } }).tls?.files.pair?.cert.path, "c.pem");
@@ -150,8 +158,8 @@ describe("The configuration", () => {
     const plain = load({ flags: files });
     assert.equal(plain.tls, undefined);
     assert.match(plain.warnings.join(), /not encrypted/);
-    assert.throws(() => load({ flags: { ...https, "cert-file": "c" } }), saying(/belong together/));
-    assert.throws(() => load({ flags: { ...https, "key-file": "k" } }), saying(/belong together/));
+    assert.throws(() => load({ flags: { ...https, "cert-file": "c" } }), usageError(/must be set together/));
+    assert.throws(() => load({ flags: { ...https, "key-file": "k" } }), usageError(/must be set together/));
   });
 
   it("makes --grpc-addr serve TLS when there is a certificate", () => {
@@ -161,14 +169,14 @@ describe("The configuration", () => {
     ]);
   });
 
-  it("sends CORS headers for the key API only when they were asked for", () => {
+  it("allows CORS origins for the key API only if --cors is set", () => {
     assert.deepEqual([load().corsOrigins, load().keyApiCorsOrigins], [["*"], []]);
     const config = load({ flags: { cors: "http://a,http://b" } });
     assert.deepEqual(config.keyApiCorsOrigins, ["http://a", "http://b"]);
     assert.deepEqual(load({ flags: { "host-whitelist": "a, b" } }).hostWhitelist, ["a", "b"]);
   });
 
-  it("knows the key API by the names in its own URLs, and by those that --host-whitelist adds", () => {
+  it("allows the key API's host names from the member's own URLs and --host-whitelist", () => {
     assert.deepEqual(load().keyApiHosts, ["localhost"]);
     const flags = {
       "listen-client-urls": "http://0.0.0.0:2379",
@@ -179,11 +187,11 @@ describe("The configuration", () => {
     assert.deepEqual(load({ flags: { "host-whitelist": "*" } }).keyApiHosts, ["localhost", "*"]);
   });
 
-  it("maps etcd's log levels and outputs to ours", () => {
+  it("maps etcd's log levels, formats and outputs", () => {
     assert.equal(load({ flags: { "log-level": "fatal" } }).log.level, "error");
     assert.equal(load({ flags: { "log-level": "debug" } }).log.level, "debug");
     assert.equal(load({ flags: { "log-format": "console" } }).log.format, "console");
-    assert.equal(load({ isTerminal: true }).log.format, "console", "somebody reads it");
+    assert.equal(load({ isTerminal: true }).log.format, "console", "a terminal gets the console format");
     assert.equal(load({ isTerminal: true, flags: { "log-format": "json" } }).log.format, "json");
     assert.equal(load({ isTerminal: true, flags: { "log-outputs": "a.log" } }).log.format, "json");
     assert.deepEqual(load({ flags: { "log-outputs": "default,stdout,stdout,/x.log" } }).log.outputs, [
@@ -191,21 +199,21 @@ describe("The configuration", () => {
       "stdout",
       "/x.log",
     ]);
-    assert.throws(() => load({ flags: { "log-level": "loud" } }), saying(/not one of its values/));
+    assert.throws(() => load({ flags: { "log-level": "loud" } }), usageError(/not a valid value/));
   });
 
-  it("takes extensive metrics and refuses other words", () => {
+  it("accepts --metrics=extensive and rejects unknown values", () => {
     assert.equal(load({ flags: { metrics: "extensive" } }).isMetricsExtensive, true);
-    assert.throws(() => load({ flags: { metrics: "some" } }), saying(/not one of its values/));
+    assert.throws(() => load({ flags: { metrics: "some" } }), usageError(/not a valid value/));
   });
 
-  it("refuses every served flag a nonsensical value, and none crashes", () => {
+  it("throws only UsageError when any flag is given a nonsensical value", () => {
     for (const flag of serveFlags) {
       for (const text of ["\0", "%%%", "-", "=", "http://", "{", "💥".repeat(100)]) {
         try {
           load({ flags: { [flag.name]: text } });
         } catch (error) {
-          assert.ok(saying(/./)(error), `--${flag.name}=${text}: ${String(error)}`);
+          assert.ok(usageError(/./)(error), `--${flag.name}=${text}: ${String(error)}`);
         }
       }
     }

@@ -16,7 +16,7 @@ const memoryOf = (totalMib: number, heapMib: number): AvailableMemory => ({
 const configWith = (memory: AvailableMemory, flags: Record<string, string> = {}) =>
   loadConfig({ flags, env: {}, readFile: () => "", memory });
 
-describe("The memory budget", () => {
+describe("Memory budget", () => {
   it("derives the default quota from the heap limit if the host has plenty of memory", () => {
     assert.equal(configWith(memoryOf(65_536, 256)).quotaBytes, 64 * MIB);
   });
@@ -49,7 +49,7 @@ describe("The memory budget", () => {
     assert.equal(onDisk.quotaBytes, Number.MAX_SAFE_INTEGER);
   });
 
-  it("leaves room for the largest default request if there is less memory than the reserve", () => {
+  it("fits the largest default request even if there is less memory than the reserve", () => {
     const { adviceFor: _, ...budget } = memoryBudgetOf(memoryOf(64, 16));
     for (const bytes of Object.values(budget)) assert.ok(bytes > limits.requestSizeBytesMax);
   });

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { skipIf } from "../../../support/harness/skip.ts";
-import { ServerWorld } from "../server-fixture.ts";
+import { ServerFixture } from "../server-fixture.ts";
 
 describe("--audit-log", () => {
-  let world: ServerWorld;
+  let world: ServerFixture;
   beforeEach(() => {
-    world = new ServerWorld();
+    world = new ServerFixture();
   });
   afterEach(() => world.end());
 

@@ -17,10 +17,10 @@ import {
   requireOpenssl,
   revocationList,
 } from "../../tls/tls-fixture.ts";
-import { ServerWorld, tlsFile } from "../server-fixture.ts";
+import { ServerFixture, tlsFile } from "../server-fixture.ts";
 
 describe("A member with --auto-tls and --peer-auto-tls", () => {
-  const world = new ServerWorld();
+  const world = new ServerFixture();
   let client: MetaStoreClient | undefined;
   after(async () => {
     client?.close();
@@ -42,7 +42,7 @@ describe("A member with --auto-tls and --peer-auto-tls", () => {
 });
 
 describe("A member with https on all its ports", () => {
-  const world = new ServerWorld();
+  const world = new ServerFixture();
   const file = (name: string): string => join(world.folder, name);
   let ca: CertifiedKey;
   let good: CertifiedKey;
@@ -112,7 +112,7 @@ describe("A member with https on all its ports", () => {
 });
 
 describe("A member with plain-text and TLS client URLs", () => {
-  const world = new ServerWorld();
+  const world = new ServerFixture();
   after(() => world.end());
   const pair = { "cert-file": tlsFile("cert"), "key-file": tlsFile("key") };
 

@@ -5,7 +5,7 @@ import type { TlsFiles } from "../../../../src/server/config/index.ts";
 import { loadTlsFiles, tlsMaterialOf } from "../../../../src/server/secrets/tls-files.ts";
 import type { TlsMaterial } from "../../../../src/tls/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
-import { saying } from "../config/config-fixture.ts";
+import { usageError } from "../config/config-fixture.ts";
 import { tlsFile } from "../server-fixture.ts";
 
 describe("The files of TLS", () => {
@@ -47,31 +47,34 @@ describe("The files of TLS", () => {
   });
 
   it("are named, by flag and path, when they cannot be read", async () => {
-    await assert.rejects(read("/none"), saying(/^--cert-file: .*\/none/));
-    await assert.rejects(read("/cert", "/none"), saying(/^--key-file: .*\/none/));
+    await assert.rejects(read("/none"), usageError(/^--cert-file: .*\/none/));
+    await assert.rejects(read("/cert", "/none"), usageError(/^--key-file: .*\/none/));
     const none = file("--trusted-ca-file", "/none");
-    await assert.rejects(read("/cert", "/key", { ca: none }), saying(/^--trusted-ca-file: .*\/none/));
+    await assert.rejects(read("/cert", "/key", { ca: none }), usageError(/^--trusted-ca-file: .*\/none/));
   });
 
   it("are named when they hold something else", async () => {
-    await assert.rejects(read("/text"), saying(/^--cert-file: \/text holds no certificate/));
-    await assert.rejects(read("/key"), saying(/^--cert-file: \/key holds no certificate/));
-    await assert.rejects(read("/cert", "/cert"), saying(/^--key-file: \/cert holds no private key/));
+    await assert.rejects(read("/text"), usageError(/^--cert-file: \/text holds no certificate/));
+    await assert.rejects(read("/key"), usageError(/^--cert-file: \/key holds no certificate/));
+    await assert.rejects(read("/cert", "/cert"), usageError(/^--key-file: \/cert holds no private key/));
     const text = file("--x", "/text");
-    await assert.rejects(read("/cert", "/key", { ca: text }), saying(/^--x: \/text holds no certificate/));
+    await assert.rejects(
+      read("/cert", "/key", { ca: text }),
+      usageError(/^--x: \/text holds no certificate/),
+    );
     await assert.rejects(
       read("/cert", "/key", { crl: text }),
-      saying(/^--x: \/text holds no list of revoked/),
+      usageError(/^--x: \/text holds no list of revoked/),
     );
   });
 
   it("are refused when the key is another certificate's", async () => {
     for (const path of ["/same-kind", "/other-kind"]) {
-      await assert.rejects(read("/cert", path), saying(/^--key-file: .* is not the key of \/cert$/));
+      await assert.rejects(read("/cert", path), usageError(/^--key-file: .* is not the key of \/cert$/));
     }
   });
 
   it("are refused when the key is locked by a passphrase, since none could be given", async () => {
-    await assert.rejects(read("/cert", "/locked"), saying(/^--key-file: \/locked/));
+    await assert.rejects(read("/cert", "/locked"), usageError(/^--key-file: \/locked/));
   });
 });

@@ -11,7 +11,7 @@ import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { ConnectionLimiter, StartupListener } from "../../../../../src/server/api/index.ts";
 import { startServer } from "../../../../../src/server/server.ts";
 import { freePorts } from "../../../../support/harness/ports.ts";
-import { ServerWorld, tlsFile } from "../../server-fixture.ts";
+import { ServerFixture, tlsFile } from "../../server-fixture.ts";
 
 /** Connects to a port, retrying until it is open. */
 async function reach(port: number): Promise<Socket> {
@@ -28,13 +28,13 @@ async function reach(port: number): Promise<Socket> {
 }
 
 describe("Clients that connect while a member is starting", () => {
-  let fixture: ServerWorld;
+  let fixture: ServerFixture;
   let port: number;
   /** Returns the flags of member a or b. Neither is a quorum by itself. */
   let flagsOf: (name: "a" | "b") => Record<string, string>;
 
   beforeEach(async () => {
-    fixture = new ServerWorld();
+    fixture = new ServerFixture();
     const [client, a, b] = (await freePorts(3)) as [number, number, number];
     const urls = { a: `http://127.0.0.1:${a}`, b: `http://127.0.0.1:${b}` };
     port = client;

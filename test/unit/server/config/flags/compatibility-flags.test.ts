@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { compatibilityFlags } from "../../../../../src/server/config/flags/compatibility-flags.ts";
 import type { FlagSpec } from "../../../../../src/server/config/flags/flag-spec.ts";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 function otherThanDefault(flag: FlagSpec): string {
   switch (flag.type) {
@@ -18,18 +18,18 @@ function otherThanDefault(flag: FlagSpec): string {
   }
 }
 
-describe("Flags of etcd that are not served", () => {
-  it("give their reason", () => {
+describe("compatibilityFlags", () => {
+  it("gives a reason for every flag that is not implemented", () => {
     for (const flag of compatibilityFlags) assert.notEqual(flag.reason ?? "", "", flag.name);
   });
 
-  it("warn when they are harmless, and stop the start when ignoring them would be a lie", () => {
+  it("warns about a non-default value if ignoring it is safe, and fails otherwise", () => {
     for (const flag of compatibilityFlags) {
       const flags = { [flag.name]: otherThanDefault(flag) };
       if (flag.support === "unsupported") {
         assert.throws(
           () => load({ flags }),
-          saying(new RegExp(`^--${flag.name} is not supported`)),
+          usageError(new RegExp(`^--${flag.name} is not supported`)),
           flag.name,
         );
       } else {
@@ -43,11 +43,11 @@ describe("Flags of etcd that are not served", () => {
     }
   });
 
-  it("refuse what would keep data elsewhere than asked, or let a log fill the disk", () => {
-    const refused = compatibilityFlags
+  it("treats --wal-dir, --memory-mlock and --enable-log-rotation as unsupported", () => {
+    const unsupported = compatibilityFlags
       .filter(({ support }) => support === "unsupported")
       .map(({ name }) => name);
     for (const name of ["wal-dir", "memory-mlock", "enable-log-rotation"])
-      assert.ok(refused.includes(name), name);
+      assert.ok(unsupported.includes(name), name);
   });
 });

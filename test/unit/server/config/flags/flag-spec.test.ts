@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { environmentNames, type FlagSpec } from "../../../../../src/server/config/flags/flag-spec.ts";
 
-describe("A flag", () => {
+describe("environmentNames", () => {
   const flag = (family: FlagSpec["family"]): FlagSpec => ({
     name: "grpc-addr",
     family,
@@ -12,7 +12,7 @@ describe("A flag", () => {
     support: "supported",
   });
 
-  it("of ours has one variable, etcd's has two, ours first", () => {
+  it("returns METASTORE_* for every flag, followed by ETCD_* for etcd's flags", () => {
     assert.deepEqual(environmentNames(flag("metastore")), ["METASTORE_GRPC_ADDR"]);
     assert.deepEqual(environmentNames(flag("etcd")), ["METASTORE_GRPC_ADDR", "ETCD_GRPC_ADDR"]);
   });

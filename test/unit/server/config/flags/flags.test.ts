@@ -4,8 +4,8 @@ import { serveFlags } from "../../../../../src/server/config/flags/flags.ts";
 import { isDefault, parseChoice } from "../../../../../src/server/config/parse/values.ts";
 import { load } from "../config-fixture.ts";
 
-describe("The table of flags", () => {
-  it("names each flag once", () => {
+describe("serveFlags", () => {
+  it("has no duplicate names", () => {
     const names = serveFlags.map(({ name }) => name);
     assert.deepEqual(
       names.filter((name, i) => names.indexOf(name) !== i),
@@ -37,7 +37,7 @@ describe("The table of flags", () => {
     }
   });
 
-  it("has a help line, and a default that reads as its own type", () => {
+  it("gives every flag a description and a default that parses as its type", () => {
     for (const flag of serveFlags) {
       assert.match(flag.help, /\.$/, flag.name);
       const value = { text: flag.default, source: `--${flag.name}` };
@@ -46,16 +46,17 @@ describe("The table of flags", () => {
     }
   });
 
-  it("makes of every number a setting that is finite and not negative, or refuses it in words (config-bounds)", () => {
+  it("turns extreme numeric values into finite, non-negative settings or a UsageError (config-bounds)", () => {
     const numbersIn = (value: unknown): unknown[] =>
       typeof value === "object" && value !== null ? Object.values(value).flatMap(numbersIn) : [value];
     for (const { name, type } of serveFlags.filter((flag) => ["integer", "duration"].includes(flag.type)))
       for (const text of ["-1", "0", "9223372036854775807", "NaN", "1e99"]) {
         const flags = { [name]: type === "duration" ? `${text}s` : text };
         try {
-          const odd = numbersIn({ ...load({ flags }), settings: "as they were given, for the log" }).filter(
-            (each) => typeof each === "number" && !(each >= 0 && each <= Number.MAX_SAFE_INTEGER),
-          );
+          const odd = numbersIn({
+            ...load({ flags }),
+            settings: "excluded: the raw values for the log",
+          }).filter((each) => typeof each === "number" && !(each >= 0 && each <= Number.MAX_SAFE_INTEGER));
           assert.deepEqual(odd, [], `--${name}=${text}`);
         } catch (error) {
           if (!(error instanceof UsageError)) throw error;
@@ -63,11 +64,11 @@ describe("The table of flags", () => {
       }
   });
 
-  it("allows a connection so many calls at once and no more, also when nobody says so (max-concurrent-streams)", () => {
+  it("limits concurrent streams per connection by default (max-concurrent-streams)", () => {
     assert.equal(load().concurrentStreamsMax, 65_536);
   });
 
-  it("accepts every flag at its own default without a word", () => {
+  it("produces no warnings when flags are set to their defaults", () => {
     const flags = Object.fromEntries(
       serveFlags
         .filter(

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 const sample = new URL("../../../../compatibility/etcd-suites/etcd.conf.yml.sample", import.meta.url);
 
 const loadFile = (text: string) => load({ flags: { "config-file": "c.yml" }, files: { "c.yml": text } });
 
-describe("The configuration file", () => {
-  it("has etcd's keys, with lists as text or YAML lists", () => {
+describe("Config file", () => {
+  it("accepts etcd's keys, with lists as comma-separated strings or YAML sequences", () => {
     const config = loadFile(`
 name: n1
 data-dir: /data
@@ -36,12 +36,12 @@ log-outputs: [stderr]
     assert.deepEqual(config.autoCompaction, { kind: "revision", retentionRevisions: 1_000 });
   });
 
-  it("has durations as whole nanoseconds, as etcd writes them, or as text", () => {
+  it("accepts durations as integer nanoseconds or as strings", () => {
     assert.equal(loadFile("grpc-keepalive-timeout: 10000000000").keepalive.timeoutMs, 10_000);
     assert.equal(loadFile("grpc-keepalive-timeout: 10s").keepalive.timeoutMs, 10_000);
   });
 
-  it("has TLS in a section of its own", () => {
+  it("reads TLS settings from the transport security sections", () => {
     const config = loadFile(`
 listen-client-urls: https://127.0.0.1:1
 client-transport-security:
@@ -58,19 +58,19 @@ peer-transport-security:
     assert.deepEqual(config.warnings, []);
   });
 
-  it("refuses in a section what it refuses as a flag", () => {
+  it("validates settings in a TLS section like the equivalent flags", () => {
     assert.throws(
       () => loadFile("client-transport-security:\n  auto-tls: true\n  trusted-ca-file: ca.pem\n"),
-      saying(/^--trusted-ca-file has no effect beside --auto-tls/),
+      usageError(/^--trusted-ca-file cannot be used with --auto-tls/),
     );
   });
 
-  it("leaves empty values at their default and warns of unknown keys", () => {
+  it("uses the default for empty values and warns about unknown keys", () => {
     const config = loadFile("name: ''\ndata-dir:\nnonsense: 1\nclient-transport-security:\n  oops: 2\n");
     assert.equal(config.name, "default");
     assert.deepEqual(config.warnings, [
-      "c.yml: the key nonsense is not known and ignored",
-      "c.yml: the key client-transport-security.oops is not known and ignored",
+      "c.yml: ignoring unknown key nonsense",
+      "c.yml: ignoring unknown key client-transport-security.oops",
     ]);
   });
 
@@ -78,28 +78,25 @@ peer-transport-security:
     for (const text of ["", "# nothing\n", "---\n"]) assert.equal(loadFile(text).name, "default");
   });
 
-  it("starts with etcd's own sample", () => {
+  it("accepts etcd's sample config file", () => {
     const config = loadFile(readFileSync(sample, "utf8"));
     assert.deepEqual(config.autoCompaction, { kind: "periodic", retentionMs: 3_600_000 });
     assert.equal(config.log.level, "debug");
   });
 
-  it("is refused with the line when it is no YAML, and with the key when a shape is wrong", () => {
-    assert.throws(() => loadFile("name: [unclosed"), saying(/c\.yml is no valid YAML: .*line 1/));
-    assert.throws(() => loadFile("a: 1\na: 2"), saying(/no valid YAML/));
-    assert.throws(() => loadFile("- a\n- b"), saying(/holds no keys/));
-    assert.throws(() => loadFile("client-transport-security: 3"), saying(/holds no keys/));
-    assert.throws(
-      () => loadFile("name:\n  first: x"),
-      saying(/name in c\.yml has a value of the wrong shape/),
-    );
+  it("reports the line of a YAML error and the key of a value with the wrong type", () => {
+    assert.throws(() => loadFile("name: [unclosed"), usageError(/c\.yml is not valid YAML: .*line 1/));
+    assert.throws(() => loadFile("a: 1\na: 2"), usageError(/not valid YAML/));
+    assert.throws(() => loadFile("- a\n- b"), usageError(/is not a YAML mapping/));
+    assert.throws(() => loadFile("client-transport-security: 3"), usageError(/is not a YAML mapping/));
+    assert.throws(() => loadFile("name:\n  first: x"), usageError(/name in c\.yml has the wrong type/));
   });
 
-  it("cannot be blown up by aliases", () => {
+  it("rejects exponential alias expansion", () => {
     const bomb = `a: &a [x, x, x]\n${"bcdefghij"
       .split("")
       .map((name, i) => `${name}: &${name} [${Array(9).fill(`*${"abcdefghi"[i]}`).join(",")}]`)
       .join("\n")}`;
-    assert.throws(() => loadFile(bomb), saying(/c\.yml/));
+    assert.throws(() => loadFile(bomb), usageError(/c\.yml/));
   });
 });

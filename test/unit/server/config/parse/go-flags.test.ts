@@ -3,33 +3,33 @@ import { readGoFlags, serveFlags } from "../../../../../src/server/config/index.
 
 const read = (...words: string[]) => readGoFlags(words, serveFlags);
 
-describe("Flags of a command line are read as Go reads them", () => {
-  it("with one dash or two, with a space or an equals sign", () => {
+describe("readGoFlags", () => {
+  it("accepts one or two dashes, and a value after a space or an equals sign", () => {
     const flags = { name: "n1", "data-dir": "d" };
     assert.deepEqual(read("--name", "n1", "-data-dir=d"), { flags, rest: [] });
     assert.deepEqual(read("-name", "n1", "--data-dir=d"), { flags, rest: [] });
   });
 
-  it("where one is given more than once, the last counts", () => {
+  it("uses the last value of a repeated flag", () => {
     assert.deepEqual(read("--name=a", "--initial-cluster-token", "x", "--name", "b").flags, {
       name: "b",
       "initial-cluster-token": "x",
     });
   });
 
-  it("switches take no word, but may have a value", () => {
+  it("takes the value of a boolean flag only after an equals sign", () => {
     assert.deepEqual(read("--pre-vote", "--strict-reconfig-check=false", "word"), {
       flags: { "pre-vote": "true", "strict-reconfig-check": "false" },
       rest: ["word"],
     });
   });
 
-  it("a value may begin with a dash, be empty, or hold an equals sign", () => {
+  it("accepts a value that starts with a dash, is empty or contains an equals sign", () => {
     const { flags } = read("--name", "-a", "--config-file=", "--initial-cluster", "n1=http://h:2380");
     assert.deepEqual(flags, { name: "-a", "config-file": "", "initial-cluster": "n1=http://h:2380" });
   });
 
-  it("what is none of them is left as it is, and so is all behind --", () => {
+  it("passes through unknown arguments and everything after --", () => {
     const words = ["--no-such=1", "-o", "json", "--name"];
     assert.deepEqual(read(...words), { flags: {}, rest: words });
     assert.deepEqual(read("-name").rest, ["--name"]);

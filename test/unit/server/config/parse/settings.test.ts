@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { Settings } from "../../../../../src/server/config/parse/settings.ts";
-import { saying } from "../config-fixture.ts";
+import { usageError } from "../config-fixture.ts";
 
 describe("Settings", () => {
   const settings = new Settings(new Map([["name", { text: "n", source: "ETCD_NAME" }]]));
 
-  it("fall back to the default of the table", () => {
+  it("returns the default for a flag that is not set", () => {
     assert.equal(settings.text("name"), "n");
     assert.equal(settings.isSet("name"), true);
     assert.equal(settings.isSet("data-dir"), false);
@@ -16,7 +16,7 @@ describe("Settings", () => {
     assert.equal(settings.choice("storage"), "memory");
   });
 
-  it("are shown by the names of their flags, with those that are not given and without what has no effect", () => {
+  it("logs effective values including defaults, but not ignored flags or --discovery-user", () => {
     const given = new Map([
       ["name", { text: "n", source: "ETCD_NAME" }],
       ["v2-deprecation", { text: "gone", source: "--v2-deprecation" }],
@@ -33,7 +33,7 @@ describe("Settings", () => {
       assert.equal(shown[name], undefined, name);
   });
 
-  it("know no flag outside the table", () => {
-    assert.throws(() => settings.text("nonsense"), saying(/no flag of serve/));
+  it("throws for an unknown flag", () => {
+    assert.throws(() => settings.text("nonsense"), usageError(/unknown flag/));
   });
 });

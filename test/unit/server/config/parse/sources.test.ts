@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { environmentNames } from "../../../../../src/server/config/flags/flag-spec.ts";
 import { serveFlags } from "../../../../../src/server/config/flags/flags.ts";
 import { resolveValues } from "../../../../../src/server/config/parse/sources.ts";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 const noFiles = (): string => {
   throw new Error("no files");
 };
 
-describe("Where a value comes from", () => {
-  it("every flag can be set by METASTORE_*, and etcd's by ETCD_* too", () => {
+describe("resolveValues", () => {
+  it("reads every flag from METASTORE_*, and etcd's flags also from ETCD_*", () => {
     for (const flag of serveFlags) {
       const suffix = flag.name.toUpperCase().replaceAll("-", "_");
       const expected =
@@ -24,7 +24,7 @@ describe("Where a value comes from", () => {
     }
   });
 
-  it("the command line wins over METASTORE_*, which wins over ETCD_*, and says what it shadows", () => {
+  it("prefers the command line to METASTORE_* to ETCD_*, and warns about shadowed values", () => {
     const env = { METASTORE_NAME: "b", ETCD_NAME: "c" };
     const both = load({ env });
     assert.equal(both.name, "b");
@@ -35,15 +35,15 @@ describe("Where a value comes from", () => {
     assert.deepEqual(load({ flags: { name: "a" }, env: { ETCD_NAME: "a" } }).warnings, []);
   });
 
-  it("an empty value counts as not given", () => {
+  it("treats an empty value as unset", () => {
     assert.equal(load({ flags: { name: "" }, env: { ETCD_NAME: "" } }).name, "default");
   });
 
-  it("errors name the variable they come from", () => {
-    assert.throws(() => load({ env: { ETCD_SNAPSHOT_COUNT: "x" } }), saying(/^ETCD_SNAPSHOT_COUNT: /));
+  it("names the environment variable in an error about its value", () => {
+    assert.throws(() => load({ env: { ETCD_SNAPSHOT_COUNT: "x" } }), usageError(/^ETCD_SNAPSHOT_COUNT: /));
   });
 
-  it("unknown ETCD_* variables warn, those of etcd itself and of Kubernetes do not", () => {
+  it("warns about unknown ETCD_* variables, except those set by etcd or Kubernetes", () => {
     assert.deepEqual(load({ env: { ETCD_NAMEE: "x" } }).warnings, [
       "unrecognized environment variable ETCD_NAMEE",
     ]);
@@ -60,19 +60,19 @@ describe("Where a value comes from", () => {
     assert.deepEqual(load({ env }).warnings, []);
   });
 
-  it("the METASTORE_PORT that Kubernetes sets for a service is no port of ours", () => {
+  it("ignores a METASTORE_PORT that comes from a Kubernetes service link", () => {
     const config = load({ env: { METASTORE_PORT: "tcp://10.0.0.1:2379" } });
     assert.equal(config.keyApiListener, undefined);
     assert.match(config.warnings.join(), /Kubernetes/);
     assert.equal(load({ env: { METASTORE_PORT: "9121" } }).keyApiListener?.port, 9121);
   });
 
-  it("flags that are not in the table are refused", () => {
-    assert.throws(() => load({ flags: { nonsense: "1" } }), saying(/--nonsense is no flag/));
+  it("rejects unknown flags", () => {
+    assert.throws(() => load({ flags: { nonsense: "1" } }), usageError(/unknown flag --nonsense/));
     assert.equal(load({ flags: { nonsense: undefined } }).name, "default");
   });
 
-  it("a configuration file stands alone for etcd's flags, with a warning of what it hides", () => {
+  it("reads etcd's flags only from the config file if there is one, and warns about ignored settings", () => {
     const config = load({
       flags: { "config-file": "c.yml", name: "ignored", port: "9121" },
       env: { ETCD_DATA_DIR: "/ignored", METASTORE_STORAGE: "memory" },
@@ -81,14 +81,16 @@ describe("Where a value comes from", () => {
     assert.equal(config.name, "from-file");
     assert.equal(config.dataDir, "from-file.metastore");
     assert.equal(config.keyApiListener?.port, 9121);
-    assert.deepEqual(config.warnings, ["ignored because c.yml is used, as in etcd: --name, ETCD_DATA_DIR"]);
+    assert.deepEqual(config.warnings, [
+      "these settings are ignored because the config file c.yml is used: --name, ETCD_DATA_DIR",
+    ]);
   });
 
-  it("a configuration file can be named by the environment, and must exist", () => {
+  it("takes the config file path from the environment, and fails if the file is missing", () => {
     assert.equal(load({ env: { ETCD_CONFIG_FILE: "c" }, files: { c: "name: x" } }).name, "x");
     assert.throws(
       () => load({ env: { METASTORE_CONFIG_FILE: "c" } }),
-      saying(/METASTORE_CONFIG_FILE: cannot read c/),
+      usageError(/METASTORE_CONFIG_FILE: cannot read c/),
     );
   });
 });

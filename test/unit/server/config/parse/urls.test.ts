@@ -8,12 +8,12 @@ import {
   parseInitialCluster,
   parseListenUrls,
 } from "../../../../../src/server/config/parse/urls.ts";
-import { saying } from "../config-fixture.ts";
+import { usageError } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 
-describe("URLs to listen on", () => {
-  it("are IP addresses or localhost with a port", () => {
+describe("Listen URLs", () => {
+  it("accepts an IP address or localhost with a port", () => {
     assert.deepEqual(
       parseListenUrls(raw("http://127.0.0.1:0, https://[::1]:2379/,http://localhost:1")).map(
         ({ host, port, isTls }) => [host, port, isTls],
@@ -26,25 +26,25 @@ describe("URLs to listen on", () => {
     );
   });
 
-  it("are refused with the reason otherwise", () => {
+  it("rejects invalid URLs with a specific reason", () => {
     for (const [url, reason] of [
-      ["http://example.com:1", /expected an IP address/],
+      ["http://example.com:1", /needs an IP address/],
       ["http://127.0.0.1", /does not have the form "host:port"/],
       ["http://:2379", /does not have the form "host:port"/],
-      ["127.0.0.1:2379", /is no URL/],
-      ["ftp://127.0.0.1:1", /is no URL/],
-      ["http://127.0.0.1:1/path", /is no URL/],
-      ["http://u:p@127.0.0.1:1", /is no URL/],
-      ["http://127.0.0.1:65536", /is no port/],
-      ["unix://", /is no URL/],
-      ["unix:///tmp/x.sock,unix:///tmp/x.sock", /named twice/],
-      ["http://127.0.0.1:1,http://127.0.0.1:1", /named twice/],
+      ["127.0.0.1:2379", /is not a URL/],
+      ["ftp://127.0.0.1:1", /is not a URL/],
+      ["http://127.0.0.1:1/path", /is not a URL/],
+      ["http://u:p@127.0.0.1:1", /is not a URL/],
+      ["http://127.0.0.1:65536", /is out of range/],
+      ["unix://", /is not a URL/],
+      ["unix:///tmp/x.sock,unix:///tmp/x.sock", /listed more than once/],
+      ["http://127.0.0.1:1,http://127.0.0.1:1", /listed more than once/],
     ] as const) {
-      assert.throws(() => parseListenUrls(raw(url)), saying(reason), url);
+      assert.throws(() => parseListenUrls(raw(url)), usageError(reason), url);
     }
   });
 
-  it("may be unix sockets, with a path or, as etcd's tests write it, with a name and a number", () => {
+  it("accepts Unix sockets, including the NAME:NUMBER form that etcd's tests use", () => {
     assert.deepEqual(
       parseListenUrls(raw("unix:///tmp/x.sock,unixs://localhost:2")).map(({ path, isTls, url }) => [
         path,
@@ -58,7 +58,7 @@ describe("URLs to listen on", () => {
     );
   });
 
-  it("may name one port for clients with TLS and without, which is one address then", () => {
+  it("merges http and https client URLs for the same port into one listener", () => {
     const shape = (text: string) =>
       parseClientListenUrls(raw(text)).map(({ url, isTls, acceptsPlaintext }) => [
         url,
@@ -69,26 +69,26 @@ describe("URLs to listen on", () => {
       ["https://localhost:1", true, true],
       ["http://localhost:2", false, undefined],
     ]);
-    assert.throws(() => shape("http://localhost:1,http://localhost:1"), saying(/named twice/));
-    assert.throws(() => parseListenUrls(raw("http://h:1,https://h:1")), saying(/./));
+    assert.throws(() => shape("http://localhost:1,http://localhost:1"), usageError(/listed more than once/));
+    assert.throws(() => parseListenUrls(raw("http://h:1,https://h:1")), usageError(/./));
   });
 
-  it("may ask for any free port twice", () => {
+  it("allows port 0 more than once", () => {
     assert.equal(parseListenUrls(raw("http://127.0.0.1:0,http://127.0.0.1:0")).length, 2);
   });
 });
 
-describe("URLs that others are told", () => {
-  it("may have any host", () => {
+describe("Advertised URLs", () => {
+  it("accepts any host name but requires a port", () => {
     assert.deepEqual(parseAdvertiseUrls(raw("http://a.example:1,https://[::1]:2/")), [
       "http://a.example:1",
       "https://[::1]:2",
     ]);
     assert.deepEqual(parseAdvertiseUrls(raw("unix:///tmp/X.sock")), ["unix:///tmp/X.sock"]);
-    assert.throws(() => parseAdvertiseUrls(raw("http://a")), saying(/host:port/));
+    assert.throws(() => parseAdvertiseUrls(raw("http://a")), usageError(/host:port/));
   });
 
-  it("belong to names in --initial-cluster", () => {
+  it("groups the URLs of --initial-cluster by member name, and rejects duplicates and missing names", () => {
     assert.deepEqual(
       [...parseInitialCluster(raw("a=http://h:1,b=http://h:2,a=http://h:3"))],
       [
@@ -98,14 +98,14 @@ describe("URLs that others are told", () => {
     );
     assert.throws(
       () => parseInitialCluster(raw("a=http://h:1,b=http://h:1")),
-      saying(/initial cluster a=.* has duplicated url http:\/\/h:1$/),
+      usageError(/initial cluster a=.* has duplicated url http:\/\/h:1$/),
     );
-    assert.throws(() => parseInitialCluster(raw("=http://h:1")), saying(/no member name/));
+    assert.throws(() => parseInitialCluster(raw("=http://h:1")), usageError(/no member name/));
   });
 });
 
-describe("Peer URLs", () => {
-  it("are the same in another notation of the same address", () => {
+describe("comparableUrl", () => {
+  it("treats different spellings of the same address as equal", () => {
     const areSame = (one: string, other: string) => comparableUrl(one) === comparableUrl(other);
     assert.ok(areSame("http://Host.example:1/", "http://host.example:1"));
     assert.ok(areSame("http://localhost:2380", "http://127.0.0.1:2380"));
@@ -114,8 +114,8 @@ describe("Peer URLs", () => {
   });
 });
 
-describe("HOST:PORT", () => {
-  it("means all interfaces without a host, and the given host for a bare port", () => {
+describe("parseHostPort", () => {
+  it("listens on all interfaces for :PORT, and on the default host for a bare port", () => {
     const shape = (text: string) => {
       const address = parseHostPort(raw(text), "127.0.0.1");
       return [address.host, address.port, address.url, isWildcard(address)];
@@ -126,7 +126,7 @@ describe("HOST:PORT", () => {
     assert.deepEqual(shape("localhost:1"), ["localhost", 1, "http://localhost:1", false]);
   });
 
-  it("is refused when it is neither", () => {
+  it("rejects malformed addresses", () => {
     for (const text of [
       "",
       "x",
@@ -137,8 +137,8 @@ describe("HOST:PORT", () => {
       "example.com:1",
       "http://127.0.0.1:1",
     ]) {
-      assert.throws(() => parseHostPort(raw(text), "127.0.0.1"), saying(/./), text);
+      assert.throws(() => parseHostPort(raw(text), "127.0.0.1"), usageError(/./), text);
     }
-    assert.throws(() => parseHostPort(raw("2379"), undefined), saying(/is no HOST:PORT/));
+    assert.throws(() => parseHostPort(raw("2379"), undefined), usageError(/is not a valid HOST:PORT/));
   });
 });

@@ -8,19 +8,19 @@ import {
   parseInteger,
   parseList,
 } from "../../../../../src/server/config/parse/values.ts";
-import { saying } from "../config-fixture.ts";
+import { usageError } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 
-describe("Values of flags", () => {
-  it("read Go's words for true and false", () => {
+describe("Flag value parsers", () => {
+  it("parses Go's spellings of true and false", () => {
     for (const text of ["true", "TRUE", "True", "t", "T", "1"]) assert.equal(parseBoolean(raw(text)), true);
     for (const text of ["false", "FALSE", "f", "F", "0"]) assert.equal(parseBoolean(raw(text)), false);
     for (const text of ["", "yes", "2", "on"])
-      assert.throws(() => parseBoolean(raw(text)), saying(/neither/));
+      assert.throws(() => parseBoolean(raw(text)), usageError(/neither/));
   });
 
-  it("read Go's durations", () => {
+  it("parses Go durations and rejects malformed ones", () => {
     for (const [text, milliseconds] of [
       ["0", 0],
       ["0s", 0],
@@ -36,11 +36,11 @@ describe("Values of flags", () => {
       assert.equal(parseDurationMs(raw(text)), milliseconds, text);
     }
     for (const text of ["", "5", "s", "-5s", "5 s", "1d", "1h-5m", "1e3s", "9999999999999h", "."]) {
-      assert.throws(() => parseDurationMs(raw(text)), saying(/no duration/), text);
+      assert.throws(() => parseDurationMs(raw(text)), usageError(/not a valid duration/), text);
     }
   });
 
-  it("read what they print", () => {
+  it("parses any combination of hours, minutes and milliseconds", () => {
     fc.assert(
       fc.property(fc.nat({ max: 1_000 }), fc.nat({ max: 59 }), fc.nat({ max: 999 }), (h, m, ms) => {
         assert.equal(parseDurationMs(raw(`${h}h${m}m${ms}ms`)), h * 3_600_000 + m * 60_000 + ms);
@@ -48,7 +48,7 @@ describe("Values of flags", () => {
     );
   });
 
-  it("read whole numbers within their bounds, and no other text", () => {
+  it("parses integers within bounds and rejects all other text", () => {
     assert.equal(parseInteger(raw("-5"), { min: -5, max: 5 }), -5);
     assert.equal(parseInteger(raw("+5"), { min: -5, max: 5 }), 5);
     fc.assert(
@@ -57,18 +57,18 @@ describe("Values of flags", () => {
           const number = parseInteger(raw(text), { min: 0, max: 100 });
           assert.ok(Number.isInteger(number) && number >= 0 && number <= 100);
         } catch (error) {
-          assert.ok(saying(/whole number/)(error));
+          assert.ok(usageError(/not an integer/)(error));
         }
       }),
     );
   });
 
-  it("read lists without empty items", () => {
+  it("drops empty items from lists", () => {
     assert.deepEqual(parseList(raw(" a, b,,c ")), ["a", "b", "c"]);
     assert.deepEqual(parseList(raw("")), []);
   });
 
-  it("are the default in any notation", () => {
+  it("recognizes the default value in any notation", () => {
     const spec = (type: FlagSpec["type"], fallback: string): FlagSpec => ({
       name: "x",
       family: "etcd",

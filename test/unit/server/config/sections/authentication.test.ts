@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { Settings } from "../../../../../src/server/config/parse/settings.ts";
 import { authenticationOf } from "../../../../../src/server/config/sections/authentication.ts";
-import { saying } from "../config-fixture.ts";
+import { usageError } from "../config-fixture.ts";
 
 const read = (flags: Readonly<Record<string, string>>) =>
   authenticationOf(
     new Settings(new Map(Object.entries(flags).map(([name, text]) => [name, { text, source: `--${name}` }]))),
   );
 
-describe("Flags of authentication", () => {
-  it("are simple tokens of five minutes, and bcrypt's usual cost, where nothing is said", () => {
+describe("authenticationOf", () => {
+  it("defaults to simple tokens with a five-minute TTL and bcrypt cost 10", () => {
     const usual = {
       jwt: undefined,
       tokenTtlMs: 300_000,
@@ -21,7 +21,7 @@ describe("Flags of authentication", () => {
     assert.deepEqual(read({ "auth-token": "simple", "auth-token-ttl": "0" }), usual);
   });
 
-  it("name the keys of JSON Web Tokens as etcd's do", () => {
+  it("parses etcd's JWT options in --auth-token", () => {
     const text = "jwt,pub-key=a.pem,priv-key=b.pem,sign-method=RS256,ttl=5s";
     assert.deepEqual(read({ "auth-token": text }).jwt, {
       ...{ signMethod: "RS256", ttlMs: 5_000, publicKeyFile: "a.pem", privateKeyFile: "b.pem" },
@@ -29,7 +29,7 @@ describe("Flags of authentication", () => {
     assert.equal(read({ "auth-token": "jwt,priv-key=b,sign-method=EdDSA" }).jwt?.ttlMs, 300_000);
   });
 
-  it("are refused where they say something else", () => {
+  it("rejects invalid token options and an out-of-range bcrypt cost", () => {
     for (const text of [
       "oauth",
       "jwt",
@@ -38,7 +38,7 @@ describe("Flags of authentication", () => {
       "jwt,sign-method=RS256,sign-method=RS256",
       "jwt,sign-method=RS256,key=x",
     ])
-      assert.throws(() => read({ "auth-token": text }), saying(/^--auth-token/), text);
-    assert.throws(() => read({ "bcrypt-cost": "31" }), saying(/bcrypt-cost/));
+      assert.throws(() => read({ "auth-token": text }), usageError(/^--auth-token/), text);
+    assert.throws(() => read({ "bcrypt-cost": "31" }), usageError(/bcrypt-cost/));
   });
 });

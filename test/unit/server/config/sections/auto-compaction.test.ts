@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseAutoCompaction } from "../../../../../src/server/config/sections/auto-compaction.ts";
-import { saying } from "../config-fixture.ts";
+import { usageError } from "../config-fixture.ts";
 
 const parse = (mode: string, text: string) => parseAutoCompaction(mode, { text, source: "--x" });
 
@@ -12,10 +12,10 @@ describe("--auto-compaction-retention", () => {
 
   it("is a number of revisions in revision mode", () => {
     assert.deepEqual(parse("revision", "1000"), { kind: "revision", retentionRevisions: 1_000 });
-    assert.throws(() => parse("revision", "5m"), saying(/no number of revisions/));
+    assert.throws(() => parse("revision", "5m"), usageError(/not a number of revisions/));
   });
 
-  it("is off at zero", () => {
+  it("disables automatic compaction when it is zero", () => {
     for (const [mode, text] of [
       ["periodic", "0"],
       ["periodic", "0s"],
@@ -25,11 +25,11 @@ describe("--auto-compaction-retention", () => {
     }
   });
 
-  it("is never negative, which once made etcd compact in a loop (GHSA-pm3m-32r3-7mfh)", () => {
+  it("rejects negative values, which once made etcd compact in a loop (GHSA-pm3m-32r3-7mfh)", () => {
     for (const mode of ["periodic", "revision"]) {
-      assert.throws(() => parse(mode, "-1"), saying(/whole number/));
+      assert.throws(() => parse(mode, "-1"), usageError(/not an integer/));
     }
-    assert.throws(() => parse("periodic", "-5m"), saying(/no duration/));
-    assert.throws(() => parse("periodic", "9999999999"), saying(/whole number/));
+    assert.throws(() => parse("periodic", "-5m"), usageError(/not a valid duration/));
+    assert.throws(() => parse("periodic", "9999999999"), usageError(/not an integer/));
   });
 });

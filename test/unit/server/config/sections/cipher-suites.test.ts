@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { createSecureContext } from "node:tls";
 import { opensslCiphers } from "../../../../../src/server/config/sections/cipher-suites.ts";
-import { saying } from "../config-fixture.ts";
+import { usageError } from "../config-fixture.ts";
 
-describe("The cipher suites of --cipher-suites", () => {
-  it("are all known to Node, by the names of OpenSSL and in the order given, with those of TLS 1.3", () => {
+describe("opensslCiphers", () => {
+  it("returns OpenSSL names that Node accepts, in the given order after the TLS 1.3 suites", () => {
     const names = ["RSA", "ECDSA"].flatMap((kind) =>
       [
         "AES_256_GCM_SHA384",
@@ -22,11 +22,11 @@ describe("The cipher suites of --cipher-suites", () => {
     assert.equal(opensslCiphers([]), undefined);
   });
 
-  it("are refused by name when Go does not know them, or they are broken (GHSA-5x4g-q5rc-36jp)", () => {
+  it("rejects unknown and insecure suites by name (GHSA-5x4g-q5rc-36jp)", () => {
     for (const name of ["x", "TLS_RSA_WITH_AES_128_CBC_SHA256"]) {
       assert.throws(
         () => opensslCiphers([name]),
-        saying(new RegExp(`unexpected TLS cipher suite "${name}"`)),
+        usageError(new RegExp(`unexpected TLS cipher suite "${name}"`)),
       );
     }
   });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
-describe("When members are compared", () => {
-  it("is never, unless somebody asks for it, as with etcd", () => {
+describe("Corruption check flags", () => {
+  it("disables all checks by default, as etcd does, and enables them by flag and feature gate", () => {
     assert.deepEqual(load().corruptionChecks, { isAtStart: false, contentMs: 0, compactionMs: 0 });
     const flags = {
       "corrupt-check-time": "1h",
@@ -15,16 +15,16 @@ describe("When members are compared", () => {
     });
   });
 
-  it("is not told by gates that etcd does not know; of those that switch nothing here there is a warning", () => {
+  it("rejects unknown or malformed feature gates and a zero interval, and warns about gates without effect", () => {
     const gates = (text: string) => load({ flags: { "feature-gates": text } });
-    assert.throws(() => gates("Nonsense=true"), saying(/unrecognized feature gate: Nonsense/));
-    assert.throws(() => gates("CompactHashCheck"), saying(/"CompactHashCheck" is no gate/));
+    assert.throws(() => gates("Nonsense=true"), usageError(/unrecognized feature gate: Nonsense/));
+    assert.throws(() => gates("CompactHashCheck"), usageError(/"CompactHashCheck" is malformed/));
     const { warnings, corruptionChecks } = gates("CompactHashCheck=false,PriorityRequest=true");
     assert.equal(corruptionChecks.compactionMs, 0);
-    assert.match(warnings.join(), /PriorityRequest switches nothing here/);
+    assert.match(warnings.join(), /PriorityRequest has no effect/);
     assert.throws(
       () => load({ flags: { "compact-hash-check-time": "0s" } }),
-      saying(/has to be more than 0/),
+      usageError(/must be greater than 0/),
     );
   });
 });

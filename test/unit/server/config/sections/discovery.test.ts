@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 const flags = { "discovery-endpoints": "http://a:1,b:2", "discovery-token": "t" };
 
-describe("The flags of discovery", () => {
-  it("name another cluster, how to speak with it, and the new cluster, whose ids come from the token", () => {
+describe("Discovery flags", () => {
+  it("reads the endpoints, credentials and TLS settings, and uses the discovery token as the cluster token", () => {
     assert.equal(load().discovery, undefined);
     const { discovery, peers } = load({ flags: { ...flags, "discovery-user": "u:p" } });
     assert.deepEqual(discovery, {
@@ -25,7 +25,7 @@ describe("The flags of discovery", () => {
     });
   });
 
-  it("are refused when one is missing, or the members are named too", () => {
+  it("rejects incomplete settings and a second source of the initial members", () => {
     for (const wrong of [
       { "discovery-token": "t" },
       { "discovery-endpoints": "a:1" },
@@ -33,7 +33,10 @@ describe("The flags of discovery", () => {
       { ...flags, "discovery-srv": "example.org" },
       { "discovery-srv": "example.org", "initial-cluster": "default=http://localhost:2380" },
     ]) {
-      assert.throws(() => load({ flags: wrong }), saying(/belong together|both say/));
+      assert.throws(
+        () => load({ flags: wrong }),
+        usageError(/must be set together|both define the initial members/),
+      );
     }
   });
 });

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { failpointsOf } from "../../../../../src/server/config/sections/failpoints.ts";
 
-describe("Failpoints in the environment", () => {
-  it("are none unless GOFAIL_HTTP or GOFAIL_FAILPOINTS is there", () => {
+describe("failpointsOf", () => {
+  it("enables failpoints only if GOFAIL_HTTP or GOFAIL_FAILPOINTS is set", () => {
     assert.equal(failpointsOf({ PATH: "/bin" }), undefined);
     assert.deepEqual(failpointsOf({ GOFAIL_HTTP: "127.0.0.1:22381" }), {
       address: { host: "127.0.0.1", port: 22381 },

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 const cluster = "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9023";
 
@@ -25,14 +25,17 @@ describe("The members that the flags name", () => {
   });
 
   it("must say which one this is", () => {
-    assert.throws(() => load({ flags: { cluster } }), saying(/names 3 members, and nothing says which one/));
+    assert.throws(
+      () => load({ flags: { cluster } }),
+      usageError(/names 3 members, and nothing says which one/),
+    );
     assert.throws(
       () => load({ flags: { id: 4, cluster } }),
-      saying(/--id=4 is not in --cluster, which has 3 URLs/),
+      usageError(/--id=4 is not in --cluster, which has 3 URLs/),
     );
     assert.throws(
       () => load({ flags: { id: 2, cluster: "http://a:1" } }),
-      saying(/--id=2 is not in --cluster, which has 1 URL$/),
+      usageError(/--id=2 is not in --cluster, which has 1 URL$/),
     );
     assert.deepEqual(load({ flags: { cluster: "http://a:1" } }).peers.members, [
       { name: "default", peerUrls: ["http://a:1"] },
@@ -52,7 +55,7 @@ describe("The members that the flags name", () => {
     for (const wrong of ["http://127.0.0.1:9024", "http://127.0.0.1:9022,http://127.0.0.1:9023"]) {
       assert.throws(
         () => load({ flags: { ...flags, "initial-advertise-peer-urls": wrong } }),
-        saying(/^--initial-advertise-peer-urls has .* but missing from --cluster=/),
+        usageError(/^--initial-advertise-peer-urls has .* but missing from --cluster=/),
       );
     }
   });
@@ -85,28 +88,28 @@ describe("The members that the flags name", () => {
       });
     assert.throws(
       given("n", "m=http://h:1,o=http://h:2"),
-      saying(/couldn't find local name "n" in the initial cluster configuration/),
+      usageError(/couldn't find local name "n" in the initial cluster configuration/),
     );
     assert.throws(
       given("n", "n=http://h:1,m=http://h:2"),
-      saying(
+      usageError(
         /^--initial-cluster has n=http:\/\/h:1 but missing from --initial-advertise-peer-urls=http:\/\/localhost:2380$/,
       ),
     );
     assert.throws(
       given("n", "n=http://h:1,m=http://h:2", "http://h:1,http://h:3"),
-      saying(
+      usageError(
         /^--initial-advertise-peer-urls has http:\/\/h:3 but missing from --initial-cluster=n=http:\/\/h:1$/,
       ),
     );
     assert.throws(
       given("n", "n=http://h:1,m=http://H:1", "http://h:1"),
-      saying(/has duplicated url http:\/\/h:1/),
+      usageError(/has duplicated url http:\/\/h:1/),
     );
-    assert.throws(given("n", "http://h:1"), saying(/has no member name/));
+    assert.throws(given("n", "http://h:1"), usageError(/has no member name/));
     assert.throws(
       () => load({ flags: { "initial-advertise-peer-urls": "," } }),
-      saying(/--initial-advertise-peer-urls names no URL/),
+      usageError(/--initial-advertise-peer-urls names no URL/),
     );
   });
 
@@ -127,17 +130,17 @@ describe("The members that the flags name", () => {
       }).peers.state,
       "existing",
     );
-    assert.throws(() => load({ flags: { join: true } }), saying(/does not say which cluster to join/));
+    assert.throws(() => load({ flags: { join: true } }), usageError(/does not say which cluster to join/));
     assert.throws(
       () => load({ flags: { id: 3, cluster, join: true, "initial-cluster-state": "new" } }),
-      saying(/--join and --initial-cluster-state=new contradict each other/),
+      usageError(/--join and --initial-cluster-state=new contradict each other/),
     );
   });
 
   it("are told in one way only", () => {
     assert.throws(
       () => load({ flags: { id: 1, cluster, "initial-cluster": "default=http://localhost:2380" } }),
-      saying(/--cluster and --initial-cluster say the same thing twice/),
+      usageError(/--cluster and --initial-cluster say the same thing twice/),
     );
   });
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 describe("How a member speaks with the others", () => {
   it("has etcd's defaults", () => {
@@ -41,8 +41,8 @@ describe("How a member speaks with the others", () => {
       [false, 2, false, false, 0],
     );
     assert.deepEqual(warnings, []);
-    assert.throws(() => load({ flags: { "max-learners": "0" } }), saying(/whole number/));
-    assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), saying(/whole number/));
+    assert.throws(() => load({ flags: { "max-learners": "0" } }), usageError(/whole number/));
+    assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), usageError(/whole number/));
   });
 
   it("listens where it says it is: on an address itself, for a name on all interfaces", () => {
@@ -72,9 +72,9 @@ describe("How a member speaks with the others", () => {
     assert.deepEqual(load({ flags: advertised }).warnings, []);
     assert.throws(
       () => load({ flags: { "listen-peer-urls": "http://host.example:7" } }),
-      saying(/IP address/),
+      usageError(/IP address/),
     );
-    assert.throws(() => load({ flags: { "listen-peer-urls": "," } }), saying(/names no URL/));
+    assert.throws(() => load({ flags: { "listen-peer-urls": "," } }), usageError(/names no URL/));
   });
 
   it("wants a certificate for https, both its parts", () => {
@@ -82,12 +82,12 @@ describe("How a member speaks with the others", () => {
     const pair = { "peer-cert-file": "c.pem", "peer-key-file": "k.pem" };
     assert.throws(
       () => load({ flags: https }),
-      saying(
+      usageError(
         /^TLS key\/cert \(--peer-cert-file, --peer-key-file\) must be provided for peer url https:\/\/127.0.0.1:5 with HTTPS scheme$/,
       ),
     );
-    assert.throws(() => load({ flags: { ...https, "peer-cert-file": "c" } }), saying(/belong together/));
-    assert.throws(() => load({ flags: { ...https, "peer-key-file": "k" } }), saying(/belong together/));
+    assert.throws(() => load({ flags: { ...https, "peer-cert-file": "c" } }), usageError(/belong together/));
+    assert.throws(() => load({ flags: { ...https, "peer-key-file": "k" } }), usageError(/belong together/));
     const tls = load({ flags: { ...https, ...pair } }).peers.tls;
     assert.deepEqual([tls?.files.pair?.cert.path, tls?.files.pair?.key.path], ["c.pem", "k.pem"]);
     assert.equal(tls?.rules.isClientCertRequired, false);
@@ -109,7 +109,7 @@ describe("How a member speaks with the others", () => {
     assert.deepEqual([tls?.files.ca?.path, tls?.rules.isClientCertRequired], ["ca", true]);
     assert.throws(
       () => load({ flags: { "peer-trusted-ca-file": "ca" } }),
-      saying(/without a certificate of this member/),
+      usageError(/without a certificate of this member/),
     );
   });
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 const sides = {
   client: {
@@ -38,7 +38,10 @@ describe("The flags of TLS", () => {
 
     it(`refuse rules for certificates that nobody is asked for, by name (${side})`, () => {
       for (const idle of [further.crl, further.hosts]) {
-        assert.throws(() => read({ ...pair, [idle]: "x" }), saying(new RegExp(`^--${idle} has no effect`)));
+        assert.throws(
+          () => read({ ...pair, [idle]: "x" }),
+          usageError(new RegExp(`^--${idle} has no effect`)),
+        );
         assert.equal(read({ ...pair, [names.ca]: "ca", [idle]: "x" }).rules.isClientCertRequired, true);
       }
     });
@@ -53,11 +56,11 @@ describe("The flags of TLS", () => {
         const flags = { ...url, [names.auto]: true, [other]: "x" };
         assert.throws(
           () => read(flags),
-          saying(new RegExp(`^--${other} has no effect beside --${names.auto}`)),
+          usageError(new RegExp(`^--${other} has no effect beside --${names.auto}`)),
         );
       }
       const both = { ...url, [names.auto]: true, [further.auth]: true };
-      assert.throws(() => read(both), saying(new RegExp(`^--${further.auth} has no effect beside`)));
+      assert.throws(() => read(both), usageError(new RegExp(`^--${further.auth} has no effect beside`)));
       const given = read({ ...pair, [names.auto]: true });
       assert.equal(given.files.pair?.cert.path, "c");
       assert.match(given.warnings, new RegExp(`--${names.auto} is ignored: --${names.cert} is given`));
@@ -76,7 +79,7 @@ describe("The flags of TLS", () => {
     const both = { ...peer, "peer-cert-allowed-cn": "a", "peer-cert-allowed-hostname": "b" };
     assert.throws(
       () => load({ flags: both }),
-      saying(/^--peer-cert-allowed-cn and --peer-cert-allowed-hostname/),
+      usageError(/^--peer-cert-allowed-cn and --peer-cert-allowed-hostname/),
     );
   });
 
@@ -86,7 +89,7 @@ describe("The flags of TLS", () => {
     assert.equal(load({ flags }).peers.tls?.files.diallingPair?.key.path, "k2");
     assert.throws(
       () => load({ flags: { ...peer, "peer-client-cert-file": "c2" } }),
-      saying(/^--peer-client-cert-file and --peer-client-key-file belong together$/),
+      usageError(/^--peer-client-cert-file and --peer-client-key-file belong together$/),
     );
   });
 
@@ -109,7 +112,7 @@ describe("The flags of TLS", () => {
       [{ "tls-min-version": "TLS1.3", "cipher-suites": "TLS_AES_128_GCM_SHA256" }, /^--cipher-suites cannot/],
       [{ "cipher-suites": "TLS_RSA_WITH_RC4_128_SHA" }, /^--cipher-suites: unexpected TLS cipher suite/],
     ] as const) {
-      assert.throws(() => load({ flags: { ...flags, ...wrong } }), saying(message));
+      assert.throws(() => load({ flags: { ...flags, ...wrong } }), usageError(message));
     }
   });
 

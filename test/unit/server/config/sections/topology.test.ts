@@ -1,24 +1,24 @@
 import assert from "node:assert/strict";
 import { clientUrlsOf } from "../../../../../src/server/config/sections/topology.ts";
-import { load, saying } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 describe("Who the member is and where it listens", () => {
   it("takes the name from --id unless there is a --name", () => {
     assert.equal(load({ flags: { id: 3 } }).name, "3");
     assert.equal(load({ flags: { id: 3, name: "n" } }).name, "n");
     for (const id of ["0", "-1", "x", "65536"]) {
-      assert.throws(() => load({ flags: { id } }), saying(/^--id: /), id);
+      assert.throws(() => load({ flags: { id } }), usageError(/^--id: /), id);
     }
   });
 
   it("refuses two flags that say the same thing", () => {
     assert.throws(
       () => load({ flags: { "grpc-addr": ":1", "listen-client-urls": "http://127.0.0.1:1" } }),
-      saying(/twice/),
+      usageError(/twice/),
     );
     assert.throws(
       () => load({ flags: { cluster: "http://a:1" }, env: { ETCD_INITIAL_CLUSTER: "default=http://a:1" } }),
-      saying(/--cluster and ETCD_INITIAL_CLUSTER say the same thing twice/),
+      usageError(/--cluster and ETCD_INITIAL_CLUSTER say the same thing twice/),
     );
   });
 
@@ -31,9 +31,9 @@ describe("Who the member is and where it listens", () => {
     assert.deepEqual(listening("http://0.0.0.0:5,http://10.0.0.1:5").advertiseClientUrls, [
       "http://10.0.0.1:5",
     ]);
-    assert.throws(() => listening("http://0.0.0.0:5"), saying(/--advertise-client-urls is required/));
-    assert.throws(() => listening("http://[::]:5"), saying(/--advertise-client-urls is required/));
-    assert.throws(() => listening(","), saying(/names no URL/));
+    assert.throws(() => listening("http://0.0.0.0:5"), usageError(/--advertise-client-urls is required/));
+    assert.throws(() => listening("http://[::]:5"), usageError(/--advertise-client-urls is required/));
+    assert.throws(() => listening(","), usageError(/names no URL/));
     const given = load({
       flags: { "listen-client-urls": "http://0.0.0.0:5", "advertise-client-urls": "http://host.example:5" },
     });
@@ -69,6 +69,9 @@ describe("Who the member is and where it listens", () => {
     const config = load({ flags: { "initial-cluster-state": "existing", "initial-cluster-token": "t" } });
     assert.equal(config.peers.state, "existing");
     assert.equal(config.peers.token, "t");
-    assert.throws(() => load({ flags: { "initial-cluster-state": "old" } }), saying(/not one of its values/));
+    assert.throws(
+      () => load({ flags: { "initial-cluster-state": "old" } }),
+      usageError(/not one of its values/),
+    );
   });
 });
