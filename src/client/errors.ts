@@ -69,7 +69,7 @@ export interface MetaStoreErrorFields {
  *   await client.kv.put("services/api", "10.0.0.1:80", { lease: 12345n });
  * } catch (error) {
  *   if (!(error instanceof MetaStoreError)) throw error;
- *   console.log(error.code, error.etcdCode, error.outcome); // NOT_FOUND leaseNotFound not-applied
+ *   console.log(error.code, error.etcdCode, error.outcome); // => NOT_FOUND leaseNotFound not-applied
  * }
  * ```
  */

@@ -256,6 +256,12 @@ export class UsageError extends Error {
   /** A suggestion for correcting the value. */
   readonly hint: string;
 
+  /**
+   * Creates an error.
+   *
+   * @param message - What is wrong.
+   * @param hint - How to correct it.
+   */
   constructor(message: string, hint: string) {
     super(message);
     this.hint = hint;

@@ -56,10 +56,22 @@ export interface TxnResult {
 
 /** The result of one operation of a transaction. Check `kind` to narrow the type. */
 export type OperationResult =
-  | ({ readonly kind: "range" } & RangeResult)
-  | ({ readonly kind: "put" } & PutResult)
-  | ({ readonly kind: "delete" } & DeleteResult)
-  | ({ readonly kind: "txn" } & TxnResult);
+  | ({
+      /** Marks the result of `op.range`. */
+      readonly kind: "range";
+    } & RangeResult)
+  | ({
+      /** Marks the result of `op.put`. */
+      readonly kind: "put";
+    } & PutResult)
+  | ({
+      /** Marks the result of `op.delete`. */
+      readonly kind: "delete";
+    } & DeleteResult)
+  | ({
+      /** Marks the result of `op.txn`. */
+      readonly kind: "txn";
+    } & TxnResult);
 
 export function toRangeResult(response: RangeResponse): RangeResult {
   return {

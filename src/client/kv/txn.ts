@@ -117,12 +117,12 @@ export const op = {
 };
 
 const condition = {
-  words: "a result of compare, such as compare.version(key).equals(0)",
-  fits: (value: unknown) => (value as Partial<Compare> | undefined)?.union !== undefined,
+  description: "a result of compare, such as compare.version(key).equals(0)",
+  matches: (value: unknown) => (value as Partial<Compare> | undefined)?.union !== undefined,
 };
 const operation = {
-  words: "a result of op, such as op.put(key, value)",
-  fits: (value: unknown) => (value as Partial<RequestOp> | undefined)?.case !== undefined,
+  description: "a result of op, such as op.put(key, value)",
+  matches: (value: unknown) => (value as Partial<RequestOp> | undefined)?.case !== undefined,
 };
 
 /**

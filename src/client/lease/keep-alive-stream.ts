@@ -138,12 +138,12 @@ export class KeepAliveStream {
       stopped: () => this.#stopped(lease, keepAlive),
       held: () => {
         lease.keepAlives.add(keepAlive);
-        return keepAlive.vouchesSinceMs < lease.grantedMs ? lease.grantedMs : lease.expiresMs;
+        return keepAlive.confirmedSinceMs < lease.grantedMs ? lease.grantedMs : lease.expiresMs;
       },
       isRenewalPending: () => lease.isRenewalPending,
       endpoint: () => this.#stream?.endpoint ?? "",
     });
-    if (lease.ttlMs !== undefined) keepAlive.vouchesSinceMs = performance.now();
+    if (lease.ttlMs !== undefined) keepAlive.confirmedSinceMs = performance.now();
     lease.keepAlives.add(keepAlive);
     this.#active.set(id, lease);
     this.#stream ??= this.#open();

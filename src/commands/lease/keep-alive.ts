@@ -1,6 +1,6 @@
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, type Output, parseLeaseId, toHexId } from "../../cli/index.ts";
-import type { LeaseKeeper } from "../../client/index.ts";
+import type { LeaseKeepAlive as KeepAlive } from "../../client/index.ts";
 
 export default class LeaseKeepAlive extends ConnectedCommand {
   static override summary = "Keep a lease alive until interrupted.";
@@ -35,7 +35,7 @@ export default class LeaseKeepAlive extends ConnectedCommand {
   }
 }
 
-function printUntilLost(out: Output, keepAlive: LeaseKeeper): Promise<never> {
+function printUntilLost(out: Output, keepAlive: KeepAlive): Promise<never> {
   let isFirst = true;
   return new Promise((_, reject) => {
     keepAlive.on("lost", reject);

@@ -1,0 +1,111 @@
+/**
+ * Type-checks the code blocks of the client guide and of the `@example` tags against the built package, and runs them against a
+ * server. A comment `// => text` states a line that the block must print. In the guide, `<!-- type-check only -->` marks a block
+ * that cannot run here.
+ */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
+import { startTestServer, type TestServer } from "./support/cli-process.ts";
+
+const run = promisify(execFile);
+const tools = join(repositoryRoot, "node_modules");
+const documentedEndpoint = "127.0.0.1:2379";
+
+interface Example {
+  /** The file and line of the block. */
+  readonly origin: string;
+  readonly code: string;
+  readonly isRunnable: boolean;
+}
+
+const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
+
+function examplesIn(path: string): Example[] {
+  const text = path.endsWith(".ts") ? read(path).replace(/^ *\*( |$)/gm, "") : read(path);
+  return [...text.matchAll(/(<!-- type-check only -->\n)?^```ts\n(.*?)^```$/gms)].map((match) => ({
+    origin: `${path}:${text.slice(0, match.index).split("\n").length}`,
+    code: match[2]!,
+    isRunnable: match[1] === undefined,
+  }));
+}
+
+const clientSources = readdirSync(join(repositoryRoot, "src/client"), { recursive: true, encoding: "utf8" })
+  .filter((name) => name.endsWith(".ts"))
+  .map((name) => `src/client/${name}`)
+  .sort();
+const guideExamples = examplesIn("docs/guides/client.md");
+const commentExamples = clientSources.flatMap(examplesIn);
+const examples = [...guideExamples, ...commentExamples];
+
+/** Adds the imports and the open client that the examples assume. */
+function toProgram({ code }: Example, endpoint: string): string {
+  const imports = code.includes('from "metastore-kv"')
+    ? ""
+    : 'import { between, CompactedError, compare, connect, MetaStoreError, op, prefix } from "metastore-kv";\n';
+  const body = code.includes("const client =")
+    ? code
+    : `const client = connect("${documentedEndpoint}");\n${code}client.close();\n`;
+  return `${imports}${body}`.replaceAll(documentedEndpoint, endpoint);
+}
+
+describe("The client's documentation", function () {
+  this.timeout(120_000);
+  let folder: string;
+  let server: TestServer;
+
+  before(async () => {
+    checkBuild();
+    folder = mkdtempSync(join(tmpdir(), "metastore-client-guide-"));
+    mkdirSync(join(folder, "node_modules"));
+    symlinkSync(repositoryRoot, join(folder, "node_modules/metastore-kv"));
+    server = await startTestServer();
+  });
+  after(async () => {
+    await server.stop();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  it("has examples that pass the type checker", async () => {
+    assert.ok(guideExamples.length > 0 && commentExamples.length > 0);
+    for (const [index, example] of examples.entries())
+      writeFileSync(join(folder, `${index}.mts`), toProgram(example, server.endpoint));
+    const flags = ["--strict", "--target", "es2022", "--module", "node16", "--types", "node"];
+    const files = examples.map((_, index) => `${index}.mts`);
+    const tsc = [join(tools, "typescript-native/bin/tsc"), ...flags, "--typeRoots", join(tools, "@types")];
+    await run(process.execPath, [...tsc, ...files], { cwd: folder }).catch(({ stdout }) =>
+      assert.fail(String(stdout).replace(/^(\d+)\.mts/gm, (_, index) => `${examples[index]?.origin} `)),
+    );
+  });
+
+  // These tests run the files that the previous test has compiled. They share one server, as a reader of the guide does.
+  for (const [index, { origin, code, isRunnable }] of examples.entries()) {
+    if (!isRunnable) continue;
+    it(`runs the example at ${origin} with the documented output`, async () => {
+      const { stdout } = await run(process.execPath, [`${index}.mjs`], { cwd: folder, timeout: 30_000 });
+      const expected = [...code.matchAll(/\/\/ => (.*)/g)].map(([, line]) => line);
+      if (expected.length > 0) assert.deepEqual(stdout.trimEnd().split("\n"), expected);
+    });
+  }
+
+  it("has an API reference that matches the doc comments", async () => {
+    const out = join(folder, "reference");
+    await run(process.execPath, [join(tools, "typedoc/bin/typedoc"), "--out", out], { cwd: repositoryRoot });
+    const isCurrent =
+      readFileSync(join(out, "README.md"), "utf8") === read("docs/reference/client-api/README.md");
+    assert.ok(isCurrent, "docs/reference/client-api is out of date; run `npm run docs:api`");
+  });
+});
