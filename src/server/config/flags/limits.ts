@@ -170,7 +170,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "duration",
     default: "2h",
     support: "supported",
-    help: "Maximum interval between the server's checks that a client connection is still alive.",
+    help: "Maximum interval between checks for idle client connections, which the server then pings.",
   },
   {
     name: "grpc-keepalive-timeout",

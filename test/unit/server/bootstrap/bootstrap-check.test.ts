@@ -16,47 +16,49 @@ const old: RemoteCluster = {
     isLearner: false,
   })),
 };
-const anew: RemoteCluster = { clusterId: newClusterOf(initial).identity.clusterId, members: [] };
+const recreated: RemoteCluster = { clusterId: newClusterOf(initial).identity.clusterId, members: [] };
 
-describe("A member without data that finds an old cluster", () => {
-  /** What b and c answer, one look after the other; undefined: nothing. */
-  function finding(looks: (RemoteCluster | undefined)[][], flags = initial) {
+describe("BootstrapCheck, when a member without data finds an old cluster", () => {
+  /**
+   * Creates a check whose peers b and c give these responses, one pair per poll. Undefined means unreachable.
+   */
+  function checkWith(polls: (RemoteCluster | undefined)[][], flags = initial) {
     const clock = new (class extends SystemClock {
       override after(_delayMs: number, fn: () => void): Timer {
-        assert.ok(looks.length > 1, "it waits for more");
-        looks.shift();
+        assert.ok(polls.length > 1, "the check polled more often than expected");
+        polls.shift();
         return super.after(0, fn);
       }
     })();
     const cluster = new BootstrapCheck(flags, async ([url]) => {
-      const answer = looks[0]![url === "http://b:2380" ? 0 : 1];
-      if (answer === undefined) throw new Error("connection refused");
-      return answer;
+      const response = polls[0]![url === "http://b:2380" ? 0 : 1];
+      if (response === undefined) throw new Error("connection refused");
+      return response;
     });
     return { cluster, context: { clock, log: silentLogger } };
   }
 
-  it("goes on when every other one has been begun anew: silence is not enough", async () => {
-    const looks = [
+  it("waits until every peer reports the new cluster, not counting unreachable peers", async () => {
+    const polls = [
       [old, old],
-      [anew, old],
-      [anew, undefined],
-      [anew, anew],
+      [recreated, old],
+      [recreated, undefined],
+      [recreated, recreated],
     ];
-    const { cluster, context } = finding(looks);
+    const { cluster, context } = checkWith(polls);
     assert.equal((await cluster.decide()).kind, "bootstrap");
     await cluster.waitForOldClusterToEnd(context, undefined);
-    assert.equal(looks.length, 1);
+    assert.equal(polls.length, 1);
   });
 
-  it("can be stopped meanwhile", async () => {
-    const { cluster, context } = finding([[old, old]]);
+  it("stops waiting when the signal is aborted", async () => {
+    const { cluster, context } = checkWith([[old, old]]);
     await cluster.decide();
     await assert.rejects(cluster.waitForOldClusterToEnd(context, AbortSignal.abort()), { code: "stopped" });
   });
 
-  it("is refused without a token of its own: nobody has said that a new cluster is meant", async () => {
-    const { cluster } = finding([[old, old]], { ...initial, token: defaultClusterToken });
+  it("fails instead of waiting if the cluster token is the default", async () => {
+    const { cluster } = checkWith([[old, old]], { ...initial, token: defaultClusterToken });
     await assert.rejects(cluster.decide(), /already been bootstrapped/);
   });
 });

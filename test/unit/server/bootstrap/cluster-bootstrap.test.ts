@@ -10,13 +10,13 @@ import type { InitialMember, InitialMembers } from "../../../../src/server/confi
 import { confChangeType, encodeConfChange } from "../../../../src/server/raft/index.ts";
 import { usageError } from "../config/config-fixture.ts";
 
-const nobody: FetchMembers = () => Promise.reject(new Error("connection refused"));
+const unreachable: FetchMembers = () => Promise.reject(new Error("connection refused"));
 
 function never(): Promise<RemoteCluster> {
-  assert.fail("nobody is to be asked");
+  assert.fail("unexpected request to a peer");
 }
 
-/** Members named n1, n2, ... on these ports; this one is the `own`-th. */
+/** Returns members n1, n2, ... on these ports. `own` is this member's position, counting from 1. */
 function membersOn(ports: readonly number[], own = 1): { self: InitialMember; members: InitialMember[] } {
   const members = ports.map((port, i) => ({ name: `n${i + 1}`, peerUrls: [`http://127.0.0.1:${port}`] }));
   return { self: members[own - 1]!, members };
@@ -43,8 +43,8 @@ function remoteMember(id: bigint, port: number, name = ""): Member {
 
 const ports = [24_380, 24_381, 24_382];
 
-describe("How a member begins", () => {
-  it("with data goes on as who it was, whatever the flags say, and asks nobody", async () => {
+describe("decideClusterStart", () => {
+  it("restarts with the stored identity, ignoring the flags and contacting no peer", async () => {
     for (const state of ["new", "existing"] as const) {
       const onDisk = { clusterId: 7n, memberId: 8n };
       const start = await decideClusterStart({
@@ -56,7 +56,7 @@ describe("How a member begins", () => {
     }
   });
 
-  it("alone without flags has etcd's ids", async () => {
+  it("computes etcd's ids for a single member with default flags", async () => {
     const self = { name: "default", peerUrls: ["http://localhost:2380"] };
     const start = await decideClusterStart({
       initial: { self, members: [self], state: "new", token: "etcd-cluster" },
@@ -69,14 +69,14 @@ describe("How a member begins", () => {
     assert.equal(start.changes.length, 1);
   });
 
-  it("as one of three computes the ids that etcd 3.4 gives the same members", async () => {
-    // Recorded: etcd 3.4.23 with these peer URLs and --initial-cluster-token=etcd-cluster-1.
+  it("computes the same ids as etcd 3.4 for a three-member cluster", async () => {
+    // Recorded from etcd 3.4.23 with these peer URLs and --initial-cluster-token=etcd-cluster-1.
     const ids = [0x62b0a90d1dbf05en, 0x9cdbedab9482b298n, 0xf726241696771d39n];
     for (const own of [1, 2, 3]) {
       const start = await decideClusterStart({
         initial: initial(ports, own, "new"),
         onDisk: undefined,
-        fetchMembers: nobody,
+        fetchMembers: unreachable,
       });
       assert.ok(start.kind === "bootstrap");
       assert.deepEqual(start.identity, { memberId: ids[own - 1], clusterId: 5875831484075345359n });
@@ -87,7 +87,7 @@ describe("How a member begins", () => {
     }
   });
 
-  it("begins its log with the same bytes on all members, in whatever order the flags name them", async () => {
+  it("produces identical initial log entries on all members, regardless of the order in the flags", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uniqueArray(fc.integer({ min: 1, max: 65_535 }), { minLength: 2, maxLength: 7 }),
@@ -110,7 +110,7 @@ describe("How a member begins", () => {
               const start = await decideClusterStart({
                 initial: { self: own, members: shuffled, state: "new", token: "t" },
                 onDisk: undefined,
-                fetchMembers: nobody,
+                fetchMembers: unreachable,
               });
               assert.ok(start.kind === "bootstrap");
               assert.ok(start.changes.every(({ type }) => type === confChangeType.addNode));
@@ -126,21 +126,21 @@ describe("How a member begins", () => {
     );
   });
 
-  it("asks the others' peer URLs, not its own", async () => {
-    const asked: (readonly string[])[] = [];
+  it("queries the other members' peer URLs but not its own", async () => {
+    const queried: (readonly string[])[] = [];
     const fetchMembers: FetchMembers = (urls) => {
-      asked.push(urls);
-      return nobody(urls);
+      queried.push(urls);
+      return unreachable(urls);
     };
     await decideClusterStart({ initial: initial(ports, 2, "new"), onDisk: undefined, fetchMembers });
-    assert.deepEqual(asked, [["http://127.0.0.1:24380", "http://127.0.0.1:24382"]]);
+    assert.deepEqual(queried, [["http://127.0.0.1:24380", "http://127.0.0.1:24382"]]);
   });
 
-  it("takes up with members that have started before it", async () => {
+  it("bootstraps if other members of the same cluster have already started", async () => {
     const { identity } = await decideClusterStart({
       initial: initial(ports, 1, "new"),
       onDisk: undefined,
-      fetchMembers: nobody,
+      fetchMembers: unreachable,
     });
     const fetchMembers: FetchMembers = () =>
       Promise.resolve({
@@ -155,7 +155,7 @@ describe("How a member begins", () => {
     assert.deepEqual([again.kind, again.identity], ["bootstrap", identity]);
   });
 
-  it("does not start a second time without the data of the first", async () => {
+  it("rejects a member without data that has already served in the cluster", async () => {
     const self = remoteMember(0x62b0a90d1dbf05en, 24_380, "n1");
     const members = [self, remoteMember(2n, 24_381, "n2"), remoteMember(3n, 24_382, "n3")];
     for (const state of ["new", "existing"] as const) {
@@ -171,9 +171,9 @@ describe("How a member begins", () => {
     }
   });
 
-  it("is told the flags when the cluster waits for it, and its own would make another one", async () => {
+  it("explains how to proceed if the cluster expects, has removed, or has already seen this member", async () => {
     const { identity } = await decideClusterStart({
-      ...{ initial: initial(ports, 1, "new"), onDisk: undefined, fetchMembers: nobody },
+      ...{ initial: initial(ports, 1, "new"), onDisk: undefined, fetchMembers: unreachable },
     });
     const two = [remoteMember(7n, 24_381, "n2"), remoteMember(8n, 24_382, "n3")];
     const start = (clusterId: bigint, members: readonly Member[]) =>
@@ -181,10 +181,11 @@ describe("How a member begins", () => {
         ...{ initial: initial(ports, 1, "new"), onDisk: undefined },
         fetchMembers: async () => ({ clusterId, members }),
       });
-    // A replacement with the flags of the first member, a forgotten --join, another token or one URL too few.
+    // Possible causes: a replacement that reuses a founding member's flags, a missing --join, a different
+    // token, or a missing URL.
     for (const clusterId of [identity.clusterId, 0xabcn]) {
       await assert.rejects(start(clusterId, [...two, remoteMember(6n, 24_380)]), (error: unknown) => {
-        assert.ok(usageError(/waits for this member, 6 at http:\/\/127.0.0.1:24380/)(error));
+        assert.ok(usageError(/expects this member \(6 at http:\/\/127.0.0.1:24380/)(error));
         const all = "n1=http://127.0.0.1:24380,n2=http://127.0.0.1:24381,n3=http://127.0.0.1:24382";
         const { hint } = error as { hint: string };
         const byNumber =
@@ -196,34 +197,39 @@ describe("How a member begins", () => {
     }
     await assert.rejects(
       start(identity.clusterId, two),
-      usageError(/no member of it is at .*24380: this one was removed/),
+      usageError(/this member was removed: .* has no member at .*24380/),
     );
-    // It has replaced a first member, or the cluster was restored from a backup: its disk is lost in either case.
+    // The member's id differs after a replacement or a restore. In both cases it has served before and has
+    // lost its data.
     for (const clusterId of [identity.clusterId, 0xabcn]) {
       await assert.rejects(
         start(clusterId, [remoteMember(6n, 24_380, "n1"), ...two]),
         usageError(/member 6 has already been bootstrapped/),
       );
     }
-    assert.equal((await start(identity.clusterId, [])).kind, "bootstrap", "the others begin just now");
+    assert.equal(
+      (await start(identity.clusterId, [])).kind,
+      "bootstrap",
+      "an empty member list means that the peer is bootstrapping too",
+    );
   });
 
-  it("does not start a new cluster where there is another one, and says so where there is only another's mistake yet", async () => {
-    const beside = (members: RemoteCluster["members"]) =>
+  it("reports a cluster ID mismatch, distinguishing a running cluster from a peer that is still bootstrapping", async () => {
+    const startWithPeer = (members: RemoteCluster["members"]) =>
       decideClusterStart({
         initial: initial(ports, 1, "new"),
         onDisk: undefined,
         fetchMembers: () => Promise.resolve({ clusterId: 0xabcn, members }),
       });
     await assert.rejects(
-      beside([remoteMember(6n, 1, "n6")]),
-      usageError(/already form the cluster abc; .* cluster 518b259a705e05cf \(cluster ID mismatch\)/),
+      startWithPeer([remoteMember(6n, 1, "n6")]),
+      usageError(/already form cluster abc, .* cluster 518b259a705e05cf \(cluster ID mismatch\)/),
     );
     for (const waiting of [[], [remoteMember(6n, 1, "")]]) {
-      await assert.rejects(beside(waiting), (error: Error & { hint?: string }) => {
+      await assert.rejects(startWithPeer(waiting), (error: Error & { hint?: string }) => {
         assert.match(
           error.message,
-          /a member that waits .* cluster abc, .* 518b259a705e05cf \(cluster ID mismatch\)/,
+          /a peer is bootstrapping cluster abc, .* 518b259a705e05cf \(cluster ID mismatch\)/,
         );
         assert.match(error.hint ?? "", /same --initial-cluster and --initial-cluster-token/);
         return true;
@@ -232,7 +238,7 @@ describe("How a member begins", () => {
   });
 });
 
-describe("Joining a cluster", () => {
+describe("decideClusterStart, when joining", () => {
   const join = (named: InitialMembers, members: readonly Member[]) =>
     decideClusterStart({
       initial: named,
@@ -241,14 +247,14 @@ describe("Joining a cluster", () => {
     });
   const three = [remoteMember(30n, 24_382), remoteMember(10n, 24_380, "a"), remoteMember(20n, 24_381, "b")];
 
-  it("finds the own id by the peer URLs, whatever the names and the token", async () => {
+  it("finds its own id by peer URL, regardless of the names and the token", async () => {
     const start = await join(initial(ports, 3, "existing", "another token"), three);
     assert.deepEqual(start.identity, { memberId: 30n, clusterId: 99n });
     assert.ok(start.kind === "join");
     assert.deepEqual(start.members.find(({ id }) => id === 20n)?.peerUrls, ["http://127.0.0.1:24381"]);
   });
 
-  it("takes host names in any case and peer URLs in any order", async () => {
+  it("matches peer URLs regardless of case and order", async () => {
     const self = { name: "c", peerUrls: ["http://Host-B:1", "http://host-a:1"] };
     const other = { name: "x", peerUrls: ["http://127.0.0.1:24380"] };
     const start = await join({ self, members: [other, self], state: "existing", token: "t" }, [
@@ -258,29 +264,29 @@ describe("Joining a cluster", () => {
     assert.equal(start.identity.memberId, 5n);
   });
 
-  it("refuses another number of members, naming who is too many or missing", async () => {
+  it("rejects a different member count and names the extra or missing members", async () => {
     await assert.rejects(
       join(initial([...ports, 24_383], 4, "existing"), three),
       usageError(
-        /^member count is unequal: the flags name 4, the cluster has 3; no member of the cluster has http:\/\/127.0.0.1:24383$/,
+        /^member count is unequal: the flags list 4, the cluster has 3; the cluster has no member at http:\/\/127.0.0.1:24383$/,
       ),
     );
     await assert.rejects(
       join(initial([24_380, 24_382], 2, "existing"), three),
-      usageError(/member count is unequal: .* do not name member 14 \(http:\/\/127.0.0.1:24381\)/),
+      usageError(/member count is unequal: .* do not list member 14 \(http:\/\/127.0.0.1:24381\)/),
     );
   });
 
-  it("refuses members with other peer URLs", async () => {
+  it("rejects members with different peer URLs", async () => {
     await assert.rejects(
       join(initial([24_380, 24_399, 24_382], 3, "existing"), three),
       usageError(
-        /unmatched member: no member of the cluster has http:\/\/127.0.0.1:24399; the flags do not name member 14/,
+        /unmatched member: the cluster has no member at http:\/\/127.0.0.1:24399; the flags do not list member 14/,
       ),
     );
   });
 
-  it("goes by a member that knows of it where the first to answer is behind, and would hear of it only with its vote", async () => {
+  it("queries all peers if the first one to respond does not know the new member yet", async () => {
     const fetchMembers: FetchMembers = (urls) =>
       Promise.resolve({
         clusterId: 99n,
@@ -292,7 +298,7 @@ describe("Joining a cluster", () => {
     assert.deepEqual(start.identity, { memberId: 30n, clusterId: 99n });
   });
 
-  it("takes nobody's word for it against one who knows that it has served, nor that of another cluster", async () => {
+  it("fails if any peer knows that it has served before, and ignores responses from other clusters", async () => {
     const more = remoteMember(40n, 24_383, "d");
     const start = (first: readonly Member[], otherId: bigint) =>
       decideClusterStart({
@@ -310,13 +316,17 @@ describe("Joining a cluster", () => {
     await assert.rejects(start(three.slice(1), 98n), usageError(/member count is unequal/));
   });
 
-  it("needs somebody to ask, and an answer", async () => {
+  it("fails if no other member is listed or none responds", async () => {
     await assert.rejects(
       decideClusterStart({ initial: initial([1], 1, "existing"), onDisk: undefined, fetchMembers: never }),
-      usageError(/no other member is named and the data directory holds no member/),
+      usageError(/no other member is listed, and the data directory is empty/),
     );
     await assert.rejects(
-      decideClusterStart({ initial: initial(ports, 1, "existing"), onDisk: undefined, fetchMembers: nobody }),
+      decideClusterStart({
+        initial: initial(ports, 1, "existing"),
+        onDisk: undefined,
+        fetchMembers: unreachable,
+      }),
       usageError(/could not retrieve cluster information from the given URLs .*: connection refused/),
     );
   });

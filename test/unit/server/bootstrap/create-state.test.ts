@@ -5,8 +5,8 @@ import { SimDiskDatabase } from "../../../simulation/environment/disk-database.t
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
 import { bytes, putOf, rangeOf, yieldControl } from "../mvcc/store-fixture.ts";
 
-describe("The state of a member on disk", () => {
-  it("goes on with a compaction soon after a long read that it has waited for", async () => {
+describe("openDurableState", () => {
+  it("resumes a compaction promptly after a long read that blocked it", async () => {
     const clock = new SimClock();
     const readEnds = createDeferred<void>();
     let isReadBeginning = false;
@@ -22,7 +22,7 @@ describe("The state of a member on disk", () => {
     const pass = async (seconds: number): Promise<void> => {
       for (let passed = 0; passed < seconds && !isFinished; passed++) {
         clock.advance(1_000);
-        for (let turns = 0; turns < 10; turns++) {
+        for (let iteration = 0; iteration < 10; iteration++) {
           await yieldControl();
           clock.runDeferred();
         }
@@ -39,14 +39,14 @@ describe("The state of a member on disk", () => {
       isFinished = true;
     });
     await pass(300);
-    assert.equal(isFinished, false, "it waits for the read");
+    assert.equal(isFinished, false, "the compaction waits for the read");
     readEnds.resolve();
     await reading;
     await pass(60);
-    assert.equal(isFinished, true, "within a minute");
+    assert.equal(isFinished, true, "the compaction finishes within a minute");
   });
 
-  it("is closed without a word after a command that has ended halfway, and opens as it was before", async () => {
+  it("closes without persisting a half-applied command, and reopens at the previous index", async () => {
     const clock = new SimClock();
     const database = new SimDiskDatabase({ seed: 1 });
     const { state, durable, close } = await memberStateOver(database, clock, (error) => assert.fail(error));

@@ -8,23 +8,23 @@ import { ServerFixture } from "../server-fixture.ts";
 const token = "t-1";
 const registry = `/_etcd/registry/${token}`;
 
-describe("Members that find each other by way of another cluster", () => {
-  let world: ServerFixture;
+describe("Discovery through another cluster", () => {
+  let fixture: ServerFixture;
   const started: RunningServer[] = [];
   beforeEach(() => {
-    world = new ServerFixture();
+    fixture = new ServerFixture();
   });
   afterEach(async () => {
     await Promise.all(started.splice(0).map((server) => server.close()));
-    await world.end();
+    await fixture.end();
   });
 
   const start = async (name: string, endpoint: string): Promise<RunningServer> => {
-    const config = world.config({
+    const config = fixture.config({
       name,
-      "data-dir": join(world.folder, name),
-      "initial-advertise-peer-urls": `unix://${join(world.folder, `${name}.sock`)}`,
-      "listen-peer-urls": `unix://${join(world.folder, `${name}.sock`)}`,
+      "data-dir": join(fixture.folder, name),
+      "initial-advertise-peer-urls": `unix://${join(fixture.folder, `${name}.sock`)}`,
+      "listen-peer-urls": `unix://${join(fixture.folder, `${name}.sock`)}`,
       "discovery-endpoints": endpoint,
       "discovery-token": token,
     });
@@ -33,35 +33,35 @@ describe("Members that find each other by way of another cluster", () => {
     return server;
   };
 
-  it("are one cluster once as many have come as its size says, here over unix sockets; later ones are refused", async function () {
+  it("forms a cluster of the configured size over Unix sockets, and rejects additional members", async function () {
     this.timeout(20_000);
-    const service = await world.start();
+    const service = await fixture.start();
     const endpoint = service.addresses.client[0] ?? "";
-    const client = world.connect(service);
+    const client = fixture.connect(service);
     await assert.rejects(start("early", endpoint), /_config\/size does not say/);
     await client.kv.put(`${registry}/_config/size`, "2");
     const [a, b] = await Promise.all([start("a", endpoint), start("b", endpoint)]);
     assert.equal(a.clusterId, b.clusterId);
-    await world.connect(a).kv.put("k", "v");
-    assert.equal((await world.connect(b).kv.get("k"))?.value.toString(), "v");
+    await fixture.connect(a).kv.put("k", "v");
+    assert.equal((await fixture.connect(b).kv.get("k"))?.value.toString(), "v");
     await assert.rejects(start("late", endpoint), (error) => {
       assert.ok(error instanceof UsageError);
       return /has all of its 2 members without this one/.test(error.message);
     });
   });
 
-  it("are refused a size that is negative, or no number of members (GHSA-9gp7-6833-wv89)", async () => {
-    const service = await world.start();
+  it("rejects a size that is not a positive integer (GHSA-9gp7-6833-wv89)", async () => {
+    const service = await fixture.start();
     for (const size of ["-1", "0", "1.5", "NaN", "1e99", ""]) {
-      await world.connect(service).kv.put(`${registry}/_config/size`, size);
+      await fixture.connect(service).kv.put(`${registry}/_config/size`, size);
       await assert.rejects(start("a", service.addresses.client[0] ?? ""), /_config\/size does not say/, size);
     }
   });
 
-  it("need the other cluster no more once they have data", async function () {
+  it("does not contact the discovery service on a restart", async function () {
     this.timeout(20_000);
-    const service = await world.start();
-    await world.connect(service).kv.put(`${registry}/_config/size`, "1");
+    const service = await fixture.start();
+    await fixture.connect(service).kv.put(`${registry}/_config/size`, "1");
     const first = await start("a", service.addresses.client[0] ?? "");
     await first.close();
     started.splice(0);

@@ -21,11 +21,11 @@ const openIn = (fs: SimFs) => (identify: () => Promise<MemberIdentity>) =>
   });
 
 const decided = async (): Promise<ClusterStart> => ({ kind: "join", identity: flagged, members: [] });
-const refused = (): Promise<ClusterStart> =>
-  Promise.reject(new UsageError("the flags do not fit", "other ones"));
+const rejected = (): Promise<ClusterStart> =>
+  Promise.reject(new UsageError("the flags do not fit", "Correct the flags."));
 
-/** What an earlier start has left. */
-async function left(hardState: HardState, entries: readonly Entry[]): Promise<SimFs> {
+/** Returns a file system with the data directory that an earlier start left behind. */
+async function leftBehind(hardState: HardState, entries: readonly Entry[]): Promise<SimFs> {
   const fs = new SimFs({ seed: 1 });
   const storage = await openIn(fs)(async () => before);
   if (hardState.term > 0) {
@@ -44,41 +44,44 @@ async function memberIn(fs: SimFs, decide: () => Promise<ClusterStart>): Promise
 const untouched: HardState = { term: 0, vote: 0n, commit: 0 };
 const first: Entry = { term: 1, index: 1, type: entryType.normal, data: Buffer.alloc(0) };
 
-describe("The directory of a member that starts", () => {
-  it("is made anew for the member that the flags name, where it has promised nothing to anybody", async () => {
+describe("openByFlags", () => {
+  it("re-creates the directory with the identity from the flags if the member has never seen an election", async () => {
     assert.equal(await memberIn(new SimFs({ seed: 1 }), decided), flagged.memberId);
-    assert.equal(await memberIn(await left(untouched, []), decided), flagged.memberId);
+    assert.equal(await memberIn(await leftBehind(untouched, []), decided), flagged.memberId);
     assert.equal(
-      await memberIn(await left({ term: 1, vote: 0n, commit: 1 }, [first]), decided),
+      await memberIn(await leftBehind({ term: 1, vote: 0n, commit: 1 }, [first]), decided),
       flagged.memberId,
     );
   });
 
-  it("stays as it is once it has a vote or an entry of a leader, whatever the flags say", async () => {
+  it("keeps the stored identity once the member has voted or received a leader's entry", async () => {
     const entry = { ...first, term: 2 };
-    assert.equal(await memberIn(await left({ term: 2, vote: 7n, commit: 0 }, []), decided), before.memberId);
     assert.equal(
-      await memberIn(await left({ term: 2, vote: 0n, commit: 0 }, [entry]), refused),
+      await memberIn(await leftBehind({ term: 2, vote: 7n, commit: 0 }, []), decided),
+      before.memberId,
+    );
+    assert.equal(
+      await memberIn(await leftBehind({ term: 2, vote: 0n, commit: 0 }, [entry]), rejected),
       before.memberId,
     );
   });
 
-  it("begins no cluster over a vote, whose term would be forgotten", async () => {
+  it("joins instead of bootstrapping if the directory holds a vote, so that the term is preserved", async () => {
     const bootstrap = async (): Promise<ClusterStart> => ({
       ...{ kind: "bootstrap", identity: flagged, members: [], changes: [] },
     });
-    const fs = await left({ term: 7, vote: 7n, commit: 0 }, []);
+    const fs = await leftBehind({ term: 7, vote: 7n, commit: 0 }, []);
     const { storage, begin } = await openByFlags(openIn(fs), bootstrap);
     await storage.close();
     assert.equal(begin?.kind, "join");
     assert.deepEqual(begin?.identity, before);
   });
 
-  it("goes by its log where the flags are refused, and is removed where it has none", async () => {
-    const waiting = await left({ term: 1, vote: 0n, commit: 1 }, [first]);
-    assert.equal(await memberIn(waiting, refused), before.memberId);
-    const empty = await left(untouched, []);
-    await assert.rejects(memberIn(empty, refused), /do not fit/);
+  it("restarts from its log if the flags are rejected, and removes the directory if the log is empty", async () => {
+    const waiting = await leftBehind({ term: 1, vote: 0n, commit: 1 }, [first]);
+    assert.equal(await memberIn(waiting, rejected), before.memberId);
+    const empty = await leftBehind(untouched, []);
+    await assert.rejects(memberIn(empty, rejected), /do not fit/);
     assert.equal(await DataDir.holdsMember(empty, "/data"), false);
   });
 });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { clusterIdOf, memberIdOf } from "../../../../src/server/bootstrap/ids.ts";
 
-describe("The ids of members and clusters", () => {
-  it("are etcd's for a member that was started without flags", () => {
+describe("Member and cluster ids", () => {
+  it("match etcd's for a member with default flags", () => {
     const member = memberIdOf(["http://localhost:2380"], "etcd-cluster");
     assert.equal(member.toString(16), "8e9e05c52164694d");
     assert.equal(clusterIdOf([member]).toString(16), "cdf818194e3a8c32");
@@ -16,7 +16,7 @@ describe("The ids of members and clusters", () => {
     assert.equal(clusterIdOf([1n, 2n, 3n]), clusterIdOf([3n, 1n, 2n]));
   });
 
-  it("differ for other URLs, another token and other members", () => {
+  it("differ if the URLs, the token or the members differ", () => {
     const ids = [
       memberIdOf(["http://a:1"], "t"),
       memberIdOf(["http://a:2"], "t"),
@@ -28,7 +28,7 @@ describe("The ids of members and clusters", () => {
     assert.equal(new Set(ids).size, ids.length);
   });
 
-  it("leave the list they are given as it was", () => {
+  it("are computed without modifying the list of URLs", () => {
     const urls = ["http://b:2", "http://a:1"];
     memberIdOf(urls, "t");
     assert.deepEqual(urls, ["http://b:2", "http://a:1"]);

@@ -52,7 +52,10 @@ function append(storage: MemberStorage, entries: readonly Entry[]): Promise<void
   return new Promise((resolve) => storage.opened.wal.append({ hardState, entries }, resolve));
 }
 
-/** A state of one key, and a storage that holds a snapshot of it behind three entries. */
+/**
+ * Creates a storage with three log entries and a snapshot at the third. Returns the snapshot's state, which
+ * has one key.
+ */
 async function withSnapshot(fs: SimFs): Promise<StateMachine> {
   const state = createState();
   applyTo(state, { kind: "put", request: putRequest("a", "1") });
@@ -66,8 +69,8 @@ async function withSnapshot(fs: SimFs): Promise<StateMachine> {
   return state;
 }
 
-describe("The storage of a member", () => {
-  it("is made for the member it is opened for, and is that member's ever after", async () => {
+describe("openMemberStorage", () => {
+  it("initializes a new directory with the given identity and keeps that identity when reopened", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await open(fs);
     assert.deepEqual(first.identity, fresh);
@@ -79,7 +82,7 @@ describe("The storage of a member", () => {
     await again.close();
   });
 
-  it("is opened though old snapshots cannot be removed for want of a file descriptor", async () => {
+  it("opens even if old snapshots cannot be removed because file descriptors have run out", async () => {
     const fs = new SimFs({ seed: 1 });
     await withSnapshot(fs);
     const readDirectory = fs.readDirectory.bind(fs);
@@ -90,7 +93,7 @@ describe("The storage of a member", () => {
     await (await open(fs)).close();
   });
 
-  it("ends its member within a second of another, on another computer, having taken the directory", async () => {
+  it("reports a failure within a second after a process on another host takes the directory lock", async () => {
     const fs = new SimFs({ seed: 1 });
     const clock = new SimClock();
     const failures: StorageFailure[] = [];
@@ -107,7 +110,7 @@ describe("The storage of a member", () => {
     assert.equal(failures.length, 1);
   });
 
-  it("gives back what the log holds", async () => {
+  it("returns the entries and hard state from the WAL", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await open(fs);
     await append(first, [entry(1), entry(2)]);
@@ -121,10 +124,10 @@ describe("The storage of a member", () => {
     await close();
   });
 
-  it("puts the snapshot that the log marks into the state, and removes all others", async () => {
+  it("loads the snapshot that the WAL records and removes all others", async () => {
     const fs = new SimFs({ seed: 1 });
     const state = await withSnapshot(fs);
-    fs.place("/data/member/snap/00000000000000ff-0000000000000001.snap", Buffer.from("of no log"));
+    fs.place("/data/member/snap/00000000000000ff-0000000000000001.snap", Buffer.from("not in the WAL"));
     const restored = createState();
     const { opened, close } = await open(fs, { state: restored });
     assert.equal(await digestOf(restored), await digestOf(state));
@@ -134,19 +137,19 @@ describe("The storage of a member", () => {
     await close();
   });
 
-  it("says in etcd's words that it loads a snapshot, and only where it does", async () => {
-    const said: string[] = [];
-    const log = { ...silentLogger, info: (message: string) => void said.push(message) };
-    const isSaid = (): boolean => said.includes("Recovering from snapshot backend");
+  it("logs etcd's recovery message only if it loads a snapshot", async () => {
+    const messages: string[] = [];
+    const log = { ...silentLogger, info: (message: string) => void messages.push(message) };
+    const isLogged = (): boolean => messages.includes("Recovering from snapshot backend");
     const fs = new SimFs({ seed: 1 });
     await (await open(fs, { log })).close();
-    assert.equal(isSaid(), false);
+    assert.equal(isLogged(), false);
     await withSnapshot(fs);
     await (await open(fs, { log })).close();
-    assert.equal(isSaid(), true);
+    assert.equal(isLogged(), true);
   });
 
-  it("is refused to a second one, and free again once the first is closed", async () => {
+  it("rejects a second open until the first is closed", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await open(fs);
     await assert.rejects(open(fs), usageError(/data/));
@@ -154,76 +157,76 @@ describe("The storage of a member", () => {
     await (await open(fs)).close();
   });
 
-  it("is free again even when the log could not be closed well", async () => {
+  it("releases the lock even if closing the WAL fails", async () => {
     const trial = new SimFs({ seed: 1 });
     const storage = await open(trial);
     await append(storage, [entry(1)]);
     const before = trial.operations;
     await storage.close();
-    let refused = 0;
+    let failedCloses = 0;
     for (let operation = before + 1; operation <= trial.operations; operation++) {
       const fs = new SimFs({ seed: 1, failAt: { operation, code: "EIO" } });
       const first = await open(fs);
       await append(first, [entry(1)]);
       await first.close().catch((error: unknown) => {
         assert.ok(error instanceof StorageFailure);
-        refused++;
+        failedCloses++;
       });
       await (await open(fs)).close();
     }
-    assert.ok(refused > 0, "some failures hit the end of the log");
+    assert.ok(failedCloses > 0, "at least one injected failure must hit the closing of the WAL");
   });
 
-  it("refuses a damaged snapshot and a lost one, and lets go of the directory", async () => {
-    for (const harm of ["damaged", "lost"]) {
+  it("rejects a corrupt or missing snapshot and releases the lock", async () => {
+    for (const fault of ["corrupt", "lost"]) {
       const fs = new SimFs({ seed: 1 });
       await withSnapshot(fs);
       const [name] = await fs.readDirectory("/data/member/snap");
       const path = `/data/member/snap/${name}`;
       const content = fs.contentOf(path);
-      if (harm === "lost") await fs.unlink(path);
+      if (fault === "lost") await fs.unlink(path);
       else {
-        const damaged = Buffer.from(content);
-        damaged[damaged.length - 40]! ^= 1;
-        fs.place(path, damaged);
+        const corrupt = Buffer.from(content);
+        corrupt[corrupt.length - 40]! ^= 1;
+        fs.place(path, corrupt);
       }
-      await assert.rejects(open(fs), StorageFailure, harm);
+      await assert.rejects(open(fs), StorageFailure, fault);
       fs.place(path, content);
       await (await open(fs)).close();
     }
   });
 
-  it("names the damage, and not what cannot be closed for it", async () => {
+  it("reports the corruption rather than a subsequent error from closing", async () => {
     const fs = new SimFs({ seed: 1 });
     const assertConsistent = (): never => {
-      throw new Error("the members are damaged");
+      throw new Error("the membership is corrupt");
     };
     const openState = async (): Promise<MemberState> => ({
       ...inMemory(createState()),
       durable: { assertConsistent } as never,
       close: () => Promise.reject(new Error("the database cannot be closed")),
     });
-    await assert.rejects(open(fs, { openState }), /the members are damaged/);
+    await assert.rejects(open(fs, { openState }), /the membership is corrupt/);
   });
 
-  it("refuses a damaged log, and lets go of the directory", async () => {
+  it("rejects a corrupt WAL and releases the lock", async () => {
     const fs = new SimFs({ seed: 1 });
     await withSnapshot(fs);
     const [name] = await fs.readDirectory("/data/member/wal");
     const path = `/data/member/wal/${name}`;
     const content = fs.contentOf(path);
-    const damaged = Buffer.from(content);
-    damaged[20]! ^= 1;
-    fs.place(path, damaged);
+    const corrupt = Buffer.from(content);
+    corrupt[20]! ^= 1;
+    fs.place(path, corrupt);
     await assert.rejects(open(fs), StorageFailure);
     fs.place(path, content);
     await (await open(fs)).close();
   });
 
-  it("makes nothing for a member that cannot be named, and asks nobody who one is that has data", async () => {
+  it("creates nothing if identify() fails, and does not call it for an existing member", async () => {
     const fs = new SimFs({ seed: 1 });
-    const identify = () => Promise.reject(new Error("nobody knows this member"));
-    await assert.rejects(open(fs, { identify }), /nobody knows/);
+    const identify = () => Promise.reject(new Error("unknown member"));
+    await assert.rejects(open(fs, { identify }), /unknown member/);
     assert.equal(await fs.stat("/data"), undefined);
     await (await open(fs)).close();
     await (await open(fs, { identify })).close();

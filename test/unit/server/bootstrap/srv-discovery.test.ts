@@ -4,7 +4,7 @@ import { membersInDns } from "../../../../src/server/bootstrap/srv-discovery.ts"
 
 type Records = Record<string, readonly string[]>;
 
-/** As node:dns answers. */
+/** Returns a fake SRV resolver that behaves like node:dns. */
 function resolverOf(records: Records) {
   return async (name: string) => {
     const found = records[name];
@@ -20,8 +20,8 @@ function resolverOf(records: Records) {
 const find = (records: Records, ownUrl: string, suffix = "") =>
   membersInDns({ domain: "example.org", suffix }, { name: "m2", peerUrls: [ownUrl] }, resolverOf(records));
 
-describe("Members that DNS names", () => {
-  it("are one for each SRV record, this one among them by its peer URL, as the record writes it", async () => {
+describe("membersInDns", () => {
+  it("returns one member per valid SRV record, with its own URL spelled as in the record", async () => {
     const records = {
       "_etcd-server._tcp.example.org": ["n1.example.org.:2380", "N2.example.org:2380", ".:0", "a/b:1"],
     };
@@ -31,23 +31,23 @@ describe("Members that DNS names", () => {
     ]);
   });
 
-  it("speak TLS where the records are those of etcd-server-ssl, and may be one of several clusters", async () => {
+  it("uses https for etcd-server-ssl records and supports a cluster name suffix", async () => {
     const records = { "_etcd-server-ssl-blue._tcp.example.org": ["n1.example.org:2380"] };
     const [self] = await find(records, "https://n1.example.org:2380", "blue");
     assert.deepEqual(self?.peerUrls, ["https://n1.example.org:2380"]);
   });
 
-  it("are not guessed where there are no records, none of this member, or no answer", async () => {
-    const refused = (said: RegExp) => (error: unknown) =>
-      error instanceof UsageError && said.test(error.message) && error.hint !== "";
-    await assert.rejects(find({}, "http://n1:2380"), refused(/has no SRV records/));
+  it("fails if there are no records, none matches this member, or the lookup times out", async () => {
+    const usageError = (message: RegExp) => (error: unknown) =>
+      error instanceof UsageError && message.test(error.message) && error.hint !== "";
+    await assert.rejects(find({}, "http://n1:2380"), usageError(/no member SRV records found/));
     const records = { "_etcd-server._tcp.example.org": ["n1.example.org:2380"] };
-    await assert.rejects(find(records, "http://10.0.0.1:2380"), refused(/none of the records/));
+    await assert.rejects(find(records, "http://10.0.0.1:2380"), usageError(/none of the SRV records/));
     const silent = () => Promise.reject(Object.assign(new Error("queryTimeout"), { code: "ETIMEOUT" }));
     const self = { name: "m", peerUrls: ["http://n1:2380"] };
     await assert.rejects(
       membersInDns({ domain: "example.org", suffix: "" }, self, silent),
-      refused(/cannot be looked up/),
+      usageError(/DNS lookup of .* failed/),
     );
   });
 });

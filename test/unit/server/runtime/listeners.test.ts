@@ -26,9 +26,9 @@ import { FakeNode } from "../api/fake-node.ts";
 import { load } from "../config/config-fixture.ts";
 import { tlsFile } from "../server-fixture.ts";
 
-const everyPort = "http://127.0.0.1:0";
+const anyPort = "http://127.0.0.1:0";
 
-describe("The listeners of a server", () => {
+describe("openListeners", () => {
   const open: { listeners: Listeners; metrics: ServerMetrics; node: FakeNode }[] = [];
 
   async function listen(flags: Record<string, string | number | boolean>): Promise<Listeners> {
@@ -41,7 +41,7 @@ describe("The listeners of a server", () => {
       isExtensive: false,
     });
     try {
-      const config = load({ flags: { "listen-client-urls": everyPort, ...flags } });
+      const config = load({ flags: { "listen-client-urls": anyPort, ...flags } });
       const listeners = await openListeners({
         node,
         config,
@@ -78,23 +78,23 @@ describe("The listeners of a server", () => {
     }
   };
 
-  it("tell a client of the JSON gateway to go on with a large body, and refuse it one that is too large", async () => {
+  it("responds to Expect: 100-continue at the gateway with 100, or with 429 if the body is too large", async () => {
     const { clientPorts } = await listen({});
-    const answerTo = async (bytes: number): Promise<string> => {
+    const statusLineFor = async (bytes: number): Promise<string> => {
       const socket = connectTcp(clientPorts[0]!, "127.0.0.1");
       const head = `Host: a\r\nExpect: 100-continue\r\nContent-Length: ${bytes}`;
       socket.write(`POST /v3/kv/put HTTP/1.1\r\n${head}\r\n\r\n`);
-      const [answer] = (await once(socket, "data")) as [Buffer];
+      const [response] = (await once(socket, "data")) as [Buffer];
       socket.destroy();
-      return answer.toString("latin1").slice(0, 12);
+      return response.toString("latin1").slice(0, 12);
     };
-    assert.equal(await answerTo(3_100_000), "HTTP/1.1 100");
-    assert.equal(await answerTo(3_200_000), "HTTP/1.1 429");
+    assert.equal(await statusLineFor(3_100_000), "HTTP/1.1 100");
+    assert.equal(await statusLineFor(3_200_000), "HTTP/1.1 429");
   });
 
-  it("serve every client address, and say which ports they have", async () => {
+  it("serves every client URL and reports the actual ports", async () => {
     const { addresses, clientPorts } = await listen({
-      "listen-client-urls": `${everyPort},http://localhost:0`,
+      "listen-client-urls": `${anyPort},http://localhost:0`,
     });
     assert.equal(addresses.client.length, 2);
     assert.deepEqual(addresses.client, [`127.0.0.1:${clientPorts[0]}`, `localhost:${clientPorts[1]}`]);
@@ -106,7 +106,7 @@ describe("The listeners of a server", () => {
     assert.deepEqual(addresses.metrics, []);
   });
 
-  it("serve a unix socket, where one that was killed has left its file too", async () => {
+  it("serves a Unix socket, replacing a stale socket file but not a live one", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
     const path = join(folder, "client.sock");
     try {
@@ -125,7 +125,7 @@ describe("The listeners of a server", () => {
     }
   });
 
-  it("stream what the JSON gateway answers over HTTP/2 too", async () => {
+  it("streams JSON gateway responses over HTTP/2", async () => {
     const { addresses } = await listen({});
     const session = connectHttp2(`http://${addresses.client[0]}`);
     try {
@@ -139,7 +139,7 @@ describe("The listeners of a server", () => {
     }
   });
 
-  it("tell who shows a certificate to the JSON gateway that it is nobody's user there (CVE-2018-16886)", async () => {
+  it("rejects gateway requests with a client certificate once authentication is enabled (CVE-2018-16886)", async () => {
     const ca = await authority("CA");
     const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
     const caFile = join(folder, "ca.crt");
@@ -155,14 +155,14 @@ describe("The listeners of a server", () => {
     const post = async (): Promise<number[]> => {
       const options = { port: clientPorts[0], method: "POST", path: "/v3/kv/range", ...alice };
       const one = httpsRequest(options).end('{"key":"YQ=="}');
-      const [answer] = (await once(one, "response")) as [IncomingMessage];
-      answer.resume();
+      const [response] = (await once(one, "response")) as [IncomingMessage];
+      response.resume();
       const session = connectHttp2(`https://${addresses.client[0]}`, alice);
       const two = session.request({ ":method": "POST", ":path": options.path });
       two.end('{"key":"YQ=="}');
       const [headers] = (await once(two, "response")) as [Record<string, number>];
       session.destroy();
-      return [answer.statusCode ?? 0, headers[":status"] ?? 0];
+      return [response.statusCode ?? 0, headers[":status"] ?? 0];
     };
     try {
       assert.deepEqual(await post(), [200, 200]);
@@ -178,7 +178,7 @@ describe("The listeners of a server", () => {
     }
   });
 
-  it("serve clients with TLS and without on one port that is named as https and http", async () => {
+  it("serves TLS and plaintext on one port that is listed as both https and http", async () => {
     const [port] = await freePorts(1);
     await listen({
       "listen-client-urls": `http://localhost:${port},https://localhost:${port}`,
@@ -198,7 +198,7 @@ describe("The listeners of a server", () => {
     }
   });
 
-  it("write an IPv6 address so that the port can be told from it", async function () {
+  it("reports an IPv6 address in brackets", async function () {
     const server = createServer();
     const isServed = await new Promise<boolean>((resolve) => {
       server.once("error", () => resolve(false));
@@ -211,7 +211,7 @@ describe("The listeners of a server", () => {
     await put(addresses.client[0] ?? "");
   });
 
-  it("serve no HTTP beside gRPC when HTTP has addresses of its own", async () => {
+  it("serves only gRPC on the client URLs if --listen-client-http-urls is set", async () => {
     const http = createServer();
     await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
     const address = http.address();
@@ -223,8 +223,8 @@ describe("The listeners of a server", () => {
     assert.equal((await fetch(`http://127.0.0.1:${port}/version`)).status, 200);
   });
 
-  it("keep the plain key API and the metrics to their own ports", async () => {
-    const { addresses } = await listen({ port: 0, "listen-metrics-urls": `${everyPort},${everyPort}` });
+  it("serves the key API only on its own port, and not on metrics or client URLs", async () => {
+    const { addresses } = await listen({ port: 0, "listen-metrics-urls": `${anyPort},${anyPort}` });
     assert.equal(addresses.metrics.length, 2);
     for (const at of addresses.metrics) {
       assert.equal((await fetch(`http://${at}/metrics`)).status, 200);
@@ -240,8 +240,8 @@ describe("The listeners of a server", () => {
     ["partway through a request", "G"],
     ["idle after a request", "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n"],
   ] as const) {
-    it(`serve /livez on a metrics URL while metricsConnectionsMax connections are ${state}`, async () => {
-      const { addresses } = await listen({ "listen-metrics-urls": everyPort });
+    it(`serves /livez on a metrics URL while metricsConnectionsMax connections are ${state}`, async () => {
+      const { addresses } = await listen({ "listen-metrics-urls": anyPort });
       const [host = "", port] = addresses.metrics[0]?.split(":") ?? [];
       const idle: Socket[] = [];
       while (idle.length < limits.metricsConnectionsMax) {
@@ -259,7 +259,7 @@ describe("The listeners of a server", () => {
     });
   }
 
-  it("are all closed again when one of them cannot be opened", async () => {
+  it("closes all listeners if one cannot be opened", async () => {
     const taken = createServer();
     await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
     const address = taken.address();

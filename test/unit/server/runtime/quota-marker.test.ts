@@ -5,8 +5,8 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const path = "/quota-full";
 
-describe("The mark of a full quota", () => {
-  it("is found by the next start as it was last set", async () => {
+describe("QuotaMarker", () => {
+  it("preserves the last state across a restart", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await QuotaMarker.open(fs, path, silentLogger);
     assert.equal(first.wasSet, false);
@@ -19,14 +19,14 @@ describe("The mark of a full quota", () => {
     assert.equal((await QuotaMarker.open(fs, path, silentLogger)).wasSet, false);
   });
 
-  it("harms nobody when it cannot be written", async () => {
+  it("logs a warning and continues if a write fails", async () => {
     const fs = new SimFs({ seed: 1 });
     const warnings: string[] = [];
-    const mark = await QuotaMarker.open(fs, path, { ...silentLogger, warn: (text) => warnings.push(text) });
+    const marker = await QuotaMarker.open(fs, path, { ...silentLogger, warn: (text) => warnings.push(text) });
     fs.failNext("ENOSPC");
-    mark.set(true);
-    mark.set(true);
-    await mark.close();
+    marker.set(true);
+    marker.set(true);
+    await marker.close();
     assert.equal(warnings.length, 1);
     assert.equal((await QuotaMarker.open(fs, path, silentLogger)).wasSet, true);
   });

@@ -19,31 +19,31 @@ import {
 } from "../../tls/tls-fixture.ts";
 import { ServerFixture, tlsFile } from "../server-fixture.ts";
 
-describe("A member with --auto-tls and --peer-auto-tls", () => {
-  const world = new ServerFixture();
+describe("Member with --auto-tls and --peer-auto-tls", () => {
+  const fixture = new ServerFixture();
   let client: MetaStoreClient | undefined;
   after(async () => {
     client?.close();
-    await world.end();
+    await fixture.end();
   });
 
-  it("encrypts with certificates that it has made itself, for where it listens and is said to be", async () => {
-    const server = await world.start({
+  it("serves TLS with a generated certificate for its listen and advertised hosts", async () => {
+    const server = await fixture.start({
       ...{ "auto-tls": true, "listen-client-urls": "https://127.0.0.1:0" },
       "advertise-client-urls": "https://a.example:2379",
       ...{ "peer-auto-tls": true, "listen-peer-urls": "https://127.0.0.1:0" },
     });
-    const ca = readFileSync(join(world.folder, "data", "fixtures", "client", "cert.pem"));
+    const ca = readFileSync(join(fixture.folder, "data", "fixtures", "client", "cert.pem"));
     assert.equal(new X509Certificate(ca).subjectAltName, "IP Address:127.0.0.1, DNS:a.example");
     client = connect({ endpoints: `https://${server.addresses.client[0]}`, tls: { ca } });
     await client.kv.put("a", "1");
-    assert.ok(existsSync(join(world.folder, "data", "fixtures", "peer", "key.pem")));
+    assert.ok(existsSync(join(fixture.folder, "data", "fixtures", "peer", "key.pem")));
   });
 });
 
-describe("A member with https on all its ports", () => {
-  const world = new ServerFixture();
-  const file = (name: string): string => join(world.folder, name);
+describe("Member with TLS on all ports", () => {
+  const fixture = new ServerFixture();
+  const file = (name: string): string => join(fixture.folder, name);
   let ca: CertifiedKey;
   let good: CertifiedKey;
   let revoked: CertifiedKey;
@@ -55,11 +55,11 @@ describe("A member with https on all its ports", () => {
     good = await certificate("good", { issuer: ca });
     revoked = await certificate("revoked", { issuer: ca });
     const texts = { ...(await certificate("member", { issuer: ca })), ca: ca.cert };
-    const crl = revocationList(world.folder, ca, [revoked.cert]);
+    const crl = revocationList(fixture.folder, ca, [revoked.cert]);
     for (const [name, text] of Object.entries({ ...texts, crl })) writeFileSync(file(name), text);
     ports = await freePorts(5);
     const [clients, http, metrics, peers] = ports.map((port) => `https://127.0.0.1:${port}`);
-    await world.start({
+    await fixture.start({
       ...{ "cert-file": file("cert"), "key-file": file("key"), "trusted-ca-file": file("ca") },
       ...{ "peer-cert-file": file("cert"), "peer-key-file": file("key"), "peer-trusted-ca-file": file("ca") },
       ...{ "client-crl-file": file("crl"), "peer-crl-file": file("crl") },
@@ -71,11 +71,14 @@ describe("A member with https on all its ports", () => {
       ...{ "listen-peer-urls": peers!, "initial-advertise-peer-urls": peers!, port: String(ports[4]) },
     });
   });
-  after(() => world.end());
+  after(() => fixture.end());
 
   /** Returns the open connection if the member serves it, or undefined. */
-  async function open(port: number, shown?: CertifiedKey): Promise<TLSSocket | undefined> {
-    const socket = connectTls({ port, host: "127.0.0.1", ca: ca.cert, ...shown }).on("error", () => {});
+  async function open(port: number, clientCertificate?: CertifiedKey): Promise<TLSSocket | undefined> {
+    const socket = connectTls({ port, host: "127.0.0.1", ca: ca.cert, ...clientCertificate }).on(
+      "error",
+      () => {},
+    );
     // A gRPC port responds with a SETTINGS frame, and an HTTP port with a status line.
     socket.write(port === ports[0] ? http2Preface : "GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
     const response = await new Promise((resolve) =>
@@ -86,7 +89,7 @@ describe("A member with https on all its ports", () => {
     return undefined;
   }
 
-  it("takes the same certificates on each: etcd had one port that let revoked ones in (GHSA-3wh4-j44w-pg92)", async () => {
+  it("rejects revoked, untrusted and missing client certificates on every port (GHSA-3wh4-j44w-pg92)", async () => {
     const untrusted = await certificate("untrusted");
     for (const port of ports) {
       assert.ok((await open(port, good))?.destroy(), `good at ${port}`);
@@ -104,16 +107,16 @@ describe("A member with https on all its ports", () => {
     const doomed = await certificate("doomed", { issuer: ca });
     const [socket, kept] = [await open(ports[0]!, doomed), await open(ports[0]!, good)];
     assert.ok(socket && kept);
-    writeFileSync(file("crl"), revocationList(world.folder, ca, [doomed.cert]));
+    writeFileSync(file("crl"), revocationList(fixture.folder, ca, [doomed.cert]));
     await new Promise((resolve) => socket.once("close", resolve));
     assert.equal(kept.destroyed, false);
     kept.destroy();
   });
 });
 
-describe("A member with plain-text and TLS client URLs", () => {
-  const world = new ServerFixture();
-  after(() => world.end());
+describe("Member with plaintext and TLS client URLs", () => {
+  const fixture = new ServerFixture();
+  after(() => fixture.end());
   const pair = { "cert-file": tlsFile("cert"), "key-file": tlsFile("key") };
 
   /** Returns the status of a request for a host that is not whitelisted, over HTTP/1.1 and over HTTP/2. */
@@ -133,10 +136,10 @@ describe("A member with plain-text and TLS client URLs", () => {
     return [response.resume().statusCode, headers[":status"]];
   }
 
-  it("applies --host-whitelist to plain-text connections only, also if one port serves both", async () => {
+  it("applies --host-whitelist only to plaintext connections, even if one port serves both", async () => {
     const [plain, secure, both] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
     const urls = `http://${plain},https://${secure},http://${both},https://${both}`;
-    await world.start({ ...pair, "listen-client-urls": urls, "host-whitelist": "localhost" });
+    await fixture.start({ ...pair, "listen-client-urls": urls, "host-whitelist": "localhost" });
     for (const address of [plain, both]) assert.deepEqual(await statusesAt(`http://${address}`), [421, 421]);
     for (const address of [secure, both])
       assert.deepEqual(await statusesAt(`https://${address}`), [200, 200]);

@@ -8,7 +8,7 @@ import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
 
-describe("A self-signed certificate", () => {
+describe("selfSignedPair", () => {
   const root = mkdtempSync(join(tmpdir(), "metastore-self-signed-"));
   const folder = join(root, "fixtures", "client");
   const log = new RecordingLog();
@@ -29,7 +29,7 @@ describe("A self-signed certificate", () => {
     return new X509Certificate(readFileSync(pair.cert.path));
   };
 
-  it("is made where there is none, for the member's hosts and the years asked for, with a key for the member alone", async () => {
+  it("generates a certificate for the given hosts and validity, with a key file of mode 0600", async () => {
     const made = await make();
     assert.equal(made.subjectAltName, "IP Address:127.0.0.1, DNS:a.example");
     const days = (Date.parse(made.validTo) - Date.now()) / 86_400_000;
@@ -38,7 +38,7 @@ describe("A self-signed certificate", () => {
     assert.equal(log.lines.length, 1);
   });
 
-  it("is kept over starts, until its last month", async () => {
+  it("reuses the certificate until its last 30 days", async () => {
     const { serialNumber } = await make();
     assert.equal((await make()).serialNumber, serialNumber);
     const later = new (class extends SystemClock {

@@ -8,7 +8,7 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 import { usageError } from "../config/config-fixture.ts";
 import { tlsFile } from "../server-fixture.ts";
 
-describe("The files of TLS", () => {
+describe("tlsMaterialOf", () => {
   const cert = readFileSync(tlsFile("cert"));
   const key = readFileSync(tlsFile("key"));
   const fs = new SimFs({ seed: 1 });
@@ -38,7 +38,7 @@ describe("The files of TLS", () => {
     return tlsMaterialOf(files, await loadTlsFiles(fs, files));
   }
 
-  it("are read as they are", async () => {
+  it("returns the contents of valid files", async () => {
     const bare = { cert, key, dialling: undefined, ca: undefined, revoked: undefined };
     assert.deepEqual(await read(), bare);
     const diallingPair = { cert: file("--a", "/cert"), key: file("--b", "/key") };
@@ -46,35 +46,47 @@ describe("The files of TLS", () => {
     assert.deepEqual(await read("/cert", "/key", more), { ...bare, ca: cert, dialling: { cert, key } });
   });
 
-  it("are named, by flag and path, when they cannot be read", async () => {
+  it("names the flag and path of an unreadable file", async () => {
     await assert.rejects(read("/none"), usageError(/^--cert-file: .*\/none/));
     await assert.rejects(read("/cert", "/none"), usageError(/^--key-file: .*\/none/));
     const none = file("--trusted-ca-file", "/none");
     await assert.rejects(read("/cert", "/key", { ca: none }), usageError(/^--trusted-ca-file: .*\/none/));
   });
 
-  it("are named when they hold something else", async () => {
-    await assert.rejects(read("/text"), usageError(/^--cert-file: \/text holds no certificate/));
-    await assert.rejects(read("/key"), usageError(/^--cert-file: \/key holds no certificate/));
-    await assert.rejects(read("/cert", "/cert"), usageError(/^--key-file: \/cert holds no private key/));
+  it("names the flag and path of a file with the wrong contents", async () => {
+    await assert.rejects(
+      read("/text"),
+      usageError(/^--cert-file: \/text does not contain a valid certificate/),
+    );
+    await assert.rejects(
+      read("/key"),
+      usageError(/^--cert-file: \/key does not contain a valid certificate/),
+    );
+    await assert.rejects(
+      read("/cert", "/cert"),
+      usageError(/^--key-file: \/cert does not contain a valid private key/),
+    );
     const text = file("--x", "/text");
     await assert.rejects(
       read("/cert", "/key", { ca: text }),
-      usageError(/^--x: \/text holds no certificate/),
+      usageError(/^--x: \/text does not contain a valid certificate/),
     );
     await assert.rejects(
       read("/cert", "/key", { crl: text }),
-      usageError(/^--x: \/text holds no list of revoked/),
+      usageError(/^--x: \/text does not contain a valid certificate revocation list/),
     );
   });
 
-  it("are refused when the key is another certificate's", async () => {
+  it("rejects a key that does not match the certificate", async () => {
     for (const path of ["/same-kind", "/other-kind"]) {
-      await assert.rejects(read("/cert", path), usageError(/^--key-file: .* is not the key of \/cert$/));
+      await assert.rejects(
+        read("/cert", path),
+        usageError(/^--key-file: .* does not match the certificate \/cert$/),
+      );
     }
   });
 
-  it("are refused when the key is locked by a passphrase, since none could be given", async () => {
+  it("rejects a key that is encrypted with a passphrase", async () => {
     await assert.rejects(read("/cert", "/locked"), usageError(/^--key-file: \/locked/));
   });
 });

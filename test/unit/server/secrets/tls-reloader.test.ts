@@ -7,7 +7,7 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 import { certificate } from "../../tls/tls-fixture.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
 
-describe("Certificates that are replaced while a member runs", () => {
+describe("TlsReloader", () => {
   const rules = { isClientCertRequired: false };
   const files = {
     pair: { cert: { flag: "--cert-file", path: "/cert" }, key: { flag: "--key-file", path: "/key" } },
@@ -25,13 +25,13 @@ describe("Certificates that are replaced while a member runs", () => {
   async function seconds(count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       clock.advance(1_000);
-      for (let turn = 0; turn < 50; turn++) {
+      for (let iteration = 0; iteration < 50; iteration++) {
         await turnEnd();
         clock.runDeferred();
       }
     }
   }
-  const shown = (): string => String(tls.material.cert);
+  const currentCert = (): string => String(tls.material.cert);
 
   beforeEach(async () => {
     [fs, clock, log] = [new SimFs({ seed: 1 }), new SimClock(), new RecordingLog()];
@@ -41,50 +41,53 @@ describe("Certificates that are replaced while a member runs", () => {
   });
   afterEach(() => tls.close());
 
-  it("are taken within two seconds, and the log says so once", async () => {
+  it("loads changed files within two seconds and logs it once", async () => {
     const now = await certificate("new");
     place(now);
     await seconds(2);
-    assert.equal(shown(), now.cert);
+    assert.equal(currentCert(), now.cert);
     await seconds(5);
     assert.deepEqual(
       log.lines.map(({ message }) => message),
-      ["took new certificates for new connections"],
+      ["reloaded the TLS certificates; new connections use them"],
     );
   });
 
-  it("stay as they are while only one of the two files is there, which the log says once", async () => {
-    const before = shown();
+  it("keeps the old certificate, and warns once, while only one of the two files has been replaced", async () => {
+    const before = currentCert();
     const now = await certificate("new");
     place({ cert: now.cert });
     await seconds(9);
-    assert.equal(shown(), before);
+    assert.equal(currentCert(), before);
     assert.equal(log.lines.length, 1);
-    assert.match(String(log.lines[0]?.fields["error"]), /--key-file: \/key is not the key of \/cert/);
+    assert.match(
+      String(log.lines[0]?.fields["error"]),
+      /--key-file: \/key does not match the certificate \/cert/,
+    );
     place({ key: now.key });
     await seconds(2);
-    assert.equal(shown(), now.cert);
+    assert.equal(currentCert(), now.cert);
   });
 
-  it("make no noise where the second file comes a moment after the first", async () => {
+  it("does not warn if the key is replaced shortly after the certificate", async () => {
     const now = await certificate("new");
     place({ cert: now.cert });
     await seconds(1);
     place({ key: now.key });
     await seconds(2);
-    assert.equal(shown(), now.cert);
+    assert.equal(currentCert(), now.cert);
     assert.equal(log.lines.length, 1);
   });
 
-  it("stay as they are where the files are gone", async () => {
-    const before = shown();
+  it("keeps the old certificate if a file is deleted", async () => {
+    const before = currentCert();
     await fs.unlink("/cert");
     await seconds(5);
-    assert.equal(shown(), before);
+    assert.equal(currentCert(), before);
     assert.equal(log.lines.length, 1);
   });
 
-  it("are asked for in the log once a day, in the last month of those that are there", async () => {
+  it("warns once a day during the last 30 days before expiry", async () => {
     const days = (count: number): number => clock.wallMs() + count * 86_400_000;
     const soon = { startWallMs: 0, endWallMs: days(31) };
     place(await certificate("ending", soon));
@@ -92,7 +95,7 @@ describe("Certificates that are replaced while a member runs", () => {
     assert.equal(log.lines.length, 1);
     clock.moveBy(1.5 * 86_400_000);
     await seconds(5);
-    assert.match(log.lines[1]?.message ?? "", /ends soon/);
+    assert.match(log.lines[1]?.message ?? "", /expires soon/);
     assert.equal(log.lines[1]?.fields["until"], new Date(soon.endWallMs).toISOString());
     assert.equal(log.lines.length, 2);
     clock.moveBy(86_400_000);
@@ -100,11 +103,11 @@ describe("Certificates that are replaced while a member runs", () => {
     assert.equal(log.lines.length, 3);
   });
 
-  it("are looked at no more after the end", async () => {
-    const before = shown();
+  it("stops polling after close()", async () => {
+    const before = currentCert();
     tls.close();
     place(await certificate("new"));
     await seconds(5);
-    assert.equal(shown(), before);
+    assert.equal(currentCert(), before);
   });
 });

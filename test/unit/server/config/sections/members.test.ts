@@ -3,8 +3,8 @@ import { load, usageError } from "../config-fixture.ts";
 
 const cluster = "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9023";
 
-describe("The members that the flags name", () => {
-  it("are by number the URLs of --cluster, this one being --id", () => {
+describe("initialMembersOf", () => {
+  it("numbers the members by their position in --cluster and selects this one with --id", () => {
     const { peers, name, dataDir } = load({
       flags: { id: 2, cluster, port: "9122", "grpc-addr": "127.0.0.1:1" },
     });
@@ -24,25 +24,25 @@ describe("The members that the flags name", () => {
     );
   });
 
-  it("must say which one this is", () => {
+  it("requires an --id within range if --cluster lists several members", () => {
     assert.throws(
       () => load({ flags: { cluster } }),
-      usageError(/names 3 members, and nothing says which one/),
+      usageError(/--id is required because --cluster lists 3 members/),
     );
     assert.throws(
       () => load({ flags: { id: 4, cluster } }),
-      usageError(/--id=4 is not in --cluster, which has 3 URLs/),
+      usageError(/--id=4 is out of range: --cluster has 3 URLs/),
     );
     assert.throws(
       () => load({ flags: { id: 2, cluster: "http://a:1" } }),
-      usageError(/--id=2 is not in --cluster, which has 1 URL$/),
+      usageError(/--id=2 is out of range: --cluster has 1 URL$/),
     );
     assert.deepEqual(load({ flags: { cluster: "http://a:1" } }).peers.members, [
       { name: "default", peerUrls: ["http://a:1"] },
     ]);
   });
 
-  it("may be told by its URL where numbers no longer fit", () => {
+  it("selects this member in --cluster by --initial-advertise-peer-urls if it is set", () => {
     const flags = {
       id: 4,
       cluster,
@@ -55,12 +55,12 @@ describe("The members that the flags name", () => {
     for (const wrong of ["http://127.0.0.1:9024", "http://127.0.0.1:9022,http://127.0.0.1:9023"]) {
       assert.throws(
         () => load({ flags: { ...flags, "initial-advertise-peer-urls": wrong } }),
-        usageError(/^--initial-advertise-peer-urls has .* but missing from --cluster=/),
+        usageError(/^--initial-advertise-peer-urls=.* does not match one URL of --cluster=/),
       );
     }
   });
 
-  it("are by name those of --initial-cluster, a name with several URLs once", () => {
+  it("reads the members from --initial-cluster, merging the URLs of a repeated name", () => {
     const { peers } = load({
       flags: {
         name: "b",
@@ -77,7 +77,7 @@ describe("The members that the flags name", () => {
     assert.equal(peers.token, "t");
   });
 
-  it("hold this one, with the URLs that it advertises", () => {
+  it("requires --initial-cluster to list this member with its advertised peer URLs", () => {
     const given = (name: string, initialCluster: string, advertised?: string) => () =>
       load({
         flags: {
@@ -109,16 +109,16 @@ describe("The members that the flags name", () => {
     assert.throws(given("n", "http://h:1"), usageError(/has no member name/));
     assert.throws(
       () => load({ flags: { "initial-advertise-peer-urls": "," } }),
-      usageError(/--initial-advertise-peer-urls names no URL/),
+      usageError(/--initial-advertise-peer-urls is empty/),
     );
   });
 
-  it("are this one alone without flags", () => {
+  it("defaults to a single-member cluster", () => {
     const { peers } = load({ flags: { name: "n", "initial-advertise-peer-urls": "http://h:1" } });
     assert.deepEqual(peers.members, [{ name: "n", peerUrls: ["http://h:1"] }]);
   });
 
-  it("exist already for a member that joins", () => {
+  it("sets the state to existing with --join, and rejects --join without members or with the state new", () => {
     assert.equal(load({ flags: { id: 3, cluster, join: true } }).peers.state, "existing");
     assert.equal(
       load({ flags: { id: 3, cluster, "initial-cluster-state": "existing" } }).peers.state,
@@ -130,17 +130,20 @@ describe("The members that the flags name", () => {
       }).peers.state,
       "existing",
     );
-    assert.throws(() => load({ flags: { join: true } }), usageError(/does not say which cluster to join/));
+    assert.throws(
+      () => load({ flags: { join: true } }),
+      usageError(/requires the members of the cluster to join/),
+    );
     assert.throws(
       () => load({ flags: { id: 3, cluster, join: true, "initial-cluster-state": "new" } }),
       usageError(/--join and --initial-cluster-state=new contradict each other/),
     );
   });
 
-  it("are told in one way only", () => {
+  it("rejects --cluster together with --initial-cluster", () => {
     assert.throws(
       () => load({ flags: { id: 1, cluster, "initial-cluster": "default=http://localhost:2380" } }),
-      usageError(/--cluster and --initial-cluster say the same thing twice/),
+      usageError(/--cluster and --initial-cluster cannot be used together/),
     );
   });
 });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { load, usageError } from "../config-fixture.ts";
 
-describe("How a member speaks with the others", () => {
-  it("has etcd's defaults", () => {
+describe("peerConfigOf", () => {
+  it("uses etcd's defaults", () => {
     const { peers, warnings } = load();
     assert.deepEqual(peers, {
       self: { name: "default", peerUrls: ["http://localhost:2380"] },
@@ -20,7 +20,7 @@ describe("How a member speaks with the others", () => {
     assert.deepEqual(warnings, []);
   });
 
-  it("reads the flags of consensus and of member changes", () => {
+  it("reads the election and membership change flags", () => {
     const { peers, warnings } = load({
       flags: {
         "strict-reconfig-check": false,
@@ -41,11 +41,11 @@ describe("How a member speaks with the others", () => {
       [false, 2, false, false, 0],
     );
     assert.deepEqual(warnings, []);
-    assert.throws(() => load({ flags: { "max-learners": "0" } }), usageError(/whole number/));
-    assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), usageError(/whole number/));
+    assert.throws(() => load({ flags: { "max-learners": "0" } }), usageError(/not an integer/));
+    assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), usageError(/not an integer/));
   });
 
-  it("listens where it says it is: on an address itself, for a name on all interfaces", () => {
+  it("listens on the advertised IP address, or on all interfaces for an advertised host name", () => {
     const listening = (urls: string) =>
       load({ flags: { "initial-advertise-peer-urls": urls } }).peers.listeners.map(({ url }) => url);
     assert.deepEqual(listening("http://127.0.0.1:5"), ["http://127.0.0.1:5"]);
@@ -59,14 +59,14 @@ describe("How a member speaks with the others", () => {
     );
   });
 
-  it("listens where it is told, and warns when others would not find it there", () => {
+  it("listens on --listen-peer-urls, and warns if the default advertised URL is not among them", () => {
     const flags = { "listen-peer-urls": "http://0.0.0.0:7" };
     assert.deepEqual(load({ flags }).peers.listeners, [
       { host: "0.0.0.0", port: 7, isTls: false, url: "http://0.0.0.0:7" },
     ]);
     assert.match(
       load({ flags }).warnings.join(),
-      /told to find this one at http:\/\/localhost:2380, where it does/,
+      /advertises the peer URL http:\/\/localhost:2380 but does not listen on it/,
     );
     const advertised = { ...flags, "initial-advertise-peer-urls": "http://host.example:7" };
     assert.deepEqual(load({ flags: advertised }).warnings, []);
@@ -74,10 +74,10 @@ describe("How a member speaks with the others", () => {
       () => load({ flags: { "listen-peer-urls": "http://host.example:7" } }),
       usageError(/IP address/),
     );
-    assert.throws(() => load({ flags: { "listen-peer-urls": "," } }), usageError(/names no URL/));
+    assert.throws(() => load({ flags: { "listen-peer-urls": "," } }), usageError(/is empty/));
   });
 
-  it("wants a certificate for https, both its parts", () => {
+  it("requires both a certificate and a key for an https peer URL", () => {
     const https = { "initial-advertise-peer-urls": "https://127.0.0.1:5" };
     const pair = { "peer-cert-file": "c.pem", "peer-key-file": "k.pem" };
     assert.throws(
@@ -86,20 +86,26 @@ describe("How a member speaks with the others", () => {
         /^TLS key\/cert \(--peer-cert-file, --peer-key-file\) must be provided for peer url https:\/\/127.0.0.1:5 with HTTPS scheme$/,
       ),
     );
-    assert.throws(() => load({ flags: { ...https, "peer-cert-file": "c" } }), usageError(/belong together/));
-    assert.throws(() => load({ flags: { ...https, "peer-key-file": "k" } }), usageError(/belong together/));
+    assert.throws(
+      () => load({ flags: { ...https, "peer-cert-file": "c" } }),
+      usageError(/must be set together/),
+    );
+    assert.throws(
+      () => load({ flags: { ...https, "peer-key-file": "k" } }),
+      usageError(/must be set together/),
+    );
     const tls = load({ flags: { ...https, ...pair } }).peers.tls;
     assert.deepEqual([tls?.files.pair?.cert.path, tls?.files.pair?.key.path], ["c.pem", "k.pem"]);
     assert.equal(tls?.rules.isClientCertRequired, false);
   });
 
-  it("keeps a certificate for members that have https, though no URL in the flags has it, and warns", () => {
+  it("keeps the peer certificate, with a warning, if no peer URL uses https", () => {
     const plain = load({ flags: { "peer-cert-file": "c.pem", "peer-key-file": "k.pem" } });
     assert.equal(plain.peers.tls?.files.pair?.cert.path, "c.pem");
     assert.match(plain.warnings.join(), /peer traffic is not encrypted/);
   });
 
-  it("asks members for certificates when an authority is given", () => {
+  it("requires peer certificates if a trusted CA is set", () => {
     const https = {
       "initial-advertise-peer-urls": "https://127.0.0.1:5",
       "peer-cert-file": "c",
@@ -109,11 +115,11 @@ describe("How a member speaks with the others", () => {
     assert.deepEqual([tls?.files.ca?.path, tls?.rules.isClientCertRequired], ["ca", true]);
     assert.throws(
       () => load({ flags: { "peer-trusted-ca-file": "ca" } }),
-      usageError(/without a certificate of this member/),
+      usageError(/this member has no peer certificate/),
     );
   });
 
-  it("needs no certificate of its own to dial others by https", () => {
+  it("does not require a certificate to dial https peers", () => {
     const flags = { id: 1, cluster: "http://127.0.0.1:1,https://host.example:2" };
     assert.equal(load({ flags }).peers.tls, undefined);
     const pair = { "peer-cert-file": "c", "peer-key-file": "k" };

@@ -19,24 +19,24 @@ const sides = {
   },
 } as const;
 
-describe("The flags of TLS", () => {
+describe("tlsConfigOf", () => {
   for (const [side, { url, names, further }] of Object.entries(sides)) {
     const pair = { ...url, [names.cert]: "c", [names.key]: "k" };
     const read = (flags: Record<string, string | boolean>) => {
       const config = load({ flags });
       const tls = side === "client" ? config.tls : config.peers.tls;
-      return { warnings: config.warnings.join(), ...(tls ?? assert.fail("there is TLS")) };
+      return { warnings: config.warnings.join(), ...(tls ?? assert.fail("TLS is not configured")) };
     };
 
-    it(`ask for certificates, as in etcd, with an authority or --${further.auth} alone`, () => {
+    it(`requires client certificates if either a trusted CA or --${further.auth} is set, as etcd does`, () => {
       assert.equal(read(pair).rules.isClientCertRequired, false);
       assert.equal(read({ ...pair, [names.ca]: "ca" }).rules.isClientCertRequired, true);
-      const anybody = read({ ...pair, [further.auth]: true });
-      assert.equal(anybody.rules.isClientCertRequired, true);
-      assert.match(anybody.warnings, new RegExp(`--${further.auth} without --${names.ca} lets in`));
+      const withoutCa = read({ ...pair, [further.auth]: true });
+      assert.equal(withoutCa.rules.isClientCertRequired, true);
+      assert.match(withoutCa.warnings, new RegExp(`--${further.auth} without --${names.ca} accepts any`));
     });
 
-    it(`refuse rules for certificates that nobody is asked for, by name (${side})`, () => {
+    it(`rejects a CRL or allowed host names if client certificates are not required (${side})`, () => {
       for (const idle of [further.crl, further.hosts]) {
         assert.throws(
           () => read({ ...pair, [idle]: "x" }),
@@ -46,7 +46,7 @@ describe("The flags of TLS", () => {
       }
     });
 
-    it(`make --${names.auto} a certificate of our own, and let nothing stand beside it that it could not keep`, () => {
+    it(`selects a self-signed certificate with --${names.auto}, and rejects verification flags with it`, () => {
       const { files, rules } = read({ ...url, [names.auto]: true });
       assert.deepEqual(
         [files.pair, rules.isSelfSigned, rules.isClientCertRequired],
@@ -56,18 +56,18 @@ describe("The flags of TLS", () => {
         const flags = { ...url, [names.auto]: true, [other]: "x" };
         assert.throws(
           () => read(flags),
-          usageError(new RegExp(`^--${other} has no effect beside --${names.auto}`)),
+          usageError(new RegExp(`^--${other} cannot be used with --${names.auto}`)),
         );
       }
       const both = { ...url, [names.auto]: true, [further.auth]: true };
-      assert.throws(() => read(both), usageError(new RegExp(`^--${further.auth} has no effect beside`)));
+      assert.throws(() => read(both), usageError(new RegExp(`^--${further.auth} cannot be used with`)));
       const given = read({ ...pair, [names.auto]: true });
       assert.equal(given.files.pair?.cert.path, "c");
-      assert.match(given.warnings, new RegExp(`--${names.auto} is ignored: --${names.cert} is given`));
+      assert.match(given.warnings, new RegExp(`--${names.auto} is ignored because --${names.cert} is set`));
     });
   }
 
-  it("know members by the names or by the hosts in their certificates, not by both", () => {
+  it("restricts peer certificates by common name or by host name, but not by both", () => {
     const peer = {
       ...sides.peer.url,
       "peer-cert-file": "c",
@@ -83,17 +83,17 @@ describe("The flags of TLS", () => {
     );
   });
 
-  it("want both parts of what is shown to members that are dialled", () => {
+  it("requires --peer-client-cert-file and --peer-client-key-file together", () => {
     const peer = { ...sides.peer.url, "peer-cert-file": "c", "peer-key-file": "k" };
     const flags = { ...peer, "peer-client-cert-file": "c2", "peer-client-key-file": "k2" };
     assert.equal(load({ flags }).peers.tls?.files.diallingPair?.key.path, "k2");
     assert.throws(
       () => load({ flags: { ...peer, "peer-client-cert-file": "c2" } }),
-      usageError(/^--peer-client-cert-file and --peer-client-key-file belong together$/),
+      usageError(/^--peer-client-cert-file and --peer-client-key-file must be set together$/),
     );
   });
 
-  it("say which versions and ciphers are spoken, on both sides, and refuse what contradicts itself", () => {
+  it("reads the TLS versions and cipher suites, and rejects invalid combinations", () => {
     const flags = { ...sides.client.url, "cert-file": "c", "key-file": "k" };
     assert.deepEqual(
       [load({ flags }).tls?.rules.versionMin, load({ flags }).tls?.rules.versionMax],
@@ -116,9 +116,9 @@ describe("The flags of TLS", () => {
     }
   });
 
-  it("without a certificate ask nobody for one, and say so", () => {
+  it("warns that --client-cert-auth has no effect without a server certificate", () => {
     const { tls, warnings } = load({ flags: { "client-cert-auth": true } });
     assert.equal(tls, undefined);
-    assert.match(warnings.join(), /nobody is asked for a certificate: there is no --cert-file/);
+    assert.match(warnings.join(), /client certificates are not checked .* --cert-file is not set/);
   });
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { clientUrlsOf } from "../../../../../src/server/config/sections/topology.ts";
 import { load, usageError } from "../config-fixture.ts";
 
-describe("Who the member is and where it listens", () => {
+describe("topologyOf", () => {
   it("takes the name from --id unless there is a --name", () => {
     assert.equal(load({ flags: { id: 3 } }).name, "3");
     assert.equal(load({ flags: { id: 3, name: "n" } }).name, "n");
@@ -11,18 +11,18 @@ describe("Who the member is and where it listens", () => {
     }
   });
 
-  it("refuses two flags that say the same thing", () => {
+  it("rejects a short flag together with its etcd equivalent", () => {
     assert.throws(
       () => load({ flags: { "grpc-addr": ":1", "listen-client-urls": "http://127.0.0.1:1" } }),
-      usageError(/twice/),
+      usageError(/cannot be used together/),
     );
     assert.throws(
       () => load({ flags: { cluster: "http://a:1" }, env: { ETCD_INITIAL_CLUSTER: "default=http://a:1" } }),
-      usageError(/--cluster and ETCD_INITIAL_CLUSTER say the same thing twice/),
+      usageError(/--cluster and ETCD_INITIAL_CLUSTER cannot be used together/),
     );
   });
 
-  it("advertises where it listens, and asks when that is everywhere", () => {
+  it("advertises the listen URLs, and requires --advertise-client-urls if all are wildcards", () => {
     const listening = (url: string) => load({ flags: { "listen-client-urls": url } });
     assert.deepEqual(listening("http://127.0.0.1:5,http://[::1]:5").advertiseClientUrls, [
       "http://127.0.0.1:5",
@@ -33,14 +33,14 @@ describe("Who the member is and where it listens", () => {
     ]);
     assert.throws(() => listening("http://0.0.0.0:5"), usageError(/--advertise-client-urls is required/));
     assert.throws(() => listening("http://[::]:5"), usageError(/--advertise-client-urls is required/));
-    assert.throws(() => listening(","), usageError(/names no URL/));
+    assert.throws(() => listening(","), usageError(/is empty/));
     const given = load({
       flags: { "listen-client-urls": "http://0.0.0.0:5", "advertise-client-urls": "http://host.example:5" },
     });
     assert.deepEqual(given.advertiseClientUrls, ["http://host.example:5"]);
   });
 
-  it("says whether URLs were named, since others follow the ports that the system chooses", () => {
+  it("records whether advertised URLs were set, and otherwise derives them from the actual ports", () => {
     const url = "http://127.0.0.1:0";
     assert.equal(load({ flags: { "listen-client-urls": url } }).isAdvertiseGiven, false);
     const named = { "listen-client-urls": url, "advertise-client-urls": "http://a:1" };
@@ -51,13 +51,13 @@ describe("Who the member is and where it listens", () => {
     assert.deepEqual(clientUrlsOf(ports), ["http://127.0.0.1:7002"]);
   });
 
-  it("tells clients localhost for --grpc-addr on all interfaces, with a warning", () => {
+  it("advertises localhost, with a warning, if --grpc-addr listens on all interfaces", () => {
     const config = load({ flags: { "grpc-addr": ":7000" } });
     assert.deepEqual(config.advertiseClientUrls, ["http://localhost:7000"]);
-    assert.match(config.warnings.join(), /localhost; add --advertise-client-urls/);
+    assert.match(config.warnings.join(), /advertises localhost .* set --advertise-client-urls/);
   });
 
-  it("can serve HTTP and metrics on listeners of their own", () => {
+  it("reads separate listeners for HTTP and metrics", () => {
     const config = load({
       flags: { "listen-client-http-urls": "http://127.0.0.1:7", "listen-metrics-urls": "http://127.0.0.1:8" },
     });
@@ -65,13 +65,10 @@ describe("Who the member is and where it listens", () => {
     assert.equal(config.metricsListeners[0]?.port, 8);
   });
 
-  it("keeps the state and token of the initial cluster", () => {
+  it("reads the initial cluster state and token", () => {
     const config = load({ flags: { "initial-cluster-state": "existing", "initial-cluster-token": "t" } });
     assert.equal(config.peers.state, "existing");
     assert.equal(config.peers.token, "t");
-    assert.throws(
-      () => load({ flags: { "initial-cluster-state": "old" } }),
-      usageError(/not one of its values/),
-    );
+    assert.throws(() => load({ flags: { "initial-cluster-state": "old" } }), usageError(/not a valid value/));
   });
 });

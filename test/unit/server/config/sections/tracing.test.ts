@@ -3,10 +3,10 @@ import { UsageError } from "../../../../../src/lib/errors.ts";
 import { loadConfig } from "../../../../../src/server/config/index.ts";
 
 const tracingOf = (flags: Record<string, string>) =>
-  loadConfig({ flags, env: {}, readFile: () => assert.fail("no file is named") }).tracing;
+  loadConfig({ flags, env: {}, readFile: () => assert.fail("unexpected read of a config file") }).tracing;
 
-describe("The flags of tracing", () => {
-  it("are etcd's, and do nothing until it is enabled", () => {
+describe("Tracing flags", () => {
+  it("are ignored until tracing is enabled, then have etcd's defaults and are validated", () => {
     assert.equal(tracingOf({ "distributed-tracing-sampling-rate": "5" }), undefined);
     assert.deepEqual(tracingOf({ "enable-distributed-tracing": "true" }), {
       address: "localhost:4317",
