@@ -1,4 +1,4 @@
-/** HTTP/2 on the wire (RFC 9113), by hand: what no client library would send can be sent. */
+/** Builders for raw HTTP/2 frames (RFC 9113), including invalid frames that no client library would send. */
 import {
   FRAME_HEADER_BYTES,
   frameFlag,
@@ -20,7 +20,7 @@ export function frame(
   return Buffer.concat([frameHead(payload.length, type, flags, streamId), payload]);
 }
 
-/** The nine bytes before a payload that may never come. */
+/** Returns a 9-byte frame header without its payload. */
 export function frameHead(length: number, type: number, flags: number, streamId: number): Buffer {
   const head = Buffer.alloc(FRAME_HEADER_BYTES);
   writeFrameHeader(head, 0, length, type, flags, streamId);
@@ -52,7 +52,9 @@ export function uint32(value: number): Buffer {
   return bytes;
 }
 
-/** An HPACK integer behind `first`, whose low `bits` bits are its prefix. */
+/**
+ * Encodes an HPACK integer with a prefix of `bits` bits. `first` supplies the high bits of the first byte.
+ */
 export function hpackInteger(first: number, bits: number, value: number): Buffer {
   const max = 2 ** bits - 1;
   if (value < max) return Buffer.from([first | value]);
@@ -67,7 +69,7 @@ function hpackString(text: string): Buffer {
   return Buffer.concat([hpackInteger(0, 7, bytes.length), bytes]);
 }
 
-/** A literal field with a new name; `isIndexed` puts it into the peer's table. */
+/** Encodes a literal field with a new name. `isIndexed` adds it to the server's dynamic table. */
 export function literal(name: string, value: string, isIndexed = false): Buffer {
   return Buffer.concat([Buffer.from([isIndexed ? 0x40 : 0x00]), hpackString(name), hpackString(value)]);
 }
@@ -75,7 +77,7 @@ export function literal(name: string, value: string, isIndexed = false): Buffer 
 const METHOD_POST = 0x83;
 const SCHEME_HTTP = 0x86;
 
-/** The header block of a gRPC request; it leaves the peer's table as it is. */
+/** Returns the header block of a gRPC request. It does not change the server's dynamic table. */
 export function requestBlock(path: string, more: readonly (readonly [string, string])[] = []): Buffer {
   return Buffer.concat([
     Buffer.from([METHOD_POST, SCHEME_HTTP]),
@@ -87,7 +89,10 @@ export function requestBlock(path: string, more: readonly (readonly [string, str
   ]);
 }
 
-/** The same request, put into the peer's table by `first` and taken from there by `again`, in few bytes. */
+/**
+ * Returns two blocks for the same request: `first` adds its fields to the dynamic table, and `again` refers
+ * to them in a few bytes.
+ */
 export function repeatedBlocks(path: string): { first: Buffer; again: Buffer } {
   const fields = [
     literal(":path", path, true),
@@ -96,7 +101,7 @@ export function repeatedBlocks(path: string): { first: Buffer; again: Buffer } {
     literal("te", "trailers", true),
   ];
   const pseudo = Buffer.from([METHOD_POST, SCHEME_HTTP]);
-  // The latest entry is 62: the first of four is 65.
+  // The newest entry has index 62, so the first of the four has index 65.
   return {
     first: Buffer.concat([pseudo, ...fields]),
     again: Buffer.concat([pseudo, Buffer.from([0x80 | 65, 0x80 | 64, 0x80 | 63, 0x80 | 62])]),
@@ -111,7 +116,7 @@ export function data(streamId: number, payload: Buffer, isLast = false): Buffer 
   return frame(frameType.data, isLast ? frameFlag.endStream : 0, streamId, payload);
 }
 
-/** A gRPC message as the payload of DATA. */
+/** Returns a gRPC message with its length prefix. */
 export function grpcMessage(message: Buffer, flag = 0, claimedLength = message.length): Buffer {
   const head = Buffer.alloc(5);
   head[0] = flag;
@@ -119,7 +124,7 @@ export function grpcMessage(message: Buffer, flag = 0, claimedLength = message.l
   return Buffer.concat([head, message]);
 }
 
-/** A whole unary call, or a stream's first message. */
+/** Returns the frames of a complete unary call, or of a stream's headers and first message. */
 export function call(streamId: number, path: string, message: Buffer, isLast = true): Buffer {
   return Buffer.concat([headers(streamId, requestBlock(path)), data(streamId, grpcMessage(message), isLast)]);
 }
@@ -131,7 +136,7 @@ export interface ReceivedFrame {
   readonly payload: Buffer;
 }
 
-/** Cuts a stream of bytes into frames. */
+/** Splits a byte stream into frames. */
 export class FrameReader {
   #unread: Buffer = Buffer.alloc(0);
 

@@ -7,10 +7,12 @@ import type {
   TransportFactory,
 } from "../../src/server/api/index.ts";
 
-/** Faults that a transport might have, put around a sound one: each must turn a run red. */
-export const plants: Readonly<Record<string, (sound: TransportFactory) => TransportFactory>> = {
-  "a text that is dropped": (sound) => (methods, options) =>
-    sound(
+/**
+ * Wrappers that each inject one bug into a correct transport. The differential test must detect all of them.
+ */
+export const injectedBugs: Readonly<Record<string, (correct: TransportFactory) => TransportFactory>> = {
+  "a dropped status text": (correct) => (methods, options) =>
+    correct(
       withErrors(methods, (error) =>
         error instanceof StatusError || error instanceof RequestError
           ? new StatusError(error.grpc, "")
@@ -18,36 +20,36 @@ export const plants: Readonly<Record<string, (sound: TransportFactory) => Transp
       ),
       options,
     ),
-  "a code that is taken for another": (sound) => (methods, options) =>
-    sound(
+  "a wrong status code": (correct) => (methods, options) =>
+    correct(
       withErrors(methods, (error) =>
         error instanceof RequestError && error.grpc === 11 ? new StatusError(3, error.message) : error,
       ),
       options,
     ),
-  "a cancel that is not told": (sound) => (methods, options) =>
-    sound(
+  "a cancellation that does not reach the handler": (correct) => (methods, options) =>
+    correct(
       withContexts(methods, (context) => changed(context, { onCancel: () => {} })),
       options,
     ),
-  "a deadline that is not told": (sound) => (methods, options) =>
-    sound(
+  "a deadline that does not reach the handler": (correct) => (methods, options) =>
+    correct(
       withContexts(methods, (context) => changed(context, { timeoutMs: undefined })),
       options,
     ),
-  "binary metadata that is told": (sound) => (methods, options) =>
-    sound(
+  "binary metadata that reaches the handler": (correct) => (methods, options) =>
+    correct(
       withContexts(methods, (context) =>
         changed(context, { metadata: new Map([...context.metadata, ["trace-bin", "AQID"]]) }),
       ),
       options,
     ),
-  "a limit that is one byte too high": (sound) => (methods, options) =>
-    sound(methods, { ...options, messageBytesMax: options.messageBytesMax + 1 }),
-  "a method that is not known": (sound) => (methods, options) =>
-    sound(new Map([...methods].filter(([path]) => !path.endsWith("/EchoLater"))), options),
-  "a last byte that is lost": (sound) => (methods, options) =>
-    sound(
+  "a size limit that is one byte too high": (correct) => (methods, options) =>
+    correct(methods, { ...options, messageBytesMax: options.messageBytesMax + 1 }),
+  "a missing method": (correct) => (methods, options) =>
+    correct(new Map([...methods].filter(([path]) => !path.endsWith("/EchoLater"))), options),
+  "a response without its last byte": (correct) => (methods, options) =>
+    correct(
       new Map(
         [...methods].map(([path, handler]): [string, MethodHandler] =>
           handler.kind === "unary" && path.endsWith("/Echo")

@@ -1,36 +1,40 @@
 import { createPrng, type Prng } from "../../src/lib/prng.ts";
 
-/** Choices from a seed: the same seed and number give the same choices, whatever was drawn elsewhere. */
-export class Draw {
+/**
+ * Seeded random choices. The same seed and number give the same sequence, independently of all other
+ * instances.
+ */
+export class Random {
   readonly #prng: Prng;
 
   constructor(seed: number, number = 0) {
-    // Two rounds, so that neighbours of a seed share nothing.
+    // Use two rounds, so that adjacent seeds give unrelated sequences.
     this.#prng = createPrng(createPrng(seed).below(0x1_0000_0000) ^ Math.imul(number + 1, 0x9e3779b1));
   }
 
-  /** An integer in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number {
     return this.#prng.below(bound);
   }
 
-  /** An integer in [low, high]. */
+  /** Returns an integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.#prng.below(high - low + 1);
   }
 
-  /** True once in `of` draws. */
-  once(of: number): boolean {
+  /** Returns true with a probability of 1 in `of`. */
+  oneIn(of: number): boolean {
     return this.#prng.below(of) === 0;
   }
 
   pick<T>(list: readonly T[]): T {
     const chosen = list[this.#prng.below(list.length)];
-    if (chosen === undefined) throw new Error("nothing to pick from, or undefined picked");
+    if (chosen === undefined)
+      throw new Error("cannot pick from an empty list or a list that contains undefined");
     return chosen;
   }
 
-  /** One of `list` by its weight. */
+  /** Returns an element of `list` with a probability proportional to its weight. */
   weighted<T extends { readonly weight: number }>(list: readonly T[]): T {
     let rest = this.#prng.below(list.reduce((sum, { weight }) => sum + weight, 0));
     for (const entry of list) {

@@ -1,23 +1,28 @@
+/**
+ * Simple gRPC methods for the protocol tests. Each has one behaviour, so any difference is caused by the
+ * transport.
+ */
+
 import { type errorTable, type GrpcCode, RequestError, StatusError } from "../../src/lib/errors.ts";
 import type { DuplexStream, MethodHandler, MethodTable, ServerStream } from "../../src/server/api/index.ts";
 
-/** How a handler of `Fail` is to fail; its request, as JSON. */
-export type FailureWish =
+/** The JSON request of `Fail`, which selects the error that its handler throws. */
+export type FailureSpec =
   | { readonly kind: "status"; readonly code: number; readonly text: string }
   | { readonly kind: "row"; readonly row: keyof typeof errorTable }
   | { readonly kind: "unforeseen"; readonly text: string }
   | { readonly kind: "thing"; readonly text: string };
 
-/** What `Pour` and `Flood` are to send; their request, as JSON. */
-export interface PourWish {
+/** The JSON request of `Pour` (which respects backpressure) and `Flood` (which does not). */
+export interface PourSpec {
   readonly count: number;
   readonly bytes: number;
-  readonly failure?: FailureWish;
+  readonly failure?: FailureSpec;
 }
 
 export const SYNTHETIC = "/wire.T";
 
-/** Handlers that do one thing each, so that what differs is the transport. */
+/** The handlers by path. */
 export const syntheticMethods: MethodTable = new Map<string, MethodHandler>(
   Object.entries({
     Echo: { kind: "unary", handle: (request) => request },
@@ -36,14 +41,14 @@ export const syntheticMethods: MethodTable = new Map<string, MethodHandler>(
     Grow: { kind: "unary", handle: (request) => Buffer.alloc(Number(request.toString()), "g") },
     Pour: {
       kind: "serverStream",
-      handle: (request, stream) => pour(JSON.parse(request.toString()) as PourWish, stream),
+      handle: (request, stream) => pour(JSON.parse(request.toString()) as PourSpec, stream),
     },
     Flood: {
       kind: "serverStream",
       handle: (request, stream) => {
-        const wish = JSON.parse(request.toString()) as PourWish;
-        for (let sent = 0; sent < wish.count; sent++) stream.send(Buffer.alloc(wish.bytes, sent));
-        stream.end(wish.failure && errorOf(wish.failure));
+        const spec = JSON.parse(request.toString()) as PourSpec;
+        for (let sent = 0; sent < spec.count; sent++) stream.send(Buffer.alloc(spec.bytes, sent));
+        stream.end(spec.failure && errorOf(spec.failure));
       },
     },
     Silent: { kind: "serverStream", handle: () => {} },
@@ -87,36 +92,36 @@ function duplex(handle: (stream: DuplexStream) => void): MethodHandler {
 }
 
 function failureOf(request: Buffer): unknown {
-  return errorOf(JSON.parse(request.toString()) as FailureWish);
+  return errorOf(JSON.parse(request.toString()) as FailureSpec);
 }
 
-function errorOf(wish: FailureWish): Error {
-  switch (wish.kind) {
+function errorOf(spec: FailureSpec): Error {
+  switch (spec.kind) {
     case "status":
-      return new StatusError(wish.code as GrpcCode, wish.text);
+      return new StatusError(spec.code as GrpcCode, spec.text);
     case "row":
-      return new RequestError(wish.row);
+      return new RequestError(spec.row);
     case "unforeseen":
-      return new TypeError(wish.text);
+      return new TypeError(spec.text);
     case "thing":
-      // Not an Error at all: code that throws strings exists.
-      return wish.text as unknown as Error;
+      // Deliberately not an Error, because some code throws strings.
+      return spec.text as unknown as Error;
   }
 }
 
-function pour(wish: PourWish, stream: ServerStream): void {
+function pour(spec: PourSpec, stream: ServerStream): void {
   let sent = 0;
   const more = (): void => {
-    while (sent < wish.count) {
-      if (!stream.send(Buffer.alloc(wish.bytes, sent++))) return;
+    while (sent < spec.count) {
+      if (!stream.send(Buffer.alloc(spec.bytes, sent++))) return;
     }
-    stream.end(wish.failure && errorOf(wish.failure));
+    stream.end(spec.failure && errorOf(spec.failure));
   };
   stream.onDrain(more);
   more();
 }
 
-/** One message at a time: the next is not read before this one is answered. */
+/** Echoes one message at a time. The next message is not read until the previous one has been sent. */
 function pacedEcho(stream: DuplexStream): void {
   let [waiting, isHalfClosed] = [0, false];
   stream.onMessage((message) => {

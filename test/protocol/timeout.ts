@@ -1,8 +1,10 @@
-/** How long anything is waited for that must come: long enough for a laden machine, and never a verdict on speed. */
-export const PATIENCE_MS = 15_000;
+/** Timeouts for the protocol tests. */
 
-/** Resolves with true when `subscribe` calls back, with false after `limitMs`. */
-export function happened(subscribe: (done: () => void) => void, limitMs = PATIENCE_MS): Promise<boolean> {
+/** Timeout for an event that must happen. It is long enough for a loaded machine and does not test speed. */
+export const TIMEOUT_MS = 15_000;
+
+/** Resolves with true when `subscribe` calls its callback, or with false after `limitMs`. */
+export function waitForEvent(subscribe: (done: () => void) => void, limitMs = TIMEOUT_MS): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve(false), limitMs);
     subscribe(() => {
@@ -12,5 +14,5 @@ export function happened(subscribe: (done: () => void) => void, limitMs = PATIEN
   });
 }
 
-/** The same for a handler whose call has ended for its caller, and who is to be told. */
-export const HANDLER_PATIENCE_MS = 5_000;
+/** Timeout for a handler to be notified that its call has ended. */
+export const HANDLER_TIMEOUT_MS = 5_000;

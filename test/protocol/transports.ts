@@ -1,7 +1,10 @@
 import { createGrpcServer, type TransportFactory } from "../../src/server/api/index.ts";
 import { createGrpcTransport } from "./grpc-js/index.ts";
 
-/** The transports that the tools of this folder can drive, by the name that `--transport` takes. */
+/**
+ * The transports that the protocol tools can test, by their `--transport` name. `wire` is this project's gRPC
+ * server.
+ */
 export const transports: Readonly<Record<string, TransportFactory>> = {
   "grpc-js": createGrpcTransport,
   wire: createGrpcServer,
@@ -10,7 +13,7 @@ export const transports: Readonly<Record<string, TransportFactory>> = {
 export function transportNamed(name: string): TransportFactory {
   const factory = transports[name];
   if (factory === undefined) {
-    throw new Error(`no transport "${name}"; there are: ${Object.keys(transports).join(", ")}`);
+    throw new Error(`unknown transport "${name}"; use one of: ${Object.keys(transports).join(", ")}`);
   }
   return factory;
 }

@@ -1,47 +1,60 @@
-/** One thing that a caller does with its call. Waits end early when the call is over. */
+/**
+ * The description of one call in the differential test. The same plan is executed against both transports.
+ */
+
+/** One action of the client during a call. A step that waits ends early if the call ends. */
 export type Step =
-  /** Bytes of the body, in as many DATA frames as there are pieces. */
+  /** Sends request bytes, one DATA frame per piece. */
   | { readonly do: "send"; readonly pieces: readonly Buffer[] }
-  /** The last bytes, with END_STREAM; none: an empty DATA frame with it. */
+  /** Sends the last bytes with END_STREAM, or an empty DATA frame if there are none. */
   | { readonly do: "finish"; readonly bytes?: Buffer }
   | { readonly do: "reset"; readonly code: number }
-  /** Until this many messages have come back. */
+  /** Waits until `count` response messages have arrived. */
   | { readonly do: "await messages"; readonly count: number }
-  /** Until the handler's notes say this. */
+  /** Waits until the handler records an event that begins with `starts`. */
   | { readonly do: "await note"; readonly starts: string }
-  /** A unary call beside this one, on the same connection; when it goes well, until this many messages have come back. */
+  /**
+   * Makes a separate unary call on the same connection. If it succeeds, waits until this call has received
+   * `count` messages.
+   */
   | { readonly do: "aside"; readonly path: string; readonly body: Buffer; readonly count: number }
-  /** Reads the answer from here on; without it, from the start. */
+  /** Starts reading the response. A plan without this step reads from the beginning. */
   | { readonly do: "read" };
 
 interface PlanBase {
   readonly name: string;
   readonly path: string;
-  /** Calls on the store go one after the other, so that both stores take the same road. */
-  readonly isOfStore: boolean;
-  /** A race between call and cancel: a handler that never saw it is as good as one that was told of the cancel. */
+  /**
+   * Whether the call uses the store. Such calls run sequentially, so that both stores go through the same
+   * states.
+   */
+  readonly usesStore: boolean;
+  /**
+   * Whether the call races with its cancellation. A handler that was never called then counts as equal to a
+   * cancelled one.
+   */
   readonly isRace: boolean;
 }
 
-/** A call by bare HTTP/2. */
+/** A call made with a plain HTTP/2 client. */
 export interface RawPlan extends PlanBase {
   readonly via: "http2";
   readonly headers: Readonly<Record<string, string | readonly string[]>>;
   readonly steps: readonly Step[];
-  /** Has a connection to itself: it may end it, or fill its window. */
-  readonly isAlone: boolean;
-  /** Its answer holds the time of day: the lengths of its messages are compared, not their bytes. */
-  readonly isClocked: boolean;
+  /** Whether the call needs its own connection, because it may close the connection or exhaust its window. */
+  readonly needsOwnConnection: boolean;
+  /** Whether the response depends on the time. Only the lengths of its messages are then compared. */
+  readonly isTimeDependent: boolean;
 }
 
-/** A call by @grpc/grpc-js, as its users make it. */
+/** A call made with the `@grpc/grpc-js` client. */
 export interface ClientPlan extends PlanBase {
   readonly via: "grpc-js";
   readonly kind: "unary" | "serverStream" | "duplex";
   readonly metadata: readonly (readonly [key: string, value: string])[];
   readonly messages: readonly Buffer[];
   readonly deadlineMs: number | undefined;
-  /** Cancels once the handler's notes say this. */
+  /** The call is cancelled once the handler records an event that begins with this text. */
   readonly cancelAt: string | undefined;
 }
 

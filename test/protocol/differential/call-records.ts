@@ -1,3 +1,8 @@
+/**
+ * Records what each handler observes, so that the differential test and the fuzzer can check the server side
+ * of a call.
+ */
+
 import { createHash } from "node:crypto";
 import type {
   CallContext,
@@ -7,10 +12,10 @@ import type {
   ServerStream,
 } from "../../../src/server/api/index.ts";
 
-/** The header that tells which call of the test a call is. */
+/** Request header that carries the test's id for a call. */
 export const CALL_ID = "call-id";
 
-/** What the handler of one call was given, in the order it was given. */
+/** What the handler of one call observed. The events are in order. */
 export interface HandlerView {
   readonly metadata: readonly string[];
   readonly timeout: string;
@@ -18,11 +23,11 @@ export interface HandlerView {
   readonly events: readonly string[];
 }
 
-/** The tests' own note of one call. */
+/** The recorded events of one call. */
 export class CallRecord {
   readonly events: string[] = [];
   readonly context: CallContext;
-  /** The handler ended it, or was told that it is over. */
+  /** True once the handler has ended the call or has been notified of its cancellation. */
   isOver = false;
   readonly #listeners = new Set<() => void>();
 
@@ -56,21 +61,26 @@ export class CallRecord {
         .filter(([key]) => key !== CALL_ID)
         .map(([key, value]) => `${key}: ${value}`)
         .sort(),
-      timeout: timeoutMs === undefined ? "none" : timeoutWord(timeoutMs, metadata.get("grpc-timeout")),
+      timeout: timeoutMs === undefined ? "none" : describeTimeout(timeoutMs, metadata.get("grpc-timeout")),
       isPeerNamed: /^(127\.0\.0\.1|::1|::ffff:127\.0\.0\.1):\d+$/.test(peer),
       events: this.events,
     };
   }
 }
 
-/** Milliseconds on the wire are counted down while a call is on its way; what must hold is the range. */
-function timeoutWord(timeoutMs: number, header: string | undefined): string {
+/**
+ * Classifies a timeout by comparing it with its header. The exact value varies because the time runs while
+ * the call is in transit.
+ */
+function describeTimeout(timeoutMs: number, header: string | undefined): string {
   if (timeoutMs < 0 || !Number.isFinite(timeoutMs)) return `impossible: ${timeoutMs}`;
   const unitMs: Record<string, number> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
   const unit = unitMs[header?.at(-1) ?? ""];
-  if (header === undefined || unit === undefined) return `given without a header: ${timeoutMs}`;
-  // Microseconds and less are rounded by some up to a whole millisecond.
-  return timeoutMs <= Number.parseInt(header, 10) * unit + 1 ? "within the header's" : `beyond ${header}`;
+  if (header === undefined || unit === undefined) return `set without a header: ${timeoutMs}`;
+  // Some transports round sub-millisecond timeouts up to a whole millisecond.
+  return timeoutMs <= Number.parseInt(header, 10) * unit + 1
+    ? "within the header's timeout"
+    : `beyond ${header}`;
 }
 
 export function describeMessage(message: Buffer): string {
@@ -78,11 +88,11 @@ export function describeMessage(message: Buffer): string {
   return `${message.length} bytes ${createHash("sha1").update(message).digest("hex").slice(0, 12)}`;
 }
 
-/** Puts a notary between a transport and its handlers. */
+/** Wraps the handlers of a method table and keeps a record of every call. */
 export class CallRecords {
   readonly #records = new Map<string, CallRecord>();
   readonly #waiting = new Map<string, () => void>();
-  /** Calls that handlers were given and that are not over. */
+  /** Number of calls that have reached a handler and have not ended. */
   openCalls = 0;
   openedCalls = 0;
 
@@ -90,7 +100,7 @@ export class CallRecords {
     return this.#records.get(id);
   }
 
-  /** Runs `fn` when the call `id` comes to a handler; at once when it has. */
+  /** Runs `fn` when the call `id` reaches a handler, or immediately if it already has. */
   onOpen(id: string, fn: () => void): void {
     if (this.#records.has(id)) fn();
     else this.#waiting.set(id, fn);
@@ -113,18 +123,18 @@ export class CallRecords {
           handle: (request, context) => {
             const record = this.#open(context);
             record.note(`message ${describeMessage(request)}`);
-            let answer: ReturnType<typeof handler.handle>;
+            let result: ReturnType<typeof handler.handle>;
             try {
-              answer = handler.handle(request, context);
+              result = handler.handle(request, context);
             } catch (error) {
               record.finished("threw");
               throw error;
             }
-            if (Buffer.isBuffer(answer)) {
+            if (Buffer.isBuffer(result)) {
               record.finished("answered");
-              return answer;
+              return result;
             }
-            return answer.then(
+            return result.then(
               (message) => {
                 record.finished("answered");
                 return message;
@@ -172,7 +182,7 @@ export class CallRecords {
     const id = context.metadata.get(CALL_ID);
     if (id === undefined) return record;
     const earlier = this.#records.get(id);
-    if (earlier !== undefined) earlier.note("the same call came again");
+    if (earlier !== undefined) earlier.note("duplicate call");
     else this.#records.set(id, record);
     this.#waiting.get(id)?.();
     return record;
@@ -188,7 +198,7 @@ function guarded(record: CallRecord, run: () => void): void {
   }
 }
 
-/** The stream with its end noted; everything else goes straight through. */
+/** Wraps a stream so that its end and any backpressure are recorded. */
 function recordedEnd(stream: ServerStream, record: CallRecord): ServerStream {
   return {
     context: stream.context,
@@ -207,13 +217,13 @@ function recordedEnd(stream: ServerStream, record: CallRecord): ServerStream {
   };
 }
 
-/** Fast readers may block a sender or not, as chance has it; only those that wait for it look at this one. */
-function noteBlocked(isTaken: boolean, record: CallRecord): boolean {
-  if (!isTaken && !record.isOver && !record.events.includes(BLOCKED)) record.note(BLOCKED);
-  return isTaken;
+/** Records the first backpressure. It depends on timing, so only plans that wait for it use this event. */
+function noteBlocked(hasCapacity: boolean, record: CallRecord): boolean {
+  if (!hasCapacity && !record.isOver && !record.events.includes(BLOCKED)) record.note(BLOCKED);
+  return hasCapacity;
 }
 
-/** The note that `send` said false. Left out of what is compared. */
+/** The event recorded when `send` returns false. It is excluded from the comparison. */
 export const BLOCKED = "blocked";
 
 class RecordedStream implements DuplexStream {

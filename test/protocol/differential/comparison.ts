@@ -1,14 +1,16 @@
+/** Runs the same random calls against two transports and collects the differences in their outcomes. */
+
 import type { TransportFactory } from "../../../src/server/api/index.ts";
-import { Draw } from "../random.ts";
+import { Random } from "../random.ts";
 import type { CallPlan } from "./call-plan.ts";
-import { World } from "./fixture.ts";
-import { coverOf, type HonestDifference } from "./known-differences.ts";
+import { TransportFixture } from "./fixture.ts";
+import { findKnownDifference, type KnownDifference } from "./known-differences.ts";
 import { type Difference, differencesOf, type Outcome } from "./outcome.ts";
 import { makeStorePlan } from "./store-plans.ts";
 import { makeClientPlan, makeSyntheticPlan } from "./synthetic-plans.ts";
 
-/** Calls that are under way together. */
-const UNDER_WAY = 48;
+/** Number of concurrent calls. */
+const CONCURRENCY = 48;
 
 export interface UnequalCall {
   readonly number: number;
@@ -22,38 +24,45 @@ export interface ComparisonReport {
   readonly calls: number;
   readonly unequal: readonly UnequalCall[];
   readonly unequalCount: number;
-  /** Calls of the reference that waited in vain for something: the plan is amiss, or both transports are. */
-  readonly inVain: number;
-  /** Calls by the name of their plan. */
+  /**
+   * Number of calls that timed out on the reference transport. This indicates a faulty plan or a bug in both
+   * transports.
+   */
+  readonly timedOut: number;
+  /** Number of calls by plan name. */
   readonly names: ReadonlyMap<string, number>;
-  readonly covered: ReadonlyMap<HonestDifference, number>;
+  readonly covered: ReadonlyMap<KnownDifference, number>;
 }
 
 export interface ComparisonOptions {
   readonly seed: number;
   readonly calls: number;
   readonly unequalKept: number;
-  /** Makes no more calls when so many were unequal. */
+  /** The comparison stops after this many calls have differed. */
   readonly unequalMax: number;
 }
 
-/** Call `number` of a seed, whatever the calls before it were. */
+/** Returns the plan of a call. It depends only on the seed and the call's number. */
 export function planOf(seed: number, number: number): CallPlan {
-  const draw = new Draw(seed, number);
+  const draw = new Random(seed, number);
   const kind = draw.below(20);
   if (kind < 4) return makeClientPlan(draw);
   return kind < 10 ? makeStorePlan(draw) : makeSyntheticPlan(draw);
 }
 
-/** Makes the same calls over both transports and compares what came of each. */
+/** Makes the same calls on both transports and compares the outcomes. */
 export async function compareTransports(
   reference: TransportFactory,
   underTest: TransportFactory,
   options: ComparisonOptions,
 ): Promise<ComparisonReport> {
-  const comparison = new Comparison(options, await World.start(reference), await World.start(underTest));
+  const comparison = new Comparison(
+    options,
+    await TransportFixture.start(reference),
+    await TransportFixture.start(underTest),
+  );
   try {
-    await Promise.all(Array.from({ length: UNDER_WAY }, () => comparison.work()));
+    await Promise.all(Array.from({ length: CONCURRENCY }, () => comparison.work()));
   } finally {
     await comparison.close();
   }
@@ -63,17 +72,17 @@ export async function compareTransports(
 class Comparison implements ComparisonReport {
   readonly unequal: UnequalCall[] = [];
   readonly names = new Map<string, number>();
-  readonly covered = new Map<HonestDifference, number>();
+  readonly covered = new Map<KnownDifference, number>();
   calls = 0;
   unequalCount = 0;
-  inVain = 0;
+  timedOut = 0;
   readonly #options: ComparisonOptions;
-  readonly #left: World;
-  readonly #right: World;
+  readonly #left: TransportFixture;
+  readonly #right: TransportFixture;
   #next = 0;
-  #storeTurn: Promise<unknown> = Promise.resolve();
+  #lastStoreCall: Promise<unknown> = Promise.resolve();
 
-  constructor(options: ComparisonOptions, left: World, right: World) {
+  constructor(options: ComparisonOptions, left: TransportFixture, right: TransportFixture) {
     this.#options = options;
     this.#left = left;
     this.#right = right;
@@ -90,8 +99,8 @@ class Comparison implements ComparisonReport {
       const plan = planOf(this.#options.seed, number);
       const run = (): Promise<[Outcome, Outcome]> =>
         Promise.all([this.#left.run(plan, String(number)), this.#right.run(plan, String(number))]);
-      const outcomes = plan.isOfStore ? this.#storeTurn.then(run) : run();
-      if (plan.isOfStore) this.#storeTurn = outcomes;
+      const outcomes = plan.usesStore ? this.#lastStoreCall.then(run) : run();
+      if (plan.usesStore) this.#lastStoreCall = outcomes;
       this.#compare(number, plan, ...(await outcomes));
     }
   }
@@ -99,11 +108,11 @@ class Comparison implements ComparisonReport {
   #compare(number: number, plan: CallPlan, left: Outcome, right: Outcome): void {
     this.calls++;
     this.names.set(plan.name, (this.names.get(plan.name) ?? 0) + 1);
-    if (isInVain(left)) this.inVain++;
+    if (hasTimedOut(left)) this.timedOut++;
     const differences = differencesOf(left, right).filter((difference) => {
-      const cover = coverOf(plan, difference);
-      if (cover !== undefined) this.covered.set(cover, (this.covered.get(cover) ?? 0) + 1);
-      return cover === undefined;
+      const known = findKnownDifference(plan, difference);
+      if (known !== undefined) this.covered.set(known, (this.covered.get(known) ?? 0) + 1);
+      return known === undefined;
     });
     if (differences.length === 0) return;
     this.unequalCount++;
@@ -113,8 +122,8 @@ class Comparison implements ComparisonReport {
   }
 }
 
-function isInVain({ caller, handler }: Outcome): boolean {
-  const waits = caller["inVain"];
+function hasTimedOut({ caller, handler }: Outcome): boolean {
+  const waits = caller["timedOut"];
   if (Array.isArray(waits) && waits.length > 0) return true;
   return typeof handler === "object" && handler.events.includes("never ended");
 }

@@ -1,17 +1,20 @@
 /**
- * npm run test:differential: the same random calls over two transports, and all that can be seen of them compared.
- *   --transport NAME  the transport under test (wire, or grpc-js against itself, which shows that the test is sound)
- *   --reference NAME  what it is held to (grpc-js)
- *   --calls N         how many (2000)
- *   --seed S          which (1); a failure names its seed and its number
- *   --planted         puts each planted fault around the transport in turn: every one must be found
+ * `npm run test:differential` makes the same random calls on two transports and compares everything that the
+ * client and the handler observe.
+ *
+ * - `--transport NAME`: the transport under test (default `wire`). `grpc-js` compares the reference with
+ *   itself, which validates the test.
+ * - `--reference NAME`: the reference transport (default `grpc-js`).
+ * - `--calls N`: the number of calls (default 2000).
+ * - `--seed S`: the random seed (default 1). A failure prints its seed and call number.
+ * - `--planted`: wraps the transport with each injected bug in turn, and checks that every bug is detected.
  */
 import { parseArgs } from "node:util";
-import { plants } from "../injected-bugs.ts";
+import { injectedBugs } from "../injected-bugs.ts";
 import { transportNamed, transports } from "../transports.ts";
 import { printedPlan } from "./call-plan.ts";
 import { type ComparisonReport, compareTransports, type UnequalCall } from "./comparison.ts";
-import { honestDifferences } from "./known-differences.ts";
+import { knownDifferences } from "./known-differences.ts";
 
 const SHOWN_MAX = 20;
 const last = Object.keys(transports).at(-1) ?? "grpc-js";
@@ -30,7 +33,7 @@ const calls = Number(flags.calls);
 
 async function main(): Promise<number> {
   const [reference, underTest] = [transportNamed(flags.reference), transportNamed(flags.transport)];
-  if (flags.planted) return findPlants();
+  if (flags.planted) return checkInjectedBugs();
   const startedAt = performance.now();
   const options = { seed, calls, unequalKept: SHOWN_MAX, unequalMax: Number.POSITIVE_INFINITY };
   const report = await compareTransports(reference, underTest, options);
@@ -38,21 +41,21 @@ async function main(): Promise<number> {
   showCounts(report);
   const seconds = (performance.now() - startedAt) / 1_000;
   console.log(
-    `${flags.transport} held to ${flags.reference}, seed ${seed}: ${(report.calls / seconds).toFixed(0)} calls/s`,
+    `${flags.transport} compared with ${flags.reference}, seed ${seed}: ${(report.calls / seconds).toFixed(0)} calls/s`,
   );
-  if (report.inVain > 0) console.log(`${report.inVain} calls waited in vain, on both sides`);
+  if (report.timedOut > 0) console.log(`${report.timedOut} calls timed out on the reference transport`);
   console.log(`${report.unequalCount} of ${report.calls} calls differed`);
   console.log(report.unequalCount === 0 ? "1 passed, 0 failed" : "0 passed, 1 failed");
   return report.unequalCount === 0 ? 0 : 1;
 }
 
-async function findPlants(): Promise<number> {
+async function checkInjectedBugs(): Promise<number> {
   let missed = 0;
-  const entries = Object.entries(plants);
-  for (const [name, plant] of entries) {
+  const entries = Object.entries(injectedBugs);
+  for (const [name, injectBug] of entries) {
     const report = await compareTransports(
       transportNamed(flags.reference),
-      plant(transportNamed(flags.transport)),
+      injectBug(transportNamed(flags.transport)),
       { seed, calls, unequalKept: 1, unequalMax: 1 },
     );
     const found = report.unequal[0];
@@ -89,9 +92,9 @@ function short(text: string): string {
 function showCounts(report: ComparisonReport): void {
   const names = [...report.names].sort(([, a], [, b]) => b - a).map(([name, count]) => `${name} ${count}`);
   console.log(`calls by kind: ${names.join(", ")}`);
-  for (const entry of honestDifferences) {
+  for (const entry of knownDifferences) {
     const count = report.covered.get(entry) ?? 0;
-    console.log(`meant to differ, ${count} times: ${entry.field} of ${entry.plan}: ${entry.reason}`);
+    console.log(`known difference, ${count} times: ${entry.field} of ${entry.plan}: ${entry.reason}`);
   }
 }
 

@@ -15,16 +15,19 @@ import { Http2Caller } from "./http2-caller.ts";
 import type { Outcome } from "./outcome.ts";
 import { sizeLimits } from "./synthetic-plans.ts";
 
-/** A member whose answers depend on its calls alone: what is left of a lease is told as if no time had passed. */
+/** A node whose responses do not depend on time: a live lease always reports its full TTL. */
 class TimelessNode extends FakeNode {
   override async leaseTimeToLive(id: bigint, keys: boolean) {
-    const answer = await super.leaseTimeToLive(id, keys);
-    return { ...answer, ttl: answer.ttl > 0 ? answer.grantedTtl : answer.ttl };
+    const response = await super.leaseTimeToLive(id, keys);
+    return { ...response, ttl: response.ttl > 0 ? response.grantedTtl : response.ttl };
   }
 }
 
-/** One transport over a fresh store and the synthetic methods, and callers of it. */
-export class World {
+/**
+ * One side of the differential test: a transport that serves a fresh store and the synthetic methods, and
+ * clients for it.
+ */
+export class TransportFixture {
   readonly records: CallRecords;
   readonly #node: FakeNode;
   readonly #transport: Transport;
@@ -39,14 +42,14 @@ export class World {
     this.#grpc = new GrpcCaller(port, records);
   }
 
-  static async start(factory: TransportFactory): Promise<World> {
+  static async start(factory: TransportFactory): Promise<TransportFixture> {
     const node = new TimelessNode();
     const records = new CallRecords();
     const methods = records.recorded(
       new Map([...createMethodTable(new Operations(node, tableOptions), tableOptions), ...syntheticMethods]),
     );
     const transport = factory(methods, { ...transportOptions, ...sizeLimits });
-    return new World(node, transport, await transport.listen(), records);
+    return new TransportFixture(node, transport, await transport.listen(), records);
   }
 
   run(plan: CallPlan, id: string): Promise<Outcome> {

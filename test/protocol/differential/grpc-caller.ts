@@ -7,14 +7,14 @@ import {
   Metadata,
   type ServiceError,
 } from "@grpc/grpc-js";
-import { HANDLER_PATIENCE_MS, happened } from "../timeout.ts";
+import { HANDLER_TIMEOUT_MS, waitForEvent } from "../timeout.ts";
 import type { ClientPlan } from "./call-plan.ts";
 import { CALL_ID, type CallRecords, describeMessage } from "./call-records.ts";
 import { handlerOutcome, type Outcome } from "./outcome.ts";
 
 const same = (message: Buffer): Buffer => message;
 
-/** Makes calls as users of @grpc/grpc-js make them. */
+/** Executes call plans with the `@grpc/grpc-js` client and reports what it observes. */
 export class GrpcCaller {
   readonly #client: Client;
   readonly #records: CallRecords;
@@ -36,7 +36,7 @@ export class GrpcCaller {
     const caller = await this.#run(plan, id);
     const record = this.#records.get(id);
     if (record !== undefined && !record.isOver) {
-      await happened((done) => record.onNote(() => record.isOver && done()), HANDLER_PATIENCE_MS);
+      await waitForEvent((done) => record.onNote(() => record.isOver && done()), HANDLER_TIMEOUT_MS);
     }
     const handler = handlerOutcome(plan, this.#records.get(id));
     this.#records.forget(id);
@@ -64,10 +64,10 @@ export class GrpcCaller {
           request,
           metadata,
           options,
-          (error, answer) => {
+          (error, response) => {
             if (error) this.#noteError(seen, error, plan);
-            if (answer !== undefined) messages.push(describeMessage(answer));
-            // The status comes after the answer, in the same turn.
+            if (response !== undefined) messages.push(describeMessage(response));
+            // The status event follows this callback in the same event-loop iteration.
             setImmediate(settle);
           },
         );
@@ -103,17 +103,18 @@ export class GrpcCaller {
   #cancelAt(id: string, starts: string, cancel: () => void): void {
     this.#records.onOpen(id, () => {
       const record = this.#records.get(id);
-      const look = (): void => {
+      const check = (): void => {
         if (record?.events.some((event) => event.startsWith(starts))) cancel();
       };
-      record?.onNote(look);
-      look();
+      record?.onNote(check);
+      check();
     });
   }
 
   #noteError(seen: Record<string, unknown>, error: ServiceError, plan: ClientPlan): void {
     seen["code"] = error.code;
-    // A client whose own clock ends the call says how long it waited, and where.
+    // If the client's own timer ends the call, the text contains the elapsed time and the address, which
+    // vary.
     if (!(plan.deadlineMs !== undefined && error.code === 4)) seen["details"] = error.details;
   }
 

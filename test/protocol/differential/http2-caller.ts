@@ -6,7 +6,7 @@ import {
   type OutgoingHttpHeaders,
 } from "node:http2";
 import { SYNTHETIC } from "../synthetic-methods.ts";
-import { HANDLER_PATIENCE_MS, happened, PATIENCE_MS } from "../timeout.ts";
+import { HANDLER_TIMEOUT_MS, TIMEOUT_MS, waitForEvent } from "../timeout.ts";
 import type { RawPlan, Step } from "./call-plan.ts";
 import { CALL_ID, type CallRecord, type CallRecords, describeMessage } from "./call-records.ts";
 import { decodedText, handlerOutcome, type Outcome } from "./outcome.ts";
@@ -15,12 +15,12 @@ import { grpcHeaders } from "./synthetic-plans.ts";
 const emptyMessage = Buffer.alloc(5);
 const SHARED_SESSIONS = 3;
 
-/** Makes calls by bare HTTP/2 and sees every part of the answer. */
+/** Executes call plans with a plain HTTP/2 client, which can observe every part of the response. */
 export class Http2Caller {
   readonly #origin: string;
   readonly #records: CallRecords;
   readonly #shared: (ClientHttp2Session | undefined)[] = Array.from({ length: SHARED_SESSIONS });
-  #turn = 0;
+  #nextSession = 0;
 
   constructor(port: number, records: CallRecords) {
     this.#origin = `http://127.0.0.1:${port}`;
@@ -32,16 +32,16 @@ export class Http2Caller {
   }
 
   async call(plan: RawPlan, id: string): Promise<Outcome> {
-    const session = plan.isAlone ? this.#connect() : this.#sharedSession();
+    const session = plan.needsOwnConnection ? this.#connect() : this.#sharedSession();
     try {
       return await new Http2Call(plan, id, session, this.#records).outcome();
     } finally {
-      if (plan.isAlone) session.destroy();
+      if (plan.needsOwnConnection) session.destroy();
     }
   }
 
   #sharedSession(): ClientHttp2Session {
-    const slot = this.#turn++ % SHARED_SESSIONS;
+    const slot = this.#nextSession++ % SHARED_SESSIONS;
     const session = this.#shared[slot];
     if (session !== undefined && !session.closed && !session.destroyed) return session;
     const fresh = this.#connect();
@@ -52,7 +52,7 @@ export class Http2Caller {
   #connect(): ClientHttp2Session {
     const session = connect(this.#origin);
     session.setMaxListeners(0);
-    session.on("error", () => {}); // calls see it as their own end
+    session.on("error", () => {}); // Each call sees the error as its own stream closing.
     return session;
   }
 }
@@ -64,13 +64,15 @@ class Http2Call {
   readonly #records: CallRecords;
   readonly #caller: Record<string, unknown> = {};
   readonly #messages: string[] = [];
-  readonly #inVain: string[] = [];
+  readonly #timedOut: string[] = [];
   readonly #changed = new Set<() => void>();
   #unread: Buffer = Buffer.alloc(0);
-  /** Messages that a step has waited for: those of a call that is reset later are no matter of chance. */
+  /**
+   * Number of messages that a step has waited for. Only these are deterministic if the call is reset later.
+   */
   #awaited = 0;
   #isClosed = false;
-  #isAnswered = false;
+  #isResponseEnded = false;
   #hasReset = false;
   #stream: ClientHttp2Stream | undefined;
 
@@ -86,7 +88,7 @@ class Http2Call {
     if (stream !== undefined) {
       for (const step of this.#plan.steps) {
         if (this.#isClosed) break;
-        await this.#take(step, stream);
+        await this.#runStep(step, stream);
       }
       await this.#end(stream);
     }
@@ -108,21 +110,21 @@ class Http2Call {
       return undefined;
     }
     this.#stream = stream;
-    stream.on("error", () => {}); // the code of the reset tells it
-    stream.on("response", (answer, flags) => {
-      this.#caller["status"] = answer[":status"];
-      this.#caller["contentType"] = answer["content-type"];
-      this.#note("headers", answer);
+    stream.on("error", () => {}); // The reset code is recorded instead.
+    stream.on("response", (response, flags) => {
+      this.#caller["status"] = response[":status"];
+      this.#caller["contentType"] = response["content-type"];
+      this.#note("headers", response);
       if ((flags & 1) !== 0) this.#caller["isTrailersOnly"] = true;
     });
     stream.on("trailers", (trailers) => this.#note("trailers", trailers));
     stream.on("end", () => {
-      this.#isAnswered = true;
-      this.#tell();
+      this.#isResponseEnded = true;
+      this.#notify();
     });
     stream.on("close", () => {
       this.#isClosed = true;
-      this.#tell();
+      this.#notify();
     });
     if (steps.every((step) => step.do !== "read")) this.#read(stream);
     return stream;
@@ -135,15 +137,15 @@ class Http2Call {
         const length = this.#unread.readUInt32BE(1);
         if (this.#unread.length < 5 + length) break;
         const message = this.#unread.subarray(5, 5 + length);
-        const content = this.#plan.isClocked ? `${length} bytes` : describeMessage(message);
+        const content = this.#plan.isTimeDependent ? `${length} bytes` : describeMessage(message);
         this.#messages.push(`${this.#unread[0]} ${content}`);
         this.#unread = this.#unread.subarray(5 + length);
       }
-      this.#tell();
+      this.#notify();
     });
   }
 
-  async #take(step: Step, stream: ClientHttp2Stream): Promise<void> {
+  async #runStep(step: Step, stream: ClientHttp2Stream): Promise<void> {
     switch (step.do) {
       case "send":
         for (const piece of step.pieces) stream.write(piece);
@@ -163,38 +165,41 @@ class Http2Call {
         this.#awaited = Math.max(this.#awaited, step.count);
         return this.#until(
           `${step.count} messages`,
-          () => this.#isAnswered || this.#messages.length >= step.count,
+          () => this.#isResponseEnded || this.#messages.length >= step.count,
         );
       case "aside":
-        if ((await this.#aside(step.path, step.body)) !== "0") return;
-        return this.#take({ do: "await messages", count: step.count }, stream);
+        if ((await this.#callSeparately(step.path, step.body)) !== "0") return;
+        return this.#runStep({ do: "await messages", count: step.count }, stream);
       case "await note": {
         const isNoted = (record: CallRecord | undefined): boolean =>
           record?.events.some((event) => event.startsWith(step.starts)) === true;
         this.#records.onOpen(this.#id, () => {
-          this.#records.get(this.#id)?.onNote(() => this.#tell());
-          this.#tell();
+          this.#records.get(this.#id)?.onNote(() => this.#notify());
+          this.#notify();
         });
-        return this.#until(step.starts, () => this.#isAnswered || isNoted(this.#records.get(this.#id)));
+        return this.#until(step.starts, () => this.#isResponseEnded || isNoted(this.#records.get(this.#id)));
       }
     }
   }
 
-  /** The end of the stream; a caller that has not finished its own side is let go by the server or lets go itself. */
+  /**
+   * Waits for the stream to close. If the request is still open, records whether the server closes the
+   * stream, then cancels it.
+   */
   async #end(stream: ClientHttp2Stream): Promise<void> {
-    await this.#until("the end", () => this.#isAnswered);
+    await this.#until("the end", () => this.#isResponseEnded);
     if (this.#isClosed) return;
-    if (this.#isAnswered && !stream.writableEnded && !this.#hasReset) {
+    if (this.#isResponseEnded && !stream.writableEnded && !this.#hasReset) {
       await this.#fence();
       this.#caller["isLetGo"] = this.#isClosed;
       stream.close(8);
-    } else if (!this.#isAnswered) stream.close(8);
+    } else if (!this.#isResponseEnded) stream.close(8);
     await this.#until("the close", () => this.#isClosed);
   }
 
   #seen(): Record<string, unknown> {
-    // Whether an answer comes before a cancel is chance.
-    if (this.#hasReset) return { messages: this.#messages.slice(0, this.#awaited), inVain: this.#inVain };
+    // Whether a response arrives before a cancellation depends on timing.
+    if (this.#hasReset) return { messages: this.#messages.slice(0, this.#awaited), timedOut: this.#timedOut };
     return {
       ...this.#caller,
       messages: this.#messages,
@@ -202,31 +207,37 @@ class Http2Call {
       ...(this.#stream === undefined || this.#caller["isLetGo"] === false
         ? {}
         : { resetCode: this.#stream.rstCode }),
-      inVain: this.#inVain,
+      timedOut: this.#timedOut,
     };
   }
 
-  /** What the handler saw, once it knows the end; a call that came to none is known by a later one that did. */
+  /**
+   * Returns what the handler observed, once it has ended. A later call on the same connection confirms that a
+   * handler was never called.
+   */
   async #handler(): Promise<Outcome["handler"]> {
     if (this.#records.get(this.#id) === undefined) await this.#fence();
     const record = this.#records.get(this.#id);
     if (record !== undefined && !record.isOver) {
-      await happened((done) => record.onNote(() => record.isOver && done()), HANDLER_PATIENCE_MS);
+      await waitForEvent((done) => record.onNote(() => record.isOver && done()), HANDLER_TIMEOUT_MS);
     }
     const outcome = handlerOutcome(this.#plan, record);
     this.#records.forget(this.#id);
     return outcome;
   }
 
-  /** A whole call on the same connection: what was sent before it has been taken by the server when it is answered. */
+  /**
+   * Makes a complete call on the same connection. When it returns, the server has processed everything that
+   * was sent earlier.
+   */
   async #fence(): Promise<void> {
-    await this.#aside(`${SYNTHETIC}/EchoLater`, emptyMessage);
+    await this.#callSeparately(`${SYNTHETIC}/EchoLater`, emptyMessage);
   }
 
-  /** The grpc-status of a unary call on the same connection. */
-  async #aside(path: string, body: Buffer): Promise<unknown> {
+  /** Makes a unary call on the same connection and returns its `grpc-status`. */
+  async #callSeparately(path: string, body: Buffer): Promise<unknown> {
     let status: unknown;
-    const came = await happened((done) => {
+    const came = await waitForEvent((done) => {
       if (this.#session.closed || this.#session.destroyed) return done();
       const stream = this.#session.request({ ":method": "POST", ":path": path, ...grpcHeaders });
       const note = (fields: IncomingHttpHeaders): void => {
@@ -239,7 +250,7 @@ class Http2Call {
       stream.resume();
       stream.end(body);
     });
-    if (!came) this.#inVain.push(`waited in vain for ${path} beside the call`);
+    if (!came) this.#timedOut.push(`timed out waiting for the separate call to ${path}`);
     return status;
   }
 
@@ -253,7 +264,7 @@ class Http2Call {
     if (rest.length > 0) this.#caller[part] = rest.sort();
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of this.#changed) listener();
   }
 
@@ -261,11 +272,11 @@ class Http2Call {
     const isDone = (): boolean => this.#isClosed || isTrue();
     if (isDone()) return;
     let listener: (() => void) | undefined;
-    const came = await happened((done) => {
+    const came = await waitForEvent((done) => {
       listener = () => isDone() && done();
       this.#changed.add(listener);
-    }, PATIENCE_MS);
+    }, TIMEOUT_MS);
     if (listener !== undefined) this.#changed.delete(listener);
-    if (!came) this.#inVain.push(`waited in vain for ${what}`);
+    if (!came) this.#timedOut.push(`timed out waiting for ${what}`);
   }
 }

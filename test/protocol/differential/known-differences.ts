@@ -1,22 +1,26 @@
+/** The intentional differences between this project's gRPC server and `@grpc/grpc-js`. */
+
 import type { CallPlan } from "./call-plan.ts";
 import type { Difference } from "./outcome.ts";
 
 /**
- * A difference from @grpc/grpc-js that is meant. It covers one field of the outcome, for calls of the names it
- * matches, and only with these two values (as JSON): anything else about the same call still counts as a failure.
+ * An intentional difference. It covers one field of the outcome, for matching plan names, and only if both
+ * values (as JSON) match. Any other difference in the same call is still a failure.
  */
-export interface HonestDifference {
+export interface KnownDifference {
   readonly reason: string;
   readonly plan: RegExp;
   readonly field: string;
-  /** Of the reference. */
+  /** Matches the value from the reference transport. */
   readonly left: RegExp;
-  /** Of the transport under test. */
+  /** Matches the value from the transport under test. */
   readonly right: RegExp;
 }
 
-/** What is seen of a refusal where grpc-js calls the handler: field, there, here. */
-const refusedTypeDifferences: readonly (readonly [string, RegExp, RegExp])[] = [
+/**
+ * The differences for a content type that only grpc-js accepts, as [field, reference value, tested value].
+ */
+const rejectedTypeDifferences: readonly (readonly [string, RegExp, RegExp])[] = [
   ["caller.status", /^200$/, /^415$/],
   ["caller.grpcStatus", /^"(?:0|12)"$/, /^"3"$/],
   ["caller.grpcMessage", /^"/, /^"invalid gRPC request content-type /],
@@ -29,8 +33,8 @@ const refusedTypeDifferences: readonly (readonly [string, RegExp, RegExp])[] = [
   ["handler.events", /"answered"\]$/, /^\(nothing\)$/],
 ];
 
-export const honestDifferences: readonly HonestDifference[] = [
-  ...refusedTypeDifferences.map(([field, left, right]) => ({
+export const knownDifferences: readonly KnownDifference[] = [
+  ...rejectedTypeDifferences.map(([field, left, right]) => ({
     reason: "etcd refuses a content type that only begins as gRPC's does; grpc-js takes it",
     plan: /^content-type$/,
     field,
@@ -488,12 +492,12 @@ export const honestDifferences: readonly HonestDifference[] = [
   },
 ];
 
-/** The entry that covers `difference`, or undefined. */
-export function coverOf(
+/** Returns the entry that covers `difference`, or undefined. */
+export function findKnownDifference(
   plan: CallPlan,
   difference: Difference,
-  table: readonly HonestDifference[] = honestDifferences,
-): HonestDifference | undefined {
+  table: readonly KnownDifference[] = knownDifferences,
+): KnownDifference | undefined {
   return table.find(
     (entry) =>
       entry.field === difference.field &&

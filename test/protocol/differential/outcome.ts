@@ -1,9 +1,11 @@
+/** The observable outcome of a call, and the field-by-field comparison of two outcomes. */
+
 import type { CallPlan } from "./call-plan.ts";
 import { BLOCKED, type CallRecord, type HandlerView } from "./call-records.ts";
 
-/** All that can be seen of one call, from both of its ends. */
+/** Everything that the client and the handler observed of one call. */
 export interface Outcome {
-  /** What the caller saw; by name, so that a difference can be named. */
+  /** The client's observations by field name. */
   readonly caller: Readonly<Record<string, unknown>>;
   readonly handler: HandlerView | "not called" | "not called, or told of the cancel";
 }
@@ -19,7 +21,7 @@ export function handlerOutcome(plan: CallPlan, record: CallRecord | undefined): 
   if (record.context.isCancelled !== events.includes("told of the cancel")) {
     events.push(`isCancelled is ${record.context.isCancelled}`);
   }
-  // A client counts its deadline down before it sends it.
+  // A client sends the remaining time, which varies.
   const metadata =
     plan.via === "grpc-js"
       ? view.metadata.map((line) => line.replace(/^grpc-timeout: .*/, "grpc-timeout: counted down"))
@@ -54,7 +56,7 @@ function flattened(outcome: Outcome): Map<string, string> {
   return fields;
 }
 
-/** `grpc-message` as text: percent-decoded, whatever of it is escaped. */
+/** Returns the percent-decoded text of a `grpc-message`. */
 export function decodedText(value: unknown): string {
   const text = String(value);
   try {

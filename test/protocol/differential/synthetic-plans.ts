@@ -1,10 +1,10 @@
 import { deflateSync, gzipSync } from "node:zlib";
 import { errorTable } from "../../../src/lib/errors.ts";
-import type { Draw } from "../random.ts";
-import { type FailureWish, type PourWish, SYNTHETIC } from "../synthetic-methods.ts";
+import type { Random } from "../random.ts";
+import { type FailureSpec, type PourSpec, SYNTHETIC } from "../synthetic-methods.ts";
 import type { ClientPlan, RawPlan, Step } from "./call-plan.ts";
 
-/** What the transports under comparison are told about sizes; plans aim around them. */
+/** The size limits of both transports. Some plans test values around them. */
 export const sizeLimits = { messageBytesMax: 65_536, headerBytesMax: 16_384 } as const;
 
 const CANCEL = 8;
@@ -15,10 +15,10 @@ export const grpcHeaders = { "content-type": "application/grpc", te: "trailers" 
 interface Recipe {
   readonly weight: number;
   readonly name: string;
-  make(draw: Draw): Partial<Omit<RawPlan, "name" | "via">> & { readonly steps: readonly Step[] };
+  make(draw: Random): Partial<Omit<RawPlan, "name" | "via">> & { readonly steps: readonly Step[] };
 }
 
-/** A gRPC message on the wire. */
+/** Returns a gRPC message with its length prefix. */
 export function framed(message: Buffer, flag = 0, claimedLength = message.length): Buffer {
   const head = Buffer.alloc(5);
   head[0] = flag;
@@ -26,8 +26,8 @@ export function framed(message: Buffer, flag = 0, claimedLength = message.length
   return Buffer.concat([head, message]);
 }
 
-/** `bytes` cut at random places. */
-export function pieces(draw: Draw, bytes: Buffer): Buffer[] {
+/** Splits `bytes` at random offsets. */
+export function pieces(draw: Random, bytes: Buffer): Buffer[] {
   const cuts = Array.from({ length: draw.below(4) }, () => draw.below(bytes.length + 1)).sort(
     (a, b) => a - b,
   );
@@ -37,18 +37,21 @@ export function pieces(draw: Draw, bytes: Buffer): Buffer[] {
     .filter((piece) => piece.length > 0);
 }
 
-function anyMessage(draw: Draw): Buffer {
-  if (draw.once(12)) return Buffer.alloc(draw.between(1_000, 40_000), draw.below(256));
+function anyMessage(draw: Random): Buffer {
+  if (draw.oneIn(12)) return Buffer.alloc(draw.between(1_000, 40_000), draw.below(256));
   return draw.bytes(draw.below(40));
 }
 
-/** Everything the call has to say, sent in one of the usual ways. */
-function wholeBody(draw: Draw, body: Buffer): Step[] {
-  if (draw.once(3)) return [{ do: "finish", bytes: body }];
+/**
+ * Returns steps that send a complete request body, either with END_STREAM or followed by an empty DATA frame
+ * that has it.
+ */
+function wholeBody(draw: Random, body: Buffer): Step[] {
+  if (draw.oneIn(3)) return [{ do: "finish", bytes: body }];
   return [{ do: "send", pieces: pieces(draw, body) }, { do: "finish" }];
 }
 
-const json = (wish: PourWish | FailureWish): Buffer => Buffer.from(JSON.stringify(wish));
+const json = (spec: PourSpec | FailureSpec): Buffer => Buffer.from(JSON.stringify(spec));
 
 const texts = [
   "",
@@ -63,7 +66,7 @@ const texts = [
   "x".repeat(3_000),
 ];
 
-export function anyFailure(draw: Draw): FailureWish {
+export function anyFailure(draw: Random): FailureSpec {
   switch (draw.below(4)) {
     case 0:
       return { kind: "row", row: draw.pick(Object.keys(errorTable) as (keyof typeof errorTable)[]) };
@@ -76,12 +79,12 @@ export function anyFailure(draw: Draw): FailureWish {
   }
 }
 
-function anyPour(draw: Draw): PourWish {
-  const wish = { count: draw.below(30), bytes: draw.pick([0, 1, 100, 3_000]) };
-  return draw.once(4) ? { ...wish, failure: anyFailure(draw) } : wish;
+function anyPour(draw: Random): PourSpec {
+  const spec = { count: draw.below(30), bytes: draw.pick([0, 1, 100, 3_000]) };
+  return draw.oneIn(4) ? { ...spec, failure: anyFailure(draw) } : spec;
 }
 
-const unaryPath = (draw: Draw): string => `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater"])}`;
+const unaryPath = (draw: Random): string => `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater"])}`;
 
 const recipes: readonly Recipe[] = [
   {
@@ -127,10 +130,10 @@ const recipes: readonly Recipe[] = [
     name: "duplex in turns",
     make: (draw) => {
       const steps: Step[] = [];
-      const turns = draw.between(1, 5);
-      for (let turn = 1; turn <= turns; turn++) {
+      const rounds = draw.between(1, 5);
+      for (let round = 1; round <= rounds; round++) {
         steps.push({ do: "send", pieces: pieces(draw, framed(anyMessage(draw))) });
-        steps.push({ do: "await messages", count: turn });
+        steps.push({ do: "await messages", count: round });
       }
       return { path: `${SYNTHETIC}/${draw.pick(["Chat", "Paced"])}`, steps: [...steps, { do: "finish" }] };
     },
@@ -156,7 +159,7 @@ const recipes: readonly Recipe[] = [
     name: "duplex ended as it opens",
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["ThrowAtOpen", "EndAtOpen"])}`,
-      steps: draw.once(2) ? [] : [{ do: "finish" }],
+      steps: draw.oneIn(2) ? [] : [{ do: "finish" }],
     }),
   },
   {
@@ -165,7 +168,11 @@ const recipes: readonly Recipe[] = [
     make: (draw) => {
       const length = sizeLimits.messageBytesMax + draw.between(-1, 1);
       const path = `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater", "Chat"])}`;
-      return { path, isAlone: true, steps: wholeBody(draw, framed(Buffer.alloc(length, draw.below(256)))) };
+      return {
+        path,
+        needsOwnConnection: true,
+        steps: wholeBody(draw, framed(Buffer.alloc(length, draw.below(256)))),
+      };
     },
   },
   {
@@ -192,7 +199,7 @@ const recipes: readonly Recipe[] = [
     name: "slow reader",
     make: (draw) => ({
       path: `${SYNTHETIC}/Pour`,
-      isAlone: true,
+      needsOwnConnection: true,
       steps: [
         { do: "finish", bytes: framed(json({ count: draw.between(100, 300), bytes: 5_000 })) },
         { do: "await note", starts: "blocked" },
@@ -247,7 +254,7 @@ const recipes: readonly Recipe[] = [
         "none",
       ]);
       const headers = type === "none" ? { te: "trailers" } : { ...grpcHeaders, "content-type": type };
-      const path = draw.once(4) ? "/no.Such/Thing" : unaryPath(draw);
+      const path = draw.oneIn(4) ? "/no.Such/Thing" : unaryPath(draw);
       return { path, headers, steps: wholeBody(draw, framed(anyMessage(draw))) };
     },
   },
@@ -256,7 +263,7 @@ const recipes: readonly Recipe[] = [
     name: "te",
     make: (draw) => ({
       path: unaryPath(draw),
-      headers: { "content-type": "application/grpc", ...(draw.once(2) ? { te: "trailers, deflate" } : {}) },
+      headers: { "content-type": "application/grpc", ...(draw.oneIn(2) ? { te: "trailers, deflate" } : {}) },
       steps: wholeBody(draw, framed(anyMessage(draw))),
     }),
   },
@@ -340,7 +347,7 @@ const recipes: readonly Recipe[] = [
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Never", "Deaf", "Silent", "Quiet"])}`,
       headers: { ...grpcHeaders, "grpc-timeout": draw.pick(["60m", "90000u", "70000000n"]) },
-      steps: draw.once(2)
+      steps: draw.oneIn(2)
         ? [{ do: "send", pieces: [framed(draw.bytes(3))] }]
         : [{ do: "finish", bytes: framed(draw.bytes(3)) }],
     }),
@@ -351,7 +358,7 @@ const recipes: readonly Recipe[] = [
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Echo", "Pour", "Chat"])}`,
       headers: { ...grpcHeaders, "grpc-timeout": "60m" },
-      steps: draw.once(2)
+      steps: draw.oneIn(2)
         ? []
         : [{ do: "send", pieces: [framed(draw.bytes(9)).subarray(0, draw.between(1, 13))] }],
     }),
@@ -360,7 +367,7 @@ const recipes: readonly Recipe[] = [
     weight: 12,
     name: "compressed message",
     make: (draw) => {
-      const plain = draw.once(5)
+      const plain = draw.oneIn(5)
         ? Buffer.alloc(draw.pick([60_000, 65_536, 65_537, 900_000]))
         : anyMessage(draw);
       const [gzip, deflate] = [gzipSync(plain), deflateSync(plain)];
@@ -392,7 +399,7 @@ const recipes: readonly Recipe[] = [
       return {
         path: `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater", "Chat"])}`,
         headers,
-        isAlone: true,
+        needsOwnConnection: true,
         steps: wholeBody(draw, framed(content, draw.pick([1, 1, 1, 0]))),
       };
     },
@@ -405,7 +412,7 @@ const recipes: readonly Recipe[] = [
       const pack = encoding === "gzip" ? gzipSync : deflateSync;
       const messages = Array.from({ length: draw.between(1, 6) }, () => {
         const plain = anyMessage(draw);
-        return draw.once(2) ? framed(pack(plain), 1) : framed(plain);
+        return draw.oneIn(2) ? framed(pack(plain), 1) : framed(plain);
       });
       return {
         path: `${SYNTHETIC}/${draw.pick(["Chat", "Paced"])}`,
@@ -427,7 +434,7 @@ const recipes: readonly Recipe[] = [
     name: "more than one message for one",
     make: (draw) => {
       const messages = Array.from({ length: draw.between(2, 4) }, () => framed(draw.bytes(draw.below(20))));
-      // In one frame: of two frames, the second may come when the call is over.
+      // Send one frame, because a second frame could arrive after the call has ended.
       return { path: unaryPath(draw), steps: [{ do: "finish", bytes: Buffer.concat(messages) }] };
     },
   },
@@ -435,10 +442,10 @@ const recipes: readonly Recipe[] = [
     weight: 3,
     name: "more than one message for a server stream",
     make: (draw) => {
-      const wish = framed(json({ count: draw.below(3), bytes: 10 }));
+      const spec = framed(json({ count: draw.below(3), bytes: 10 }));
       return {
         path: `${SYNTHETIC}/${draw.pick(["Pour", "Pour", "Pour", "Pour", "Silent"])}`,
-        steps: [{ do: "finish", bytes: Buffer.concat([wish, wish]) }],
+        steps: [{ do: "finish", bytes: Buffer.concat([spec, spec]) }],
       };
     },
   },
@@ -447,7 +454,7 @@ const recipes: readonly Recipe[] = [
     name: "no message at all",
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater", "Never", "Pour", "Chat"])}`,
-      steps: draw.once(2) ? [] : [{ do: "finish" }],
+      steps: draw.oneIn(2) ? [] : [{ do: "finish" }],
     }),
   },
   {
@@ -466,8 +473,8 @@ const recipes: readonly Recipe[] = [
     weight: 4,
     name: "garbage behind the message",
     make: (draw) => {
-      const wish = json({ count: 1, bytes: 3 });
-      const body = Buffer.concat([framed(wish), Buffer.alloc(draw.between(1, 4), draw.below(256))]);
+      const spec = json({ count: 1, bytes: 3 });
+      const body = Buffer.concat([framed(spec), Buffer.alloc(draw.between(1, 4), draw.below(256))]);
       return {
         path: `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater", "Pour", "Chat"])}`,
         steps: [{ do: "finish", bytes: body }],
@@ -485,7 +492,8 @@ const recipes: readonly Recipe[] = [
     },
   },
   {
-    // One that is wrong is a race between answer and reset: test:fuzz-frames sends those.
+    // A wrong length causes a race between the response and the reset, so only test:fuzz-frames sends wrong
+    // lengths.
     weight: 2,
     name: "content-length",
     make: (draw) => {
@@ -503,7 +511,7 @@ const recipes: readonly Recipe[] = [
     make: (draw) => ({
       path: unaryPath(draw),
       headers: { ...grpcHeaders, "x-huge": "h".repeat(draw.pick([8_000, 15_000, 17_000, 40_000])) },
-      isAlone: true,
+      needsOwnConnection: true,
       steps: [{ do: "finish", bytes: framed(draw.bytes(3)) }],
     }),
   },
@@ -513,7 +521,7 @@ const recipes: readonly Recipe[] = [
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Never", "Quiet", "Silent"])}`,
       steps: [
-        draw.once(2)
+        draw.oneIn(2)
           ? { do: "send", pieces: [framed(draw.bytes(5))] }
           : { do: "finish", bytes: framed(draw.bytes(5)) },
         { do: "await note", starts: "message" },
@@ -528,7 +536,7 @@ const recipes: readonly Recipe[] = [
       path: `${SYNTHETIC}/${draw.pick(["Never", "Deaf", "Quiet", "Silent"])}`,
       isRace: true,
       steps: [
-        ...(draw.once(2) ? [] : [{ do: "send" as const, pieces: [framed(draw.bytes(5))] }]),
+        ...(draw.oneIn(2) ? [] : [{ do: "send" as const, pieces: [framed(draw.bytes(5))] }]),
         { do: "reset", code: draw.pick(resetCodes) },
       ],
     }),
@@ -550,7 +558,7 @@ const recipes: readonly Recipe[] = [
     name: "reset of a stream that is not read",
     make: (draw) => ({
       path: `${SYNTHETIC}/Pour`,
-      isAlone: true,
+      needsOwnConnection: true,
       steps: [
         { do: "finish", bytes: framed(json({ count: 300, bytes: 5_000 })) },
         { do: "await note", starts: "blocked" },
@@ -561,7 +569,7 @@ const recipes: readonly Recipe[] = [
   },
 ];
 
-const oddHeaders: readonly ((draw: Draw) => Record<string, string | string[]>)[] = [
+const oddHeaders: readonly ((draw: Random) => Record<string, string | string[]>)[] = [
   (draw) => ({ "x-bytes-bin": draw.bytes(draw.below(20)).toString("base64") }),
   () => ({ "x-bytes-bin": "not base64 !!!" }),
   () => ({ "x-bytes-bin": ["AQID", "BAUG"] }),
@@ -586,7 +594,7 @@ const oddHeaders: readonly ((draw: Draw) => Record<string, string | string[]>)[]
   () => ({ expect: "100-continue" }),
 ];
 
-export function makeSyntheticPlan(draw: Draw): RawPlan {
+export function makeSyntheticPlan(draw: Random): RawPlan {
   const recipe = draw.weighted(recipes);
   const made = recipe.make(draw);
   return {
@@ -594,16 +602,16 @@ export function makeSyntheticPlan(draw: Draw): RawPlan {
     name: recipe.name,
     path: `${SYNTHETIC}/Echo`,
     headers: grpcHeaders,
-    isAlone: false,
-    isClocked: false,
+    needsOwnConnection: false,
+    isTimeDependent: false,
     isRace: false,
-    isOfStore: false,
+    usesStore: false,
     ...made,
   };
 }
 
-/** A call as the users of @grpc/grpc-js make it. */
-export function makeClientPlan(draw: Draw): ClientPlan {
+/** Returns a random call for the `@grpc/grpc-js` client. */
+export function makeClientPlan(draw: Random): ClientPlan {
   const kind = draw.pick(["unary", "serverStream", "duplex"] as const);
   const base = {
     via: "grpc-js" as const,
@@ -611,13 +619,13 @@ export function makeClientPlan(draw: Draw): ClientPlan {
     isRace: false,
     isOfStore: false,
     metadata: clientMetadata(draw),
-    deadlineMs: draw.once(3) ? 60_000 : undefined,
+    deadlineMs: draw.oneIn(3) ? 60_000 : undefined,
     cancelAt: undefined,
   };
   const at = (method: string): string => `${SYNTHETIC}/${method}`;
-  if (draw.once(8)) {
+  if (draw.oneIn(8)) {
     const method = { unary: "Never", serverStream: "Silent", duplex: "Quiet" }[kind];
-    const isCancelled = draw.once(2);
+    const isCancelled = draw.oneIn(2);
     return {
       ...base,
       name: isCancelled ? "client that cancels" : "client whose deadline passes",
@@ -625,14 +633,15 @@ export function makeClientPlan(draw: Draw): ClientPlan {
       messages: [draw.bytes(3)],
       deadlineMs: isCancelled ? undefined : 60,
       cancelAt: isCancelled ? "message" : undefined,
-      // The client's own clock may send the reset before the server's deadline has passed: both tell of a cancel.
+      // The client's own timer may reset the stream before the server's deadline passes. The handler sees a
+      // cancellation either way.
       isRace: !isCancelled,
     };
   }
-  if (draw.once(8))
+  if (draw.oneIn(8))
     return { ...base, name: "client and unknown method", path: at("Nothing"), messages: [draw.bytes(3)] };
   if (kind === "unary") {
-    if (draw.once(3)) {
+    if (draw.oneIn(3)) {
       const path = at(draw.pick(["Fail", "FailLater"]));
       return { ...base, name: "client and failure", path, messages: [json(anyFailure(draw))] };
     }
@@ -650,7 +659,7 @@ export function makeClientPlan(draw: Draw): ClientPlan {
   return { ...base, name: "client and duplex", path: at(draw.pick(["Chat", "Paced"])), messages };
 }
 
-function clientMetadata(draw: Draw): [string, string][] {
+function clientMetadata(draw: Random): [string, string][] {
   return Array.from({ length: draw.below(4) }, (): [string, string] =>
     draw.pick([
       ["x-text", draw.text(20)],

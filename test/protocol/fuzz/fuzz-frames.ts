@@ -1,3 +1,8 @@
+/**
+ * Generates the random HTTP/2 input for `fuzz.ts`. Most frames are valid, so that the fuzzer reaches the code
+ * behind the first checks.
+ */
+
 import {
   data,
   frame,
@@ -15,51 +20,58 @@ import {
   settingsAck,
   windowUpdate,
 } from "../http2-frames.ts";
-import type { Draw } from "../random.ts";
+import type { Random } from "../random.ts";
 import { SYNTHETIC } from "../synthetic-methods.ts";
 
 const FRAMES_MAX = 60;
 
-/** What one connection sends, from a draw; nothing else decides it, so that a number repeats it. */
+/**
+ * The input of one connection. It depends only on the random source, so the seed and the connection's number
+ * reproduce it.
+ */
 export interface FuzzScript {
   readonly frames: readonly Buffer[];
-  /** The frames as the pieces that are written one by one. */
+  /** The same bytes, split into the chunks that are written one by one. */
   readonly pieces: readonly Buffer[];
-  readonly isDeaf: boolean;
+  readonly neverReads: boolean;
   readonly ending: "end" | "destroy";
 }
 
-export function makeScript(draw: Draw, methods: readonly string[], recorded: readonly Buffer[]): FuzzScript {
-  const frames = draw.once(5)
+export function makeScript(
+  draw: Random,
+  methods: readonly string[],
+  recorded: readonly Buffer[],
+): FuzzScript {
+  const frames = draw.oneIn(5)
     ? mutatedSession(draw, draw.pick(recorded))
     : new FrameSource(draw, methods).session();
   return {
     frames,
     pieces: inPieces(draw, Buffer.concat(frames)),
-    isDeaf: draw.once(12),
-    ending: draw.once(3) ? "destroy" : "end",
+    neverReads: draw.oneIn(12),
+    ending: draw.oneIn(3) ? "destroy" : "end",
   };
 }
 
-/** Frames that mean something to each other: streams are opened before they are used, mostly. */
+/** Generates a plausible sequence of frames, in which streams are usually opened before they are used. */
 class FrameSource {
-  readonly #draw: Draw;
+  readonly #draw: Random;
   readonly #methods: readonly string[];
   #nextStream = 1;
   readonly #open: number[] = [];
 
-  constructor(draw: Draw, methods: readonly string[]) {
+  constructor(draw: Random, methods: readonly string[]) {
     this.#draw = draw;
     this.#methods = methods;
   }
 
   session(): Buffer[] {
     const draw = this.#draw;
-    const frames = [draw.once(40) ? mutated(draw, PREFACE) : PREFACE];
-    if (!draw.once(30)) frames.push(settings(...this.#settingPairs()));
+    const frames = [draw.oneIn(40) ? mutated(draw, PREFACE) : PREFACE];
+    if (!draw.oneIn(30)) frames.push(settings(...this.#settingPairs()));
     for (let count = draw.between(1, FRAMES_MAX); count > 0; count--) frames.push(...this.#next());
-    // One in six is damaged somewhere; what stands before it is sound, so that it is come to.
-    return frames.map((bytes, at) => (at > 1 && draw.once(6 * FRAMES_MAX) ? mutated(draw, bytes) : bytes));
+    // Corrupt frames rarely, so that the server usually gets past the earlier ones.
+    return frames.map((bytes, at) => (at > 1 && draw.oneIn(6 * FRAMES_MAX) ? mutated(draw, bytes) : bytes));
   }
 
   #next(): Buffer[] {
@@ -76,17 +88,17 @@ class FrameSource {
       case 6:
       case 7:
       case 8:
-        return [data(this.#stream(), this.#message(), draw.once(3))];
+        return [data(this.#stream(), this.#message(), draw.oneIn(3))];
       case 9:
-        return [data(this.#stream(), draw.bytes(draw.below(20)), draw.once(4))];
+        return [data(this.#stream(), draw.bytes(draw.below(20)), draw.oneIn(4))];
       case 10:
         return [reset(this.#stream(), draw.pick([0, 1, 2, 7, 8, 0xffff_ffff]))];
       case 11:
-        return [windowUpdate(draw.once(2) ? 0 : this.#stream(), draw.pick([1, 100, 65_535, 1_000_000]))];
+        return [windowUpdate(draw.oneIn(2) ? 0 : this.#stream(), draw.pick([1, 100, 65_535, 1_000_000]))];
       case 12:
-        return [draw.once(2) ? settingsAck : settings(...this.#settingPairs())];
+        return [draw.oneIn(2) ? settingsAck : settings(...this.#settingPairs())];
       case 13:
-        return [frame(frameType.ping, draw.once(2) ? frameFlag.ack : 0, 0, draw.bytes(8))];
+        return [frame(frameType.ping, draw.oneIn(2) ? frameFlag.ack : 0, 0, draw.bytes(8))];
       case 14:
         return this.#split(this.#block());
       case 15:
@@ -94,12 +106,12 @@ class FrameSource {
       case 16:
         return [this.#padded()];
       case 17:
-        // A frame of a type that nobody knows is to be passed over.
+        // The server must ignore frames of unknown types.
         return [frame(draw.between(10, 255), draw.below(256), draw.below(10), draw.bytes(draw.below(30)))];
       case 18:
-        return draw.once(4) ? [this.#anything()] : [data(this.#stream(), Buffer.alloc(0), draw.once(5))];
+        return draw.oneIn(4) ? [this.#anything()] : [data(this.#stream(), Buffer.alloc(0), draw.oneIn(5))];
       default:
-        return draw.once(6) ? [this.#illegal()] : [headers(this.#stream(), literal("trailer", "x"), 5)];
+        return draw.oneIn(6) ? [this.#illegal()] : [headers(this.#stream(), literal("trailer", "x"), 5)];
     }
   }
 
@@ -118,10 +130,10 @@ class FrameSource {
     );
   }
 
-  /** A stream that was opened, mostly. */
+  /** Returns a stream id, usually of a stream that was opened. */
   #stream(): number {
     const draw = this.#draw;
-    if (this.#open.length === 0 || draw.once(60))
+    if (this.#open.length === 0 || draw.oneIn(60))
       return draw.pick([0, 1, 2, 99, 0x7fff_ffff, this.#nextStream]);
     return draw.pick(this.#open);
   }
@@ -138,28 +150,28 @@ class FrameSource {
     return headers(
       this.#newStream(),
       block,
-      frameFlag.endHeaders | (this.#draw.once(8) ? frameFlag.endStream : 0),
+      frameFlag.endHeaders | (this.#draw.oneIn(8) ? frameFlag.endStream : 0),
     );
   }
 
   #path(): string {
     const draw = this.#draw;
-    if (draw.once(10))
+    if (draw.oneIn(10))
       return draw.pick(["/", "", "*", "/no.Such/Thing", `${SYNTHETIC}/Nothing`, draw.text(40)]);
     return `${SYNTHETIC}/${draw.pick(this.#methods)}`;
   }
 
   #block(): Buffer {
     const draw = this.#draw;
-    if (draw.once(120)) return draw.bytes(draw.below(60));
+    if (draw.oneIn(120)) return draw.bytes(draw.below(60));
     const more: [string, string][] = [];
-    if (draw.once(4)) {
+    if (draw.oneIn(4)) {
       more.push(["grpc-timeout", draw.pick(["1m", "5m", "0S", "10S", "99999999H", "x", "", "1", "-1S"])]);
     }
-    if (draw.once(6)) more.push(["grpc-encoding", draw.pick(["gzip", "deflate", "identity", "snappy", ""])]);
-    if (draw.once(6)) more.push([draw.pick(["x-a", "x-b-bin", "cookie", "hasleader"]), draw.text(30)]);
-    if (draw.once(30)) more.push(["content-length", draw.pick(["0", "5", "7", "999999", "x", "-1"])]);
-    if (draw.once(60)) {
+    if (draw.oneIn(6)) more.push(["grpc-encoding", draw.pick(["gzip", "deflate", "identity", "snappy", ""])]);
+    if (draw.oneIn(6)) more.push([draw.pick(["x-a", "x-b-bin", "cookie", "hasleader"]), draw.text(30)]);
+    if (draw.oneIn(30)) more.push(["content-length", draw.pick(["0", "5", "7", "999999", "x", "-1"])]);
+    if (draw.oneIn(60)) {
       more.push(
         draw.pick<[string, string]>([
           ["Upper", "case"],
@@ -176,13 +188,13 @@ class FrameSource {
     }
     const block = requestBlock(this.#path(), more);
     const parts: Buffer[] = [];
-    // A change of the table's size stands first, and an entry of the table last.
-    if (draw.once(10)) parts.push(hpackInteger(0x20, 5, draw.pick([0, 100, 4_096])));
+    // A table size update must come first in the block. Fields that use the dynamic table are appended.
+    if (draw.oneIn(10)) parts.push(hpackInteger(0x20, 5, draw.pick([0, 100, 4_096])));
     parts.push(block);
-    if (draw.once(4)) parts.push(literal(`x-${draw.below(5)}`, draw.text(200), true));
-    if (draw.once(20)) parts.push(hpackInteger(0x80, 7, draw.pick([2, 15, 61, 62, 62, 63, 70, 1_000])));
+    if (draw.oneIn(4)) parts.push(literal(`x-${draw.below(5)}`, draw.text(200), true));
+    if (draw.oneIn(20)) parts.push(hpackInteger(0x80, 7, draw.pick([2, 15, 61, 62, 62, 63, 70, 1_000])));
     const whole = Buffer.concat(parts);
-    return draw.once(120) ? mutated(draw, whole) : whole;
+    return draw.oneIn(120) ? mutated(draw, whole) : whole;
   }
 
   #message(): Buffer {
@@ -193,30 +205,33 @@ class FrameSource {
       Buffer.from('{"kind":"row","row":"compacted"}'),
       Buffer.alloc(draw.pick([0, 1_000, 8_000]), "m"),
     ]);
-    const flag = draw.once(8) ? draw.pick([1, 1, 2, 255]) : 0;
-    const claim = draw.once(12) ? draw.pick([0, 1, request.length + 1, 4_097, 0xffff_ffff]) : request.length;
+    const flag = draw.oneIn(8) ? draw.pick([1, 1, 2, 255]) : 0;
+    const claim = draw.oneIn(12) ? draw.pick([0, 1, request.length + 1, 4_097, 0xffff_ffff]) : request.length;
     const message = grpcMessage(request, flag, claim);
-    if (draw.once(4)) return Buffer.concat([message, grpcMessage(draw.bytes(draw.below(10)))]);
-    return draw.once(8) ? message.subarray(0, draw.below(message.length)) : message;
+    if (draw.oneIn(4)) return Buffer.concat([message, grpcMessage(draw.bytes(draw.below(10)))]);
+    return draw.oneIn(8) ? message.subarray(0, draw.below(message.length)) : message;
   }
 
   #wholeCall(): Buffer[] {
     const opening = headers(this.#newStream(), this.#block());
     const streamId = this.#open.at(-1) ?? 1;
-    return [opening, data(streamId, this.#message(), !this.#draw.once(4))];
+    return [opening, data(streamId, this.#message(), !this.#draw.oneIn(4))];
   }
 
-  /** A header block over several frames, at times with something in between that must not be. */
+  /**
+   * Splits a header block over several frames. Occasionally a forbidden frame interrupts it, or its end is
+   * missing.
+   */
   #split(block: Buffer): Buffer[] {
     const draw = this.#draw;
     const streamId = this.#newStream();
     const cut = draw.below(block.length + 1);
-    const frames = [headers(streamId, block.subarray(0, cut), draw.once(6) ? frameFlag.endStream : 0)];
-    if (draw.once(60)) frames.push(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
+    const frames = [headers(streamId, block.subarray(0, cut), draw.oneIn(6) ? frameFlag.endStream : 0)];
+    if (draw.oneIn(60)) frames.push(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
     const rest = block.subarray(cut);
     const second = draw.below(rest.length + 1);
     frames.push(frame(frameType.continuation, 0, streamId, rest.subarray(0, second)));
-    if (!draw.once(60)) {
+    if (!draw.oneIn(60)) {
       frames.push(frame(frameType.continuation, frameFlag.endHeaders, streamId, rest.subarray(second)));
     }
     return frames;
@@ -224,25 +239,25 @@ class FrameSource {
 
   #padded(): Buffer {
     const draw = this.#draw;
-    const content = draw.once(2) ? this.#message().subarray(0, 1_000) : draw.bytes(draw.below(10));
+    const content = draw.oneIn(2) ? this.#message().subarray(0, 1_000) : draw.bytes(draw.below(10));
     const padding = draw.below(40);
-    const claimed = draw.once(40) ? draw.below(256) : padding;
+    const claimed = draw.oneIn(40) ? draw.below(256) : padding;
     const payload = Buffer.concat([Buffer.from([claimed]), content, Buffer.alloc(padding)]);
-    return frame(frameType.data, frameFlag.padded | (draw.once(4) ? 1 : 0), this.#stream(), payload);
+    return frame(frameType.data, frameFlag.padded | (draw.oneIn(4) ? 1 : 0), this.#stream(), payload);
   }
 
-  /** Any head over any content. */
+  /** Returns a frame with a random header and payload. */
   #anything(): Buffer {
     const draw = this.#draw;
     const payload = draw.bytes(draw.below(40));
-    if (!draw.once(10)) return frame(draw.below(11), draw.below(256), this.#stream(), payload);
+    if (!draw.oneIn(10)) return frame(draw.below(11), draw.below(256), this.#stream(), payload);
     return Buffer.concat([
       frameHead(draw.below(0x100_0000), draw.below(11), draw.below(256), this.#stream()),
       payload,
     ]);
   }
 
-  /** What ends a connection. */
+  /** Returns a frame that is likely to end the connection. */
   #illegal(): Buffer {
     const draw = this.#draw;
     return draw.pick([
@@ -264,8 +279,11 @@ class FrameSource {
   }
 }
 
-/** Damage of one of the usual kinds: a bit, a byte, a piece lost, doubled or put in. */
-export function mutated(draw: Draw, bytes: Buffer): Buffer {
+/**
+ * Returns the bytes with one mutation: a flipped bit, a replaced byte, or a deleted, duplicated or inserted
+ * range.
+ */
+export function mutated(draw: Random, bytes: Buffer): Buffer {
   if (bytes.length === 0) return draw.bytes(draw.between(1, 4));
   const at = draw.below(bytes.length);
   const end = Math.min(bytes.length, at + draw.between(1, 12));
@@ -289,22 +307,25 @@ export function mutated(draw: Draw, bytes: Buffer): Buffer {
   }
 }
 
-/** A recorded session with some damage, as one piece: its frames are no longer certain. */
-function mutatedSession(draw: Draw, session: Buffer): Buffer[] {
+/**
+ * Returns a recorded session with a few mutations. It is one buffer because the frame boundaries may have
+ * moved.
+ */
+function mutatedSession(draw: Random, session: Buffer): Buffer[] {
   let bytes = session;
   for (let count = draw.below(4); count > 0; count--) {
-    // The preface is spared mostly: behind a broken one nothing is read.
-    const spared = draw.once(10) ? 0 : PREFACE.length;
+    // The preface is usually left intact, because the server reads nothing after an invalid one.
+    const spared = draw.oneIn(10) ? 0 : PREFACE.length;
     bytes = Buffer.concat([bytes.subarray(0, spared), mutated(draw, bytes.subarray(spared))]);
   }
   return [bytes];
 }
 
-function inPieces(draw: Draw, bytes: Buffer): Buffer[] {
+function inPieces(draw: Random, bytes: Buffer): Buffer[] {
   const size = draw.pick([1, 7, 100, 5_000, 1_000_000]);
   const pieces: Buffer[] = [];
   for (let at = 0; at < bytes.length; ) {
-    // Byte by byte for a stretch only: thousands of turns of the loop test no more than a hundred.
+    // Only the first 100 chunks are small. Thousands of event-loop iterations would test nothing more.
     const length = pieces.length > 100 ? bytes.length : draw.between(1, size);
     pieces.push(bytes.subarray(at, at + length));
     at += length;
@@ -312,7 +333,7 @@ function inPieces(draw: Draw, bytes: Buffer): Buffer[] {
   return pieces;
 }
 
-/** The heads of frames, for the report of a failure. */
+/** Formats the first bytes of each frame for a failure report. */
 export function describeFrames(frames: readonly Buffer[]): string {
   return frames
     .map((bytes) =>

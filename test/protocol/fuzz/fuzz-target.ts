@@ -5,14 +5,14 @@ import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../../src/server/api/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
 import { CallRecords } from "../differential/call-records.ts";
-import { HastyClock } from "../hostile/fast-clock.ts";
+import { FastClock } from "../hostile/fast-clock.ts";
 import { grpcMessage } from "../http2-frames.ts";
 import { SYNTHETIC, syntheticMethods } from "../synthetic-methods.ts";
-import { happened } from "../timeout.ts";
+import { waitForEvent } from "../timeout.ts";
 
-const HASTE = 100;
+const SPEEDUP = 100;
 
-/** A transport in this process, and the way to it. */
+/** The transport that the fuzzer attacks, running in the fuzzer's process. */
 export class FuzzTarget {
   readonly records = new CallRecords();
   readonly #transport: Transport;
@@ -24,7 +24,7 @@ export class FuzzTarget {
       messageBytesMax: 4_096,
       headerBytesMax: 16_384,
       concurrentStreamsMax: 100,
-      clock: new HastyClock(HASTE),
+      clock: new FastClock(SPEEDUP),
       log: silentLogger,
     });
   }
@@ -35,7 +35,10 @@ export class FuzzTarget {
     return target;
   }
 
-  /** The seam: the client's end of a new connection. A transport that takes any Duplex can be given a pair here. */
+  /**
+   * Returns the client end of a new connection. For a transport that accepts any Duplex, this could return an
+   * in-memory pair.
+   */
   connect(): Duplex {
     return connectTcp(this.#port, "127.0.0.1");
   }
@@ -44,13 +47,16 @@ export class FuzzTarget {
     return this.#transport.close(0);
   }
 
-  /** A well-formed call on a connection of its own; undefined, or what was wrong with it. */
-  async soundCall(): Promise<string | undefined> {
+  /**
+   * Makes a valid call on a new connection. Returns a description of the failure, or undefined if the call
+   * succeeded.
+   */
+  async checkValidCall(): Promise<string | undefined> {
     const socket = this.connect();
     const session = connectHttp2("http://test", { createConnection: () => socket });
     session.on("error", () => {});
     try {
-      const message = Buffer.from("a sound call");
+      const message = Buffer.from("a valid call");
       const stream = session.request({
         ":method": "POST",
         ":path": `${SYNTHETIC}/EchoLater`,
@@ -65,17 +71,20 @@ export class FuzzTarget {
         status = trailers["grpc-status"];
       });
       stream.end(grpcMessage(message));
-      if (!(await happened((done) => stream.on("close", done)))) return "a sound call is not answered";
-      if (status !== "0") return `a sound call ended with status ${String(status)}`;
+      if (!(await waitForEvent((done) => stream.on("close", done)))) return "a valid call timed out";
+      if (status !== "0") return `a valid call ended with status ${String(status)}`;
       return Buffer.concat(parts).equals(grpcMessage(message))
         ? undefined
-        : "a sound call got another answer";
+        : "a valid call returned the wrong response";
     } finally {
       session.destroy();
     }
   }
 
-  /** What Node's HTTP/2 client sends for calls of each kind, Huffman codes, table entries and all. */
+  /**
+   * Records the bytes that Node's HTTP/2 client sends for several kinds of call, including Huffman strings
+   * and table entries.
+   */
   async recordSession(): Promise<Buffer> {
     const tap = new Tap(this.connect());
     const session = connectHttp2("http://test", { createConnection: () => tap });
@@ -94,14 +103,14 @@ export class FuzzTarget {
       stream.write(grpcMessage(Buffer.from("one")));
       if (method === "Quiet") stream.close(8);
       else stream.end(grpcMessage(Buffer.from("two")));
-      await happened((done) => stream.on("close", done));
+      await waitForEvent((done) => stream.on("close", done));
     }
     session.destroy();
     return Buffer.concat(tap.written);
   }
 }
 
-/** A duplex that keeps what goes through it to the server. */
+/** A duplex stream that records the bytes written to the server. */
 class Tap extends Duplex {
   readonly written: Buffer[] = [];
   readonly #inner: Duplex;

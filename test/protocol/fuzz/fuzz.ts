@@ -1,17 +1,20 @@
 /**
- * npm run test:fuzz-frames: random frames that mean something, in this process, against a transport.
- *   --transport NAME  wire or grpc-js
- *   --frames N        how many at least (20000)
- *   --seed S          which (1)
- *   --first N         the number of the first connection (0): with --frames 1 it repeats one
- * Nothing may throw out of the transport; when connections are gone no call may be open, which is to say that every
- * handler was told; and a sound call on a new connection must be answered after every 50 of them.
+ * `npm run test:fuzz-frames` sends structure-aware random frames to a transport in this process.
+ *
+ * The transport must not throw, every call must end when its connection has closed, and a valid call must
+ * succeed after every 48 connections.
+ *
+ * - `--transport NAME`: `wire` (default) or `grpc-js`.
+ * - `--frames N`: the minimum number of frames (default 20000).
+ * - `--seed S`: the random seed (default 1).
+ * - `--first N`: the number of the first connection (default 0). With `--frames 1` it replays that
+ *   connection.
  */
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { Draw } from "../random.ts";
-import { happened, PATIENCE_MS } from "../timeout.ts";
+import { Random } from "../random.ts";
+import { TIMEOUT_MS, waitForEvent } from "../timeout.ts";
 import { transportNamed, transports } from "../transports.ts";
 import { describeFrames, type FuzzScript, makeScript } from "./fuzz-frames.ts";
 import { FuzzTarget } from "./fuzz-target.ts";
@@ -27,10 +30,10 @@ const { values: flags } = parseArgs({
 const seed = Number(flags.seed);
 const framesMin = Number(flags.frames);
 
-/** Connections at a time, and between two looks at the server. */
-const TOGETHER = 16;
-const CONNECTIONS_A_LOOK = 48;
-/** A server that has said GOAWAY may have stopped to read; nobody waits longer for it. */
+/** Number of concurrent connections. */
+const CONCURRENCY = 16;
+const CONNECTIONS_PER_CHECK = 48;
+/** Maximum time to wait for the server, which may have stopped reading after a GOAWAY. */
 const LINGER_MS = 100;
 const FRAMES_SHOWN = 12;
 
@@ -49,15 +52,15 @@ const duplexAndUnary = [
 const throwing = ["ThrowAtOpen", "ThrowAtMessage", "ThrowAtHalfClose", "EndAtOpen"];
 const methods = [...duplexAndUnary, ...throwing, "Pour", "Silent"];
 
-interface UnderWay {
+interface RunningScript {
   readonly number: number;
   readonly script: FuzzScript;
 }
 
-const underWay = new Set<UnderWay>();
+const running = new Set<RunningScript>();
 let failed = 0;
 
-function fail(what: string, among: Iterable<UnderWay> = underWay): void {
+function fail(what: string, among: Iterable<RunningScript> = running): void {
   failed++;
   console.log(`not ok  ${what}`);
   for (const { number, script } of among) {
@@ -73,15 +76,15 @@ process.on("unhandledRejection", (reason) =>
   fail(`unhandled rejection: ${reason instanceof Error ? reason.stack : String(reason)}`),
 );
 
-async function playScript(target: FuzzTarget, { pieces, isDeaf, ending }: FuzzScript): Promise<void> {
+async function playScript(target: FuzzTarget, { pieces, neverReads, ending }: FuzzScript): Promise<void> {
   const socket = target.connect();
   const closed = once(socket, "close").catch(() => undefined);
-  socket.on("error", () => {}); // refused connections are what is asked for
-  if (!isDeaf) socket.resume();
+  socket.on("error", () => {}); // The server is expected to reject many of these connections.
+  if (!neverReads) socket.resume();
   for (const piece of pieces) {
     if (socket.destroyed || !socket.writable) break;
     if (!socket.write(piece)) {
-      await happened((done) => socket.once("drain", done).once("close", done), LINGER_MS);
+      await waitForEvent((done) => socket.once("drain", done).once("close", done), LINGER_MS);
     }
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -93,9 +96,9 @@ async function playScript(target: FuzzTarget, { pieces, isDeaf, ending }: FuzzSc
   await closed;
 }
 
-/** Every connection has gone: so must every call. */
+/** Waits for all calls to end after their connections have closed. Returns false on timeout. */
 async function allCallsEnd(target: FuzzTarget): Promise<boolean> {
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   while (target.records.openCalls > 0 && performance.now() < deadline) await sleep(5);
   return target.records.openCalls === 0;
 }
@@ -106,31 +109,31 @@ async function main(): Promise<number> {
   let [frames, connections, number] = [0, 0, Number(flags.first)];
   const startedAt = performance.now();
   while (frames < framesMin && failed < 10) {
-    const lot: UnderWay[] = [];
+    const batch: RunningScript[] = [];
     const player = async (): Promise<void> => {
-      while (lot.length < CONNECTIONS_A_LOOK && frames < framesMin) {
-        const entry = { number, script: makeScript(new Draw(seed, number), methods, recorded) };
+      while (batch.length < CONNECTIONS_PER_CHECK && frames < framesMin) {
+        const entry = { number, script: makeScript(new Random(seed, number), methods, recorded) };
         number++;
         frames += entry.script.frames.length;
-        lot.push(entry);
-        underWay.add(entry);
+        batch.push(entry);
+        running.add(entry);
         await playScript(target, entry.script);
-        underWay.delete(entry);
+        running.delete(entry);
       }
     };
-    await Promise.all(Array.from({ length: TOGETHER }, player));
-    connections += lot.length;
+    await Promise.all(Array.from({ length: CONCURRENCY }, player));
+    connections += batch.length;
     if (!(await allCallsEnd(target))) {
-      fail(`${target.records.openCalls} calls are open after their connections are gone`, lot);
+      fail(`${target.records.openCalls} calls are still open after their connections have closed`, batch);
       target.records.openCalls = 0;
     }
-    const wrong = await target.soundCall();
-    if (wrong !== undefined) fail(wrong, lot);
+    const wrong = await target.checkValidCall();
+    if (wrong !== undefined) fail(wrong, batch);
   }
   const seconds = (performance.now() - startedAt) / 1_000;
   await target.close();
   console.log(
-    `${flags.transport}, seed ${seed}: ${frames} frames on ${connections} connections, ${target.records.openedCalls} calls came to handlers, ${(frames / seconds).toFixed(0)} frames/s`,
+    `${flags.transport}, seed ${seed}: ${frames} frames on ${connections} connections, ${target.records.openedCalls} calls reached handlers, ${(frames / seconds).toFixed(0)} frames/s`,
   );
   console.log(failed === 0 ? "1 passed, 0 failed" : "0 passed, 1 failed");
   return failed === 0 ? 0 : 1;

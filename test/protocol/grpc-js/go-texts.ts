@@ -4,10 +4,10 @@ import type { CallStatus } from "../../../src/server/api/transport/status.ts";
 const tooLarge = /^Received message larger than max \((\d+) vs\.? (\d+)\)$/;
 
 /**
- * The statuses that @grpc/grpc-js makes by itself, in the words of grpc-go, because etcd's clients and their users
- * know those. What has no counterpart keeps its text.
+ * Translates a status that `@grpc/grpc-js` generates to grpc-go's text, which etcd's clients expect. Other
+ * texts are unchanged.
  */
-export function inGoWords(code: number, details: string): CallStatus {
+export function toGrpcGoStatus(code: number, details: string): CallStatus {
   const size = tooLarge.exec(details);
   if (size) {
     return {

@@ -4,13 +4,15 @@ import { type GrpcCode, grpcCode } from "../../../src/lib/errors.ts";
 import type { CallStatus } from "../../../src/server/api/transport/status.ts";
 import { toStatus } from "../../../src/server/api/transport/status.ts";
 import type { CallContext, TransportOptions } from "../../../src/server/api/transport/transport.ts";
-import { inGoWords } from "./go-texts.ts";
+import { toGrpcGoStatus } from "./go-texts.ts";
 import { RequestMetadata } from "./request-metadata.ts";
 
 /**
- * One call. It is an interceptor that keeps the call to itself: grpc-js gives the HTTP/2 stream, message framing
- * and deadline, and its own handler objects (a Readable, a Writable or an EventEmitter per call) are never made.
- * It is its own CallContext and its own listener, to save the allocations.
+ * Base class of the reference transport's calls.
+ *
+ * It is a grpc-js interceptor that never passes the call on. grpc-js provides the HTTP/2 stream, message
+ * framing and the deadline, but its own per-call handler objects are never created. The same object is the
+ * CallContext and the listener, to save allocations.
  */
 export abstract class GrpcCall extends ServerInterceptingCall implements CallContext {
   readonly path: string;
@@ -20,7 +22,7 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
 
   protected readonly base: ServerInterceptingCallInterface;
   protected readonly options: TransportOptions;
-  /** A status was sent, or will never be. */
+  /** True once the status has been sent, or the call has ended without one. */
   protected isFinished = false;
   readonly #sendStatus: ServerInterceptingCallInterface["sendStatus"];
   readonly #startedAtMs: number;
@@ -45,7 +47,7 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
         ? undefined
         : Math.max(0, Number(deadline) - options.clock.wallMs());
     this.#startedAtMs = options.observer === undefined ? 0 : options.clock.nowMs();
-    // grpc-js ends calls by itself too (deadline, message too large); those statuses pass here as well.
+    // Intercept the statuses that grpc-js sends by itself, for an expired deadline or an oversized message.
     this.#sendStatus = base.sendStatus.bind(base);
     base.sendStatus = (status) =>
       this.#endedByTransport(status.code ?? grpcCode.unknown, status.details ?? "");
@@ -61,7 +63,7 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
   }
 
   onCancel(fn: () => void): void;
-  /** grpc-js: the call is over, whoever ended it. */
+  /** Called by grpc-js when the call has ended for any reason. */
   onCancel(): void;
   onCancel(fn?: () => void): void {
     if (fn === undefined) this.#over();
@@ -83,7 +85,7 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
 
   abstract onReceiveMessage(message: Buffer): void;
   abstract onReceiveHalfClose(): void;
-  /** The call may start to read. */
+  /** Called when the call may start reading. */
   protected abstract begin(): void;
 
   protected fail(error: unknown): void {
@@ -96,7 +98,7 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
     this.#conclude(status);
   }
 
-  /** The call ends with a status that its handler does not know of: it is told of it as of a cancel. */
+  /** Ends the call with a status that did not come from the handler. The handler sees a cancellation. */
   protected endByTransport(status: CallStatus): void {
     if (this.isFinished) return;
     this.#conclude(status);
@@ -104,7 +106,7 @@ export abstract class GrpcCall extends ServerInterceptingCall implements CallCon
   }
 
   #endedByTransport(code: number, details: string): void {
-    if (!this.isFinished) this.#conclude(inGoWords(code, details));
+    if (!this.isFinished) this.#conclude(toGrpcGoStatus(code, details));
   }
 
   #conclude(status: CallStatus): void {

@@ -27,22 +27,25 @@ import { SessionLiveness } from "./session-liveness.ts";
 import { StreamCall } from "./stream-call.ts";
 import { UnaryCall } from "./unary-call.ts";
 
-/** What one stream may have on the way to us unread: a request of the usual size needs no second round trip. */
+/** Receive window of a stream. A request of typical size fits, so it needs no extra round trip. */
 const STREAM_WINDOW_BYTES = 262_144;
-/** The same for a whole connection; streams have windows of their own. */
+/** Receive window of a connection. */
 const CONNECTION_WINDOW_BYTES = 4_194_304;
-/** Name/value pairs in one header block. */
+/** Maximum number of fields in one header block. */
 const HEADER_PAIRS_MAX = 256;
-/** Cancelled calls of one connection: at once, and per second after that. A busy client cancels watches by the hundred. */
+/**
+ * Burst and rate limit for stream resets on one connection. A busy client can cancel hundreds of watches
+ * together.
+ */
 const STREAM_RESET_BURST = 10_000;
 const STREAM_RESETS_PER_SECOND = 1_000;
-/** grpc-timeout above this many milliseconds is no timeout: timers hold 31 bits. */
+/** Largest delay that Node's timers support. A longer `grpc-timeout` is treated as no timeout. */
 const TIMEOUT_MS_MAX = 2_147_483_647;
 
 const identity = (message: Buffer): Buffer => message;
-const nothing = (): void => {};
+const noop = (): void => {};
 
-/** @grpc/grpc-js as a Transport: DESIGN.md, "The grpc-js transport". */
+/** The reference `Transport`, built on `@grpc/grpc-js`. See ../README.md. */
 export class GrpcTransport implements Transport {
   readonly #methods: MethodTable;
   readonly #services: ReadonlySet<string>;
@@ -53,7 +56,7 @@ export class GrpcTransport implements Transport {
   readonly #sessions = new Set<ServerHttp2Session>();
   #onSessionsGone: () => void = () => {};
   readonly #listeners: Listeners;
-  /** The headers of the stream that grpc-js is being given, until it has made the call of it. */
+  /** The headers of the stream that is being passed to grpc-js, until grpc-js has created its call. */
   #arrivingHeaders: IncomingHttpHeaders | undefined;
 
   constructor(methods: MethodTable, options: TransportOptions) {
@@ -73,7 +76,8 @@ export class GrpcTransport implements Transport {
       maxHeaderListPairs: HEADER_PAIRS_MAX,
       streamResetBurst: STREAM_RESET_BURST,
       streamResetRate: STREAM_RESETS_PER_SECOND,
-      // In megabytes, so none: at a limit Node resets streams at random; queues are bounded by the services.
+      // Effectively unlimited. At the limit Node would reset arbitrary streams, and the services already
+      // bound their queues.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
       settings: {
         maxConcurrentStreams: options.concurrentStreamsMax,
@@ -99,7 +103,8 @@ export class GrpcTransport implements Transport {
     this.#server.tryShutdown((error) => {
       if (error) this.#options.log.debug("the gRPC server closed with an error", { error });
     });
-    // Not by tryShutdown's word: from Node 24 on it comes at once, since closing the server marks the sessions closed.
+    // Wait for the sessions, not for tryShutdown. Since Node 24 its callback runs immediately, because
+    // closing the server marks the sessions as closed.
     const drained = createDeferred<void>();
     this.#onSessionsGone = drained.resolve;
     if (this.#sessions.size === 0) drained.resolve();
@@ -113,9 +118,9 @@ export class GrpcTransport implements Transport {
 
   #register(path: string, handler: MethodHandler): void {
     const type = { unary: "unary", serverStream: "serverStream", duplex: "bidi" }[handler.kind];
-    // The function is never called: #intercept keeps every call.
-    const isNew = this.#server.register(path, nothing, identity, identity, type);
-    assert(isNew, `one handler for ${path}`);
+    // The handler function is never called, because #intercept handles every call.
+    const isNew = this.#server.register(path, noop, identity, identity, type);
+    assert(isNew, `duplicate handler for ${path}`);
   }
 
   #watchHttp2(): void {
@@ -136,12 +141,12 @@ export class GrpcTransport implements Transport {
   }
 
   #accept(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    // A session that a frame behind these headers has destroyed still announces its streams, and their errors.
+    // A session that a later frame has destroyed still emits its streams and their errors.
     stream.on("error", (error) => this.#options.log.debug("HTTP/2 stream error", { error }));
     if (stream.destroyed || stream.closed) return;
     const path = headers[":path"] ?? "";
     if (!this.#methods.has(path) && isGrpc(headers)) {
-      this.#refuseUnknown(stream, path);
+      this.#rejectUnknown(stream, path);
       return;
     }
     this.#arrivingHeaders = headers;
@@ -149,8 +154,11 @@ export class GrpcTransport implements Transport {
     this.#arrivingHeaders = undefined;
   }
 
-  /** Not observed: the path is the caller's invention and would become a label of the metrics. */
-  #refuseUnknown(stream: ServerHttp2Stream, path: string): void {
+  /**
+   * Responds with UNIMPLEMENTED. The observer does not see the call, because the client-chosen path would
+   * become a metric label.
+   */
+  #rejectUnknown(stream: ServerHttp2Stream, path: string): void {
     stream.respond(
       {
         ":status": constants.HTTP_STATUS_OK,
@@ -171,7 +179,7 @@ export class GrpcTransport implements Transport {
     const headers = this.#arrivingHeaders;
     assert(
       handler !== undefined && headers !== undefined,
-      "grpc-js makes the call while it is given the stream",
+      "grpc-js must create the call synchronously when it receives the stream",
     );
     return handler.kind === "unary"
       ? new UnaryCall(call, method.path, headers, this.#options, handler.handle)
@@ -184,8 +192,8 @@ function isGrpc(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Only what grpc-js itself needs: it copies and checks each header it sees, complains of odd values on the console,
- * and the services read the original.
+ * Returns only the headers that grpc-js needs. It copies and validates every header and logs unusual values
+ * to the console. The services read the original headers.
  */
 function headersForGrpcJs(headers: IncomingHttpHeaders): IncomingHttpHeaders {
   const seen: IncomingHttpHeaders = {

@@ -3,17 +3,18 @@ import { type Server, ServerCredentials } from "@grpc/grpc-js";
 import { assert } from "../../../src/lib/assert.ts";
 
 /**
- * All that is taken from @grpc/grpc-js beyond its typed interface, in one place, checked when it is taken: the
- * package is pinned to one version, and a version that moves these things fails at start, not under load.
+ * All access to the internals of `@grpc/grpc-js`. The package is pinned, and the internals are checked when
+ * the transport is created, so an incompatible version fails immediately.
  *
- * Why: grpc-js fixes the options of its HTTP/2 server, answers unknown methods in words that etcd's clients do not
- * know, reads every request header three times, and turns a timeout above 24 days into none left.
+ * This access is needed because grpc-js hard-codes its HTTP/2 options, rejects unknown methods with a text
+ * that etcd's clients do not expect, reads every request header three times, and treats a timeout above 24
+ * days as already expired.
  */
 export interface Http2Seam {
   readonly inject: (socket: import("node:stream").Duplex) => void;
-  /** The HTTP/2 server behind grpc-js; it never listens itself. */
+  /** The HTTP/2 server inside grpc-js. It never listens on a port itself. */
   readonly http2: Http2Server;
-  /** Gives a stream to grpc-js, with the headers it is to see. */
+  /** Passes a stream to grpc-js with the given headers. */
   readonly dispatch: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 }
 
@@ -31,20 +32,32 @@ export interface Http2Options {
 
 type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, flags: number) => void;
 
-/** Throws AssertionError when this version of grpc-js is built differently. */
+/**
+ * Configures the server and takes over its stream listener. Throws AssertionError if the internals of grpc-js
+ * have changed.
+ */
 export function openHttp2Seam(server: Server, options: Http2Options): Http2Seam {
   const http2Options: unknown = server["commonServerOptions"];
-  assert(typeof http2Options === "object" && http2Options !== null, "grpc-js keeps its HTTP/2 options");
+  assert(
+    typeof http2Options === "object" && http2Options !== null,
+    "grpc-js internals changed: commonServerOptions is missing",
+  );
   Object.assign(http2Options, options);
 
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   const servers: unknown = server["http2Servers"];
-  assert(servers instanceof Map && servers.size === 1, "grpc-js keeps its HTTP/2 servers in a map");
+  assert(
+    servers instanceof Map && servers.size === 1,
+    "grpc-js internals changed: http2Servers is not a map with one server",
+  );
   const http2 = [...servers.keys()][0] as Http2Server;
 
   const listeners = http2.listeners("stream") as StreamListener[];
   const listener = listeners.at(-1);
-  assert(listeners.length === 1 && listener !== undefined, "grpc-js listens for streams once");
+  assert(
+    listeners.length === 1 && listener !== undefined,
+    "grpc-js internals changed: expected exactly one stream listener",
+  );
   http2.removeListener("stream", listener);
   return {
     inject: (socket) => injector.injectConnection(socket),

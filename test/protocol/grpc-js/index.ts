@@ -1,7 +1,10 @@
-/** The gRPC transport over @grpc/grpc-js. */
+/** The reference gRPC transport, built on `@grpc/grpc-js`. */
 import type { TransportFactory } from "../../../src/server/api/transport/transport.ts";
 import { GrpcTransport } from "./grpc-transport.ts";
 
-/** A Transport over @grpc/grpc-js; throws nothing, `listen` rejects with the system's error. */
+/**
+ * Creates the reference transport. It does not throw; `listen` rejects with the system error if binding
+ * fails.
+ */
 export const createGrpcTransport: TransportFactory = (methods, options) =>
   new GrpcTransport(methods, options);

@@ -1,17 +1,19 @@
 import { constants, type ServerHttp2Session } from "node:http2";
 import type { Clock } from "../../../src/lib/clock.ts";
 
-/** Bytes that acknowledging one PING costs on the wire: a frame header of 9 and a payload of 8. */
+/** Size of a PING acknowledgement: a 9-byte frame header and an 8-byte payload. */
 const PING_ACK_BYTES = 17;
 const STRIKES_MAX = 2;
-/** A client without open calls may ping this often (grpc-go's rule). */
+/** Minimum interval between the PINGs of a client without open calls (the same as grpc-go's). */
 const IDLE_PING_MIN_MS = 7_200_000;
 const tooManyPings = Buffer.from("too_many_pings");
 
 /**
- * Closes sessions whose clients ping too much, by grpc-go's rules: a PING sooner than `minTimeMs` after the last
- * one (two hours when no call is open) is a strike, anything the server has sent in between forgives all strikes,
- * and the third strike ends the session with GOAWAY ENHANCE_YOUR_CALM. Source: errors.md section 4.
+ * Closes the session if its client sends too many PINGs, following grpc-go's keepalive enforcement policy.
+ *
+ * A PING that arrives less than `minTimeMs` after the previous one (two hours if no call is open) is a
+ * strike. Any other data from the server resets the strikes. The third strike closes the session with GOAWAY
+ * ENHANCE_YOUR_CALM.
  */
 export function enforcePingPolicy(session: ServerHttp2Session, minTimeMs: number, clock: Clock): void {
   let strikes = 0;

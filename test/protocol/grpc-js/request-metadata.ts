@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders } from "node:http2";
 
 /**
- * Request metadata read in place from the HTTP/2 headers, so that a call that looks at two keys pays for two.
- * Pseudo headers and binary (`-bin`) keys are not part of it.
+ * A view of HTTP/2 headers as request metadata, which avoids copying them. Pseudo-headers and binary (`-bin`)
+ * keys are omitted.
  */
 export class RequestMetadata implements ReadonlyMap<string, string> {
   readonly #headers: IncomingHttpHeaders;

@@ -3,19 +3,21 @@ import type { Clock, Timer } from "../../../src/lib/clock.ts";
 import { limits } from "../../../src/lib/limits.ts";
 
 /**
- * Frees connections that are dead without a word. After some protocol errors (a header block that cannot be
- * decoded, say) Node sends GOAWAY and stops reading, but keeps the socket, and without reading it never learns that
- * the peer has left: each such connection would hold a file descriptor for hours.
+ * Pings silent sessions and destroys those that do not respond.
+ *
+ * After some protocol errors, such as an undecodable header block, Node sends GOAWAY and stops reading but
+ * keeps the socket. It then never notices that the client has left, and the connection would hold a file
+ * descriptor for hours.
  */
 export class SessionLiveness {
   readonly #clock: Clock;
-  readonly #answerMsMax: number;
+  readonly #pingTimeoutMs: number;
   readonly #bytesRead = new Map<ServerHttp2Session, number>();
   #sweep: Timer | undefined;
 
-  constructor(clock: Clock, answerMsMax: number) {
+  constructor(clock: Clock, pingTimeoutMs: number) {
     this.#clock = clock;
-    this.#answerMsMax = answerMsMax;
+    this.#pingTimeoutMs = pingTimeoutMs;
   }
 
   watch(session: ServerHttp2Session): void {
@@ -31,17 +33,17 @@ export class SessionLiveness {
 
   #checkAll(): void {
     for (const [session, before] of this.#bytesRead) {
-      // It has no socket any more from when it is destroyed, and says so when the socket has ended, which a peer that
-      // reads nothing can hold up.
+      // A destroyed session has no socket. It emits "close" only when the socket has ended, which a client
+      // that does not read can delay.
       if (session.destroyed) continue;
       const { bytesRead } = session.socket;
-      if (bytesRead === before) this.#demandAnswer(session);
+      if (bytesRead === before) this.#ping(session);
       else this.#bytesRead.set(session, bytesRead);
     }
   }
 
-  #demandAnswer(session: ServerHttp2Session): void {
-    const timer = this.#clock.after(this.#answerMsMax, () => session.destroy());
+  #ping(session: ServerHttp2Session): void {
+    const timer = this.#clock.after(this.#pingTimeoutMs, () => session.destroy());
     const isSent = session.ping((error) => {
       timer.cancel();
       if (error) session.destroy();

@@ -13,7 +13,10 @@ import { GrpcCall } from "./grpc-call.ts";
 
 type StreamHandler = Exclude<MethodHandler, { kind: "unary" }>;
 
-/** A call that answers with a stream, and for `duplex` reads one too. Messages are read one at a time, on demand. */
+/**
+ * A server-streaming or bidirectional call of the reference transport. Request messages are read one at a
+ * time, on demand.
+ */
 export class StreamCall extends GrpcCall implements DuplexStream {
   readonly #backlog = new SendBacklog();
   readonly #handler: StreamHandler;
@@ -133,7 +136,10 @@ export class StreamCall extends GrpcCall implements DuplexStream {
     else this.fail(error);
   }
 
-  /** A loop, since grpc-js delivers from within startRead() what it has: recursion would follow the peer's will. */
+  /**
+   * Reads messages in a loop. grpc-js delivers buffered messages from within startRead(), so recursion would
+   * let the client control the stack depth.
+   */
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;

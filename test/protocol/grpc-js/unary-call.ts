@@ -5,9 +5,12 @@ import { okStatus } from "../../../src/server/api/transport/status.ts";
 import type { TransportOptions, UnaryHandler } from "../../../src/server/api/transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
 
-const nothing = (): void => {};
+const noop = (): void => {};
 
-/** One request, one answer. The handler runs as soon as the request is whole; the half-close is not waited for. */
+/**
+ * A unary call of the reference transport. The handler runs as soon as the request is complete, without
+ * waiting for the half-close.
+ */
 export class UnaryCall extends GrpcCall {
   readonly #handle: UnaryHandler;
   #hasRequest = false;
@@ -31,18 +34,18 @@ export class UnaryCall extends GrpcCall {
     if (this.isFinished) return;
     this.#hasRequest = true;
     this.options.observer?.received(this.path, message.length);
-    let answer: ReturnType<UnaryHandler>;
+    let result: ReturnType<UnaryHandler>;
     try {
-      answer = this.#handle(message, this);
+      result = this.#handle(message, this);
     } catch (error) {
       this.fail(error);
       return;
     }
-    if (Buffer.isBuffer(answer)) this.#answer(answer);
+    if (Buffer.isBuffer(result)) this.#respond(result);
     else
-      answer.then(
-        // An answer that is a promise itself has been awaited by then().
-        (message) => this.#answer(message as Buffer),
+      result.then(
+        // then() has already unwrapped a nested promise.
+        (message) => this.#respond(message as Buffer),
         (error: unknown) => this.fail(error),
       );
   }
@@ -51,11 +54,11 @@ export class UnaryCall extends GrpcCall {
     if (!this.#hasRequest) this.finish({ code: grpcCode.internal, text: "unexpected EOF" });
   }
 
-  #answer(message: Buffer): void {
+  #respond(message: Buffer): void {
     if (this.isFinished) return;
     this.options.observer?.sent(this.path, message.length);
-    // The status is queued behind the message at once: waiting for the write would cost a turn of the loop.
-    this.base.sendMessage(message, nothing);
+    // Queue the status right after the message. Waiting for the write would cost an event-loop iteration.
+    this.base.sendMessage(message, noop);
     this.finish(okStatus);
   }
 }

@@ -1,18 +1,21 @@
 /**
- * A well-behaved client in a process of its own, so that it is not slowed by the attacker: unary calls, one after
- * the other on each of two connections. Started by fork; each message it gets is answered with what happened since the last.
+ * A well-behaved client that makes sequential unary calls on two connections during an attack.
+ * `hostile-frames.ts` forks it, so that the attacker does not block its event loop. It replies to each IPC
+ * message with the measurements since the previous one.
  */
+
+/** The measurements that this process reports. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { SYNTHETIC } from "../synthetic-methods.ts";
-import { HonestCaller } from "./baseline-caller.ts";
+import { BaselineCaller } from "./baseline-caller.ts";
 
-export interface HonestLap {
+export interface BaselineLap {
   readonly failures: readonly string[];
-  /** How long each call took. */
+  /** The latency of each call, in milliseconds. */
   readonly timesMs: readonly number[];
 }
 
-/** Generous: the attacker and the server may have both cores. */
+/** The timeout is generous because the attacker and the server may occupy all cores. */
 const CALL_LIMIT_MS = 20_000;
 const PAUSE_MS = 2;
 let timesMs: number[] = [];
@@ -20,14 +23,14 @@ let failures: string[] = [];
 let isOver = false;
 
 async function run(): Promise<void> {
-  const client = new HonestCaller(Number(process.argv[2]));
+  const client = new BaselineCaller(Number(process.argv[2]));
   for (let number = 0; !isOver; number++) {
-    const message = Buffer.from(`honest ${number} ${"x".repeat(number % 500)}`);
+    const message = Buffer.from(`baseline ${number} ${"x".repeat(number % 500)}`);
     const begin = performance.now();
     try {
       const path = `${SYNTHETIC}/${number % 2 === 0 ? "Echo" : "EchoLater"}`;
-      const answer = await client.call(path, message, CALL_LIMIT_MS);
-      if (!answer.equals(message)) failures.push("an answer that is not the request");
+      const response = await client.call(path, message, CALL_LIMIT_MS);
+      if (!response.equals(message)) failures.push("the response differs from the request");
     } catch (error) {
       failures.push(error instanceof Error ? error.message : String(error));
     }
@@ -40,7 +43,7 @@ async function run(): Promise<void> {
 process.on("message", () => {
   const lap = { failures, timesMs };
   [timesMs, failures] = [[], []];
-  process.send?.(lap satisfies HonestLap);
+  process.send?.(lap satisfies BaselineLap);
 });
 process.on("disconnect", () => {
   isOver = true;

@@ -1,22 +1,28 @@
 import { SystemClock, type Timer } from "../../../src/lib/clock.ts";
 
-/** A process that is held up uses one of them, however long it takes, and has the others for what waits to be read. */
+/**
+ * Number of steps per timeout. A pause of the process uses up only one step, which leaves time to read
+ * pending input.
+ */
 const STEPS = 10;
 
-/** The server's limits of idle time pass faster by it, so that a case of a minute takes seconds. */
-export class HastyClock extends SystemClock {
-  readonly #haste: number;
+/**
+ * A clock whose timers run faster by a fixed factor, so that a one-minute idle timeout can be tested in
+ * seconds.
+ */
+export class FastClock extends SystemClock {
+  readonly #speedup: number;
 
-  constructor(haste: number) {
+  constructor(speedup: number) {
     super();
-    this.#haste = haste;
+    this.#speedup = speedup;
   }
 
   override after(delayMs: number, fn: () => void): Timer {
-    const hastyMs = delayMs / this.#haste;
-    // A timer takes a millisecond at least.
-    let left = Math.max(1, Math.min(STEPS, Math.floor(hastyMs)));
-    const stepMs = hastyMs / left;
+    const scaledMs = delayMs / this.#speedup;
+    // A timer takes at least one millisecond.
+    let left = Math.max(1, Math.min(STEPS, Math.floor(scaledMs)));
+    const stepMs = scaledMs / left;
     const step = (): Timer => super.after(stepMs, --left === 0 ? fn : next);
     const next = (): void => {
       timer = step();
@@ -26,6 +32,6 @@ export class HastyClock extends SystemClock {
   }
 
   override every(periodMs: number, fn: () => void): Timer {
-    return super.every(periodMs / this.#haste, fn);
+    return super.every(periodMs / this.#speedup, fn);
   }
 }

@@ -13,34 +13,37 @@ import {
   settings,
   settingsAck,
 } from "../http2-frames.ts";
-import { happened, PATIENCE_MS } from "../timeout.ts";
+import { TIMEOUT_MS, waitForEvent } from "../timeout.ts";
 
 const DEFAULT_WINDOW = 65_535;
 
 export interface ConnectOptions {
   readonly isTls?: boolean;
   /** Never reads the socket. */
-  readonly isDeaf?: boolean;
-  /** Says nothing by itself: no preface, no acknowledgements. */
+  readonly neverReads?: boolean;
+  /** Sends nothing automatically: no preface and no acknowledgements. */
   readonly isBare?: boolean;
-  /** Acknowledges nothing: no frame of ours gets in between. */
-  readonly isMute?: boolean;
+  /** Does not acknowledge SETTINGS, so that the acknowledgement cannot interrupt a header block. */
+  readonly skipsSettingsAck?: boolean;
   /** The SETTINGS that follow the preface. */
   readonly settings?: Buffer;
 }
 
-/** A connection of a peer that means harm: it sends what it is told to, and notes what comes back. */
+/**
+ * An attacker's raw HTTP/2 connection. It sends arbitrary bytes and records the frames that the server
+ * returns.
+ */
 export class HostileConnection {
   readonly socket: Socket;
   readonly frameCounts = new Map<number, number>();
-  /** RST_STREAM frames by their code. */
+  /** Number of RST_STREAM frames received, by error code. */
   readonly resets = new Map<number, number>();
-  /** HEADERS with END_STREAM: calls that were ended in good order. */
+  /** Number of calls that ended normally, with HEADERS and END_STREAM. */
   endedCalls = 0;
   receivedBytes = 0;
-  /** Codes of GOAWAY frames: there may be a graceful one first. */
+  /** Error codes of the GOAWAY frames received. A graceful one may precede an error. */
   readonly goawayCodes: number[] = [];
-  /** What may still be sent, by the server's windows: of the connection (0) and of stream 1. */
+  /** Remaining send windows of the connection (index 0) and of stream 1. */
   readonly windows = [DEFAULT_WINDOW, DEFAULT_WINDOW];
   isClosed = false;
   readonly #reader = new FrameReader();
@@ -50,12 +53,12 @@ export class HostileConnection {
   private constructor(socket: Socket, options: ConnectOptions) {
     this.socket = socket;
     this.#options = options;
-    socket.on("error", () => {}); // 'close' follows and is what counts
+    socket.on("error", () => {}); // The "close" event follows and records the outcome.
     socket.on("close", () => {
       this.isClosed = true;
-      this.#tell();
+      this.#notify();
     });
-    if (options.isDeaf !== true) socket.on("data", (chunk: Buffer) => this.#take(chunk));
+    if (options.neverReads !== true) socket.on("data", (chunk: Buffer) => this.#onData(chunk));
   }
 
   static async open(port: number, options: ConnectOptions = {}): Promise<HostileConnection> {
@@ -65,7 +68,7 @@ export class HostileConnection {
         : connect(port, "127.0.0.1");
     const connection = new HostileConnection(socket, options);
     const event = options.isTls === true ? "secureConnect" : "connect";
-    await happened((done) => {
+    await waitForEvent((done) => {
       socket.once(event, done);
       socket.once("close", done);
     });
@@ -80,19 +83,19 @@ export class HostileConnection {
   }
 
   /**
-   * Sends `chunkOf(0)`, `chunkOf(1)`, ... up to `count`, no faster than they leave, until the server closes or
-   * `limitMs` is over. Answers how many were given to the system.
+   * Sends `chunkOf(0)`, `chunkOf(1)` and so on, as fast as the socket accepts them. Stops after `count`
+   * chunks, after `limitMs`, or when the server closes. Returns the number of chunks written.
    */
   async flood(count: number, chunkOf: (index: number) => Buffer, limitMs: number): Promise<number> {
     const deadline = performance.now() + limitMs;
     let sent = 0;
     while (sent < count && !this.isClosed && this.socket.writable && performance.now() < deadline) {
-      // A turn of the loop now and then, so that answers are read.
+      // Yield to the event loop periodically, so that the server's frames are read.
       if (sent % 16 === 0) await new Promise((resolve) => setImmediate(resolve));
       if (!this.socket.write(chunkOf(sent++))) {
         const left = Math.max(1, deadline - performance.now());
         let stop = (): void => {};
-        await happened((done) => {
+        await waitForEvent((done) => {
           this.socket.once("drain", done).once("close", done);
           stop = () => this.socket.off("drain", done).off("close", done);
         }, left);
@@ -102,28 +105,28 @@ export class HostileConnection {
     return sent;
   }
 
-  get #answers(): boolean {
-    return this.#options.isBare !== true && this.#options.isMute !== true;
+  get #acksSettings(): boolean {
+    return this.#options.isBare !== true && this.#options.skipsSettingsAck !== true;
   }
 
-  /** The server has said GOAWAY with an error, or has closed. */
-  get isRefused(): boolean {
+  /** Whether the server has sent GOAWAY with an error code or has closed the connection. */
+  get isRejected(): boolean {
     return this.isClosed || this.goawayCodes.some((code) => code !== http2Error.noError);
   }
 
-  until(isTrue: () => boolean, limitMs = PATIENCE_MS): Promise<boolean> {
+  until(isTrue: () => boolean, limitMs = TIMEOUT_MS): Promise<boolean> {
     if (isTrue()) return Promise.resolve(true);
     let listener: (() => void) | undefined;
-    return happened((done) => {
+    return waitForEvent((done) => {
       listener = () => isTrue() && done();
       this.#changed.add(listener);
     }, limitMs).finally(() => listener && this.#changed.delete(listener));
   }
 
-  /** Throws unless the connection is refused, and let go of, in time. */
-  async mustBeLetGo(limitMs = PATIENCE_MS): Promise<string> {
-    if (!(await this.until(() => this.isRefused, limitMs))) {
-      throw new Error(`neither GOAWAY nor closed: ${this.seen()}`);
+  /** Throws unless the server rejects and closes the connection in time. */
+  async expectClosed(limitMs = TIMEOUT_MS): Promise<string> {
+    if (!(await this.until(() => this.isRejected, limitMs))) {
+      throw new Error(`expected GOAWAY or a closed connection, but saw: ${this.seen()}`);
     }
     if (!(await this.until(() => this.isClosed, limitMs))) {
       throw new Error(`GOAWAY ${this.goawayCodes}, but the socket stays open`);
@@ -131,16 +134,17 @@ export class HostileConnection {
     return this.seen();
   }
 
-  /** Throws unless the connection serves: a PING is answered. */
-  async mustServe(): Promise<string> {
+  /** Throws unless the connection is still served, which a PING verifies. */
+  async expectServed(): Promise<string> {
     const before = this.frameCounts.get(frameType.ping) ?? 0;
     this.send(Buffer.from([0, 0, 8, frameType.ping, 0, 0, 0, 0, 0]), Buffer.alloc(8));
-    const answered = await this.until(() => (this.frameCounts.get(frameType.ping) ?? 0) > before);
-    if (!answered || this.isClosed) throw new Error(`no longer served: ${this.seen()}`);
+    const isAcknowledged = await this.until(() => (this.frameCounts.get(frameType.ping) ?? 0) > before);
+    if (!isAcknowledged || this.isClosed)
+      throw new Error(`the server did not acknowledge a PING: ${this.seen()}`);
     return this.seen();
   }
 
-  /** Waits until it is quiet for a moment; for printing, not for a verdict. */
+  /** Waits briefly so that the printed summary is complete. No assertion depends on this delay. */
   async settle(ms = 200): Promise<void> {
     await sleep(ms);
   }
@@ -149,7 +153,7 @@ export class HostileConnection {
     const parts: string[] = [];
     if (this.goawayCodes.length > 0) parts.push(`GOAWAY ${this.goawayCodes}`);
     for (const [code, count] of this.resets) parts.push(`${count} RST_STREAM ${code}`);
-    if (this.endedCalls > 0) parts.push(`${this.endedCalls} calls answered`);
+    if (this.endedCalls > 0) parts.push(`${this.endedCalls} calls completed`);
     parts.push(this.isClosed ? "closed" : "open");
     return parts.join(", ");
   }
@@ -158,10 +162,10 @@ export class HostileConnection {
     this.socket.destroy();
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     this.receivedBytes += chunk.length;
     for (const received of this.#reader.read(chunk)) this.#note(received);
-    this.#tell();
+    this.#notify();
   }
 
   #note({ type, flags, streamId, payload }: ReceivedFrame): void {
@@ -189,7 +193,7 @@ export class HostileConnection {
             this.windows[1] = (this.windows[1] ?? 0) + payload.readUInt32BE(at + 2) - DEFAULT_WINDOW;
           }
         }
-        if (this.#answers) this.send(settingsAck);
+        if (this.#acksSettings) this.send(settingsAck);
         return;
       case frameType.ping:
         if (!isAck && this.#options.isBare !== true)
@@ -197,7 +201,7 @@ export class HostileConnection {
     }
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of this.#changed) listener();
   }
 }

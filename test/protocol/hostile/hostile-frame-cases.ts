@@ -21,40 +21,43 @@ import {
   windowUpdate,
 } from "../http2-frames.ts";
 import { SYNTHETIC } from "../synthetic-methods.ts";
-import { PATIENCE_MS } from "../timeout.ts";
+import { TIMEOUT_MS } from "../timeout.ts";
 import type { ConnectOptions, HostileConnection } from "./hostile-connection.ts";
-import type { ServerNumbers, ServerPorts } from "./hostile-server.ts";
+import type { CallCounts, ServerPorts } from "./hostile-server.ts";
 
-/** What a case has to work with; connections opened here are destroyed when it is over. */
-export interface Arena {
+/** The environment of an attack. Connections opened through it are destroyed when the attack ends. */
+export interface AttackContext {
   readonly ports: ServerPorts;
-  /** Whether GOAWAY must carry the code that RFC 9113 names; Node's HTTP/2 says INTERNAL_ERROR for many. */
+  /**
+   * Whether GOAWAY must carry the code that RFC 9113 specifies. Node's HTTP/2 sends INTERNAL_ERROR for many
+   * violations.
+   */
   readonly isStrict: boolean;
-  /** How long a flood may last. */
+  /** Maximum duration of a flood, in milliseconds. */
   readonly floodMs: number;
   open(options?: ConnectOptions): Promise<HostileConnection>;
-  numbers(): Promise<ServerNumbers>;
+  numbers(): Promise<CallCounts>;
 }
 
-/** `run` says what was seen; it throws when that is not what must be. */
+/** One attack. `run` returns a summary of what it observed, and throws if the server behaved incorrectly. */
 export interface FrameCase {
   readonly name: string;
-  /** The most that the server's memory may rise above what it was. */
+  /** Maximum allowed growth of the server's resident memory, in bytes. */
   readonly riseBytesMax: number;
-  run(arena: Arena): Promise<string>;
+  run(context: AttackContext): Promise<string>;
 }
 
 const MB = 1_048_576;
-/** What a laden Node heap rises by without anybody's ill will. */
+/** Growth of a Node heap under ordinary load. */
 const USUAL_RISE = 96 * MB;
 const ECHO = `${SYNTHETIC}/Echo`;
 const QUIET = `${SYNTHETIC}/Quiet`;
 const MAX_WINDOW = 0x7fff_ffff;
 const DEFAULT_WINDOW = 65_535;
-/** Small frames are sent together, as an attacker would. */
-const TOGETHER = 1_000;
+/** Number of small frames that are sent in one write. */
+const FRAMES_PER_WRITE = 1_000;
 
-/** A request that is no gRPC. */
+/** The header block of a request that is not gRPC. */
 const notGrpc = Buffer.concat([
   Buffer.from([0x83, 0x86]),
   literal(":path", ECHO),
@@ -68,7 +71,7 @@ const hugeConnection = windowUpdate(0, MAX_WINDOW - DEFAULT_WINDOW);
 const repeated = (count: number, bytes: Buffer): Buffer =>
   Buffer.concat(Array.from({ length: count }, () => bytes));
 
-/** A flood of the same frames that the server may bear or refuse, but must not be harmed by. */
+/** Returns a flood of identical frames. The server may tolerate or reject it, but must stay healthy. */
 function floodCase(
   name: string,
   total: number,
@@ -76,25 +79,25 @@ function floodCase(
   options: {
     readonly connect?: ConnectOptions;
     readonly first?: Buffer;
-    readonly isRefusalDue?: boolean;
+    readonly mustBeRejected?: boolean;
   } = {},
 ): FrameCase {
   return {
     name,
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open(options.connect);
+    run: async (context) => {
+      const connection = await context.open(options.connect);
       if (options.first !== undefined) connection.send(options.first);
-      const chunk = repeated(TOGETHER, unit);
-      const sent = await connection.flood(total / TOGETHER, () => chunk, arena.floodMs);
-      if (options.isRefusalDue === true) await connection.mustBeLetGo();
+      const chunk = repeated(FRAMES_PER_WRITE, unit);
+      const sent = await connection.flood(total / FRAMES_PER_WRITE, () => chunk, context.floodMs);
+      if (options.mustBeRejected === true) await connection.expectClosed();
       else await connection.settle();
-      return `${sent * TOGETHER} sent; ${connection.seen()}`;
+      return `${sent * FRAMES_PER_WRITE} sent; ${connection.seen()}`;
     },
   };
 }
 
-/** Bytes after which the server must refuse the connection and let go of its socket. */
+/** Returns a connection error. The server must send GOAWAY with one of `codes` and close the socket. */
 function violation(
   name: string,
   bytes: Buffer,
@@ -104,62 +107,65 @@ function violation(
   return {
     name,
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open(connect);
+    run: async (context) => {
+      const connection = await context.open(connect);
       connection.send(bytes);
-      const seen = await connection.mustBeLetGo();
-      const meant = arena.isStrict ? codes : [...codes, http2Error.internalError];
+      const seen = await connection.expectClosed();
+      const expected = context.isStrict ? codes : [...codes, http2Error.internalError];
       const { goawayCodes } = connection;
-      if (!goawayCodes.some((code) => meant.includes(code))) {
-        throw new Error(`GOAWAY ${codes.join(" or ")} is meant: ${seen}`);
+      if (!goawayCodes.some((code) => expected.includes(code))) {
+        throw new Error(`expected GOAWAY ${codes.join(" or ")}, but saw: ${seen}`);
       }
       return seen;
     },
   };
 }
 
-/** The connection is over before its streams have come to anybody: chance has a part in it, so many try. */
-function behindIt(name: string, bytes: Buffer): FrameCase {
+/**
+ * Returns requests that are followed immediately by a connection error. The outcome depends on timing, so
+ * this is tried 40 times.
+ */
+function thenViolation(name: string, bytes: Buffer): FrameCase {
   return {
     name,
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
+    run: async (context) => {
       for (let attempt = 0; attempt < 40; attempt++) {
-        const connection = await arena.open({ isBare: attempt % 2 === 0 });
+        const connection = await context.open({ isBare: attempt % 2 === 0 });
         connection.send(attempt % 2 === 0 ? session(bytes, windowUpdate(0, 0)) : bytes, windowUpdate(0, 0));
-        await connection.mustBeLetGo();
+        await connection.expectClosed();
       }
-      return "40 connections were refused";
+      return "40 connections were rejected";
     },
   };
 }
 
-/** Bytes that end a stream at most: the connection goes on. */
-function borne(name: string, bytes: Buffer, connect: ConnectOptions = {}): FrameCase {
+/** Returns input that may reset a stream but must leave the connection usable. */
+function tolerated(name: string, bytes: Buffer, connect: ConnectOptions = {}): FrameCase {
   return {
     name,
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open(connect);
+    run: async (context) => {
+      const connection = await context.open(connect);
       connection.send(bytes);
-      return connection.mustServe();
+      return connection.expectServed();
     },
   };
 }
 
-/** Either is lawful: a stream that is reset, or a connection that is refused. But one of them. */
-function refusedSomehow(name: string, bytes: Buffer): FrameCase {
+/** Returns input that the server must treat as either a stream error or a connection error. */
+function streamOrConnectionError(name: string, bytes: Buffer): FrameCase {
   return {
     name,
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open();
+    run: async (context) => {
+      const connection = await context.open();
       connection.send(bytes);
-      if (!(await connection.until(() => connection.isRefused || connection.resets.size > 0))) {
-        throw new Error(`neither a reset nor a refusal: ${connection.seen()}`);
+      if (!(await connection.until(() => connection.isRejected || connection.resets.size > 0))) {
+        throw new Error(`expected RST_STREAM or GOAWAY, but saw: ${connection.seen()}`);
       }
       await connection.settle();
-      if (connection.isRefused) await connection.mustBeLetGo();
+      if (connection.isRejected) await connection.expectClosed();
       return connection.seen();
     },
   };
@@ -171,8 +177,8 @@ function rapidReset(name: string, options: ConnectOptions): FrameCase {
   return {
     name,
     riseBytesMax: 2 * USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open(options);
+    run: async (context) => {
+      const connection = await context.open(options);
       const { first, again } = repeatedBlocks(ECHO);
       connection.send(headers(1, first), reset(1, http2Error.cancel));
       const pairs = 500;
@@ -182,7 +188,7 @@ function rapidReset(name: string, options: ConnectOptions): FrameCase {
         1_000_000 / pairs,
         (index) =>
           Buffer.concat(Array.from({ length: pairs }, (_, at) => pair(3 + 2 * (index * pairs + at)))),
-        4 * arena.floodMs,
+        4 * context.floodMs,
       );
       await connection.settle();
       return `${sent * pairs} pairs sent; ${connection.seen()}`;
@@ -190,13 +196,13 @@ function rapidReset(name: string, options: ConnectOptions): FrameCase {
   };
 }
 
-/** A header block that opens to 240 MB: one entry of the table, named 60,000 times. */
+/** Returns header blocks that expand to 240 MB by referring to one table entry 60,000 times. */
 function hpackBomb(): FrameCase {
   return {
-    name: "HPACK bomb: an entry of 4 KB named 60,000 times a block",
+    name: "HPACK bomb: a 4 KB entry referenced 60,000 times per block",
     riseBytesMax: 2 * USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open();
+    run: async (context) => {
+      const connection = await context.open();
       connection.send(
         headers(1, Buffer.concat([requestBlock(ECHO), literal("bomb", "b".repeat(4_000), true)])),
       );
@@ -211,18 +217,18 @@ function hpackBomb(): FrameCase {
             frame(frameType.continuation, frameFlag.endHeaders, streamId, named),
           ]);
         },
-        arena.floodMs,
+        context.floodMs,
       );
       await connection.settle(500);
-      const { openedCalls } = await arena.numbers();
-      return `${blocks} blocks of 240 MB sent; ${connection.seen()}; ${openedCalls} calls ever opened`;
+      const { openedCalls } = await context.numbers();
+      return `${blocks} blocks of 240 MB sent; ${connection.seen()}; ${openedCalls} calls opened in total`;
     },
   };
 }
 
 const pourRequest = (count: number, bytes: number): Buffer => Buffer.from(JSON.stringify({ count, bytes }));
 
-/** Calls that answer much, to a peer that takes nothing. */
+/** Returns calls with large responses from a client that reads nothing. */
 function stalled(
   name: string,
   calls: number,
@@ -234,18 +240,18 @@ function stalled(
   return {
     name,
     riseBytesMax,
-    run: async (arena) => {
-      const connection = await arena.open(connect);
+    run: async (context) => {
+      const connection = await context.open(connect);
       for (let number = 0; number < calls; number++) connection.send(call(1 + 2 * number, path, request));
-      // Longer than an idle connection may be silent on the server's hasty clock.
-      await connection.until(() => connection.isClosed, PATIENCE_MS);
-      const { openCalls } = await arena.numbers();
-      return `${openCalls} calls wait after ${PATIENCE_MS / 1_000} s; ${connection.seen()}`;
+      // This is longer than the idle timeout on the server's fast clock.
+      await connection.until(() => connection.isClosed, TIMEOUT_MS);
+      const { openCalls } = await context.numbers();
+      return `${openCalls} calls wait after ${TIMEOUT_MS / 1_000} s; ${connection.seen()}`;
     },
   };
 }
 
-/** What a sound client sends in a session with a unary call and a stream, byte for byte. */
+/** Records the bytes that a real client sends for one unary call and one stream. */
 async function recordSession(port: number): Promise<Buffer> {
   const recorded: Buffer[] = [];
   const proxy = createServer((socket) => {
@@ -284,19 +290,19 @@ function cutSession(name: string, isTls: boolean): FrameCase {
   return {
     name,
     riseBytesMax: 2 * USUAL_RISE,
-    run: async (arena) => {
-      const session = await recordSession(arena.ports.plain);
+    run: async (context) => {
+      const session = await recordSession(context.ports.plain);
       const lengths = Array.from({ length: session.length + 1 }, (_, length) => length);
       let cuts = 0;
       const cutter = async (): Promise<void> => {
         for (let length = lengths.pop(); length !== undefined; length = lengths.pop()) {
           for (const isHalf of [false, true]) {
-            const connection = await arena.open({ isBare: true, isTls });
+            const connection = await context.open({ isBare: true, isTls });
             if (length > 0) connection.send(session.subarray(0, length));
             await new Promise<void>((resolve) => connection.socket.write("", () => resolve()));
             if (isHalf) connection.socket.end();
             else connection.destroy();
-            if (!(await connection.until(() => connection.isClosed, 2 * PATIENCE_MS))) {
+            if (!(await connection.until(() => connection.isClosed, 2 * TIMEOUT_MS))) {
               throw new Error(`the half-closed connection stays open after ${length} bytes`);
             }
             cuts++;
@@ -304,46 +310,46 @@ function cutSession(name: string, isTls: boolean): FrameCase {
         }
       };
       await Promise.all(Array.from({ length: 16 }, cutter));
-      return `${cuts} connections, cut after 0 to ${session.length} bytes, all let go of`;
+      return `${cuts} connections, cut after 0 to ${session.length} bytes, all closed`;
     },
   };
 }
 
-/** Bytes and then silence: nobody may hold a connection for nothing. */
+/** Returns connections that send `bytes` and then stay silent. The server must close them. */
 function silence(name: string, bytes: Buffer): FrameCase {
   return {
     name,
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connections = await Promise.all(Array.from({ length: 50 }, () => arena.open({ isBare: true })));
+    run: async (context) => {
+      const connections = await Promise.all(Array.from({ length: 50 }, () => context.open({ isBare: true })));
       for (const connection of connections) if (bytes.length > 0) connection.send(bytes);
       for (const connection of connections) {
-        if (!(await connection.until(() => connection.isClosed, 4 * PATIENCE_MS))) {
-          throw new Error(`held open for ${(4 * PATIENCE_MS) / 1_000} s: ${connection.seen()}`);
+        if (!(await connection.until(() => connection.isClosed, 4 * TIMEOUT_MS))) {
+          throw new Error(`held open for ${(4 * TIMEOUT_MS) / 1_000} s: ${connection.seen()}`);
         }
       }
-      return "50 connections were let go of";
+      return "50 connections were closed";
     },
   };
 }
 
 const session = (...parts: readonly Buffer[]): Buffer => Buffer.concat([PREFACE, settings(), ...parts]);
 
-/** One byte of a header block a frame, for as long as it is borne. */
+/** Sends a header block one byte per frame until the server rejects it or the time is up. */
 const slowLoris: FrameCase = {
-  name: "slow-loris: a header block of one byte a frame",
+  name: "slow-loris: a header block with one byte per frame",
   riseBytesMax: USUAL_RISE,
-  run: async (arena) => {
-    const connection = await arena.open({ isMute: true });
+  run: async (context) => {
+    const connection = await context.open({ skipsSettingsAck: true });
     connection.send(headers(1, Buffer.from([0x83]), 0));
     const block = literal("slow", "s".repeat(60_000));
-    const deadline = performance.now() + 2 * PATIENCE_MS;
+    const deadline = performance.now() + 2 * TIMEOUT_MS;
     let sent = 0;
-    while (!connection.isRefused && performance.now() < deadline && sent < block.length) {
+    while (!connection.isRejected && performance.now() < deadline && sent < block.length) {
       connection.send(frame(frameType.continuation, 0, 1, block.subarray(sent, ++sent)));
       await connection.settle(5);
     }
-    if (connection.isRefused) await connection.mustBeLetGo();
+    if (connection.isRejected) await connection.expectClosed();
     return `${sent} frames of one byte sent; ${connection.seen()}`;
   },
 };
@@ -351,66 +357,66 @@ const slowLoris: FrameCase = {
 const oneByteData: FrameCase = {
   name: "a message of 1 MB in DATA frames of one byte",
   riseBytesMax: 2 * USUAL_RISE,
-  run: async (arena) => {
-    // The answer of 1 MB needs a window too.
-    const connection = await arena.open({ settings: Buffer.concat([huge, hugeConnection]) });
+  run: async (context) => {
+    // The 1 MB response also needs a large window.
+    const connection = await context.open({ settings: Buffer.concat([huge, hugeConnection]) });
     connection.send(headers(1, requestBlock(ECHO)));
     const message = grpcMessage(Buffer.alloc(1_000_000, "m"));
     const byte = (at: number): Buffer => data(1, message.subarray(at, at + 1), at === message.length - 1);
-    const room = (): number => Math.min(...connection.windows, TOGETHER);
+    const credit = (): number => Math.min(...connection.windows, FRAMES_PER_WRITE);
     let sent = 0;
-    while (sent < message.length && !connection.isRefused) {
-      if (!(await connection.until(() => room() > 0 || connection.isRefused))) break;
-      const count = Math.min(room(), message.length - sent);
+    while (sent < message.length && !connection.isRejected) {
+      if (!(await connection.until(() => credit() > 0 || connection.isRejected))) break;
+      const count = Math.min(credit(), message.length - sent);
       connection.send(Buffer.concat(Array.from({ length: count }, (_, at) => byte(sent + at))));
       sent += count;
       for (const at of [0, 1]) connection.windows[at] = (connection.windows[at] ?? 0) - count;
       await new Promise((resolve) => setImmediate(resolve));
     }
-    await connection.until(() => connection.endedCalls > 0 || connection.isRefused);
-    if (connection.endedCalls === 0 && !connection.isRefused) {
+    await connection.until(() => connection.endedCalls > 0 || connection.isRejected);
+    if (connection.endedCalls === 0 && !connection.isRejected) {
       throw new Error(
-        `neither answered nor refused: ${sent} sent, windows ${connection.windows}, ${connection.seen()}`,
+        `no response and no rejection: ${sent} sent, windows ${connection.windows}, ${connection.seen()}`,
       );
     }
     return `${sent} frames sent; ${connection.seen()}`;
   },
 };
 
-const crumbWindows: FrameCase = {
-  name: "WINDOW_UPDATE of 1 at a time for answers of 1 MB",
+const tinyWindowUpdates: FrameCase = {
+  name: "WINDOW_UPDATE of 1 at a time for responses of 1 MB",
   riseBytesMax: USUAL_RISE,
-  run: async (arena) => {
-    const connection = await arena.open({ settings: settings([setting.initialWindowSize, 0]) });
+  run: async (context) => {
+    const connection = await context.open({ settings: settings([setting.initialWindowSize, 0]) });
     const streams = 20;
     for (let number = 0; number < streams; number++) {
       connection.send(call(1 + 2 * number, `${SYNTHETIC}/Pour`, pourRequest(200, 5_000)));
     }
-    const crumbs = Buffer.concat(Array.from({ length: streams }, (_, at) => windowUpdate(1 + 2 * at, 1)));
-    const sent = await connection.flood(10_000, () => crumbs, arena.floodMs);
+    const updates = Buffer.concat(Array.from({ length: streams }, (_, at) => windowUpdate(1 + 2 * at, 1)));
+    const sent = await connection.flood(10_000, () => updates, context.floodMs);
     await connection.settle();
     const taken = connection.frameCounts.get(frameType.data) ?? 0;
-    return `${sent * streams} updates sent, ${taken} DATA frames came; ${connection.seen()}`;
+    return `${sent * streams} updates sent, ${taken} DATA frames received; ${connection.seen()}`;
   },
 };
 
 const manyStreams: FrameCase = {
-  name: "10,000 streams open at once on a connection",
+  name: "10,000 concurrent streams on one connection",
   riseBytesMax: 400 * MB,
-  run: async (arena) => {
-    const connection = await arena.open();
+  run: async (context) => {
+    const connection = await context.open();
     const { first, again } = repeatedBlocks(QUIET);
     connection.send(headers(1, first));
     await connection.flood(
       100,
       (index) =>
         Buffer.concat(Array.from({ length: 100 }, (_, at) => headers(3 + 2 * (index * 100 + at), again))),
-      2 * arena.floodMs,
+      2 * context.floodMs,
     );
     await connection.settle(1_000);
-    const { openCalls } = await arena.numbers();
-    if (openCalls < 10_000 && !connection.isRefused && connection.resets.size === 0) {
-      throw new Error(`${openCalls} calls are open, and nothing was refused`);
+    const { openCalls } = await context.numbers();
+    if (openCalls < 10_000 && !connection.isRejected && connection.resets.size === 0) {
+      throw new Error(`only ${openCalls} calls are open, although none was rejected`);
     }
     return `${openCalls} open; ${connection.seen()}`;
   },
@@ -432,27 +438,29 @@ export const frameCases: readonly FrameCase[] = [
   rapidReset("rapid reset over TLS", { isTls: true }),
   floodCase("CONTINUATION flood, empty frames", 1_000_000, frame(frameType.continuation, 0, 1), {
     first: headers(1, requestBlock(ECHO), 0),
-    connect: { isMute: true },
+    connect: { skipsSettingsAck: true },
   }),
   {
     name: "CONTINUATION flood, full frames",
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open({ isMute: true });
+    run: async (context) => {
+      const connection = await context.open({ skipsSettingsAck: true });
       connection.send(headers(1, requestBlock(ECHO), 0));
       const chunk = frame(frameType.continuation, 0, 1, repeated(100, literal("x", "y".repeat(150))));
-      const sent = await connection.flood(20_000, () => chunk, arena.floodMs);
-      const seen = await connection.mustBeLetGo(4 * PATIENCE_MS);
+      const sent = await connection.flood(20_000, () => chunk, context.floodMs);
+      const seen = await connection.expectClosed(4 * TIMEOUT_MS);
       return `${sent} frames of 15 KB sent; ${seen}`;
     },
   },
   hpackBomb(),
   floodCase("PING flood", 1_000_000, frame(frameType.ping, 0, 0, Buffer.alloc(8))),
-  floodCase("PING flood, answers unread", 1_000_000, frame(frameType.ping, 0, 0, Buffer.alloc(8)), {
-    connect: { isDeaf: true },
+  floodCase("PING flood, acknowledgements unread", 1_000_000, frame(frameType.ping, 0, 0, Buffer.alloc(8)), {
+    connect: { neverReads: true },
   }),
   floodCase("SETTINGS flood", 1_000_000, settings([setting.initialWindowSize, DEFAULT_WINDOW])),
-  floodCase("SETTINGS flood, acknowledgements unread", 1_000_000, settings(), { connect: { isDeaf: true } }),
+  floodCase("SETTINGS flood, acknowledgements unread", 1_000_000, settings(), {
+    connect: { neverReads: true },
+  }),
   floodCase("PRIORITY flood", 1_000_000, frame(frameType.priority, 0, 1, Buffer.from([0, 0, 0, 0, 7]))),
   floodCase(
     "PRIORITY flood over TLS",
@@ -472,16 +480,19 @@ export const frameCases: readonly FrameCase[] = [
     Buffer.concat([windowUpdate(0, MAX_WINDOW), windowUpdate(0, MAX_WINDOW)]),
     [flowControl],
   ),
-  refusedSomehow(
+  streamOrConnectionError(
     "WINDOW_UPDATE overflow of a stream",
     Buffer.concat([quietStream(1), windowUpdate(1, MAX_WINDOW), windowUpdate(1, MAX_WINDOW)]),
   ),
   violation("WINDOW_UPDATE of 0 for the connection", windowUpdate(0, 0), [protocol]),
-  refusedSomehow("WINDOW_UPDATE of 0 for a stream", Buffer.concat([quietStream(1), windowUpdate(1, 0)])),
-  crumbWindows,
+  streamOrConnectionError(
+    "WINDOW_UPDATE of 0 for a stream",
+    Buffer.concat([quietStream(1), windowUpdate(1, 0)]),
+  ),
+  tinyWindowUpdates,
   oneByteData,
   stalled(
-    "windows of zero, 200 streams that would pour 5 MB each",
+    "zero windows, 200 streams of 5 MB each",
     200,
     USUAL_RISE,
     `${SYNTHETIC}/Pour`,
@@ -489,7 +500,7 @@ export const frameCases: readonly FrameCase[] = [
     { settings: settings([setting.initialWindowSize, 0]) },
   ),
   stalled(
-    "windows of zero, 1,000 unary answers of 50 KB: no more than the answers themselves",
+    "zero windows, 1,000 unary responses of 50 KB: memory is bounded by their size",
     1_000,
     USUAL_RISE + 1_000 * 50_000 * 1.5,
     `${SYNTHETIC}/Grow`,
@@ -497,37 +508,37 @@ export const frameCases: readonly FrameCase[] = [
     { settings: settings([setting.initialWindowSize, 0]) },
   ),
   stalled(
-    "huge windows and a socket that is never read, 50 streams that would pour 50 MB each",
+    "huge windows and a socket that is never read, 50 streams of 50 MB each",
     50,
     USUAL_RISE,
     `${SYNTHETIC}/Pour`,
     pourRequest(10_000, 5_000),
-    { settings: Buffer.concat([huge, hugeConnection]), isDeaf: true },
+    { settings: Buffer.concat([huge, hugeConnection]), neverReads: true },
   ),
   stalled(
-    "huge windows and a TLS socket that is never read, 50 streams that would pour 50 MB each",
+    "huge windows and a TLS socket that is never read, 50 streams of 50 MB each",
     50,
     USUAL_RISE,
     `${SYNTHETIC}/Pour`,
     pourRequest(10_000, 5_000),
-    { settings: Buffer.concat([huge, hugeConnection]), isDeaf: true, isTls: true },
+    { settings: Buffer.concat([huge, hugeConnection]), neverReads: true, isTls: true },
   ),
   manyStreams,
   silence("silent connections", Buffer.alloc(0)),
-  silence("half a preface that waits", PREFACE.subarray(0, 11)),
-  silence("half a frame head that waits", session(Buffer.from([0, 0]))),
+  silence("silence after a partial preface", PREFACE.subarray(0, 11)),
+  silence("silence after a partial frame header", session(Buffer.from([0, 0]))),
   silence(
-    "half a SETTINGS frame that waits",
+    "silence after a partial SETTINGS frame",
     session(frameHead(6, frameType.settings, 0, 0), Buffer.alloc(3)),
   ),
-  silence("an open header block that waits", session(headers(1, Buffer.from([0x83]), 0))),
+  silence("silence inside a header block", session(headers(1, Buffer.from([0x83]), 0))),
   silence(
-    "half a message that waits",
+    "silence after a partial message",
     session(headers(1, requestBlock(ECHO)), data(1, grpcMessage(Buffer.alloc(3), 0, 1_000))),
   ),
   slowLoris,
-  cutSession("a sound session cut at every byte", false),
-  cutSession("a sound session cut at every byte, over TLS", true),
+  cutSession("a valid session cut at every byte", false),
+  cutSession("a valid session cut at every byte, over TLS", true),
   violation("SETTINGS: window above 2^31-1", settings([setting.initialWindowSize, 0x8000_0000]), [
     flowControl,
   ]),
@@ -536,14 +547,14 @@ export const frameCases: readonly FrameCase[] = [
     protocol,
   ]),
   violation("SETTINGS: push neither 0 nor 1", settings([setting.enablePush, 2]), [protocol]),
-  violation("SETTINGS: length no multiple of 6", frame(frameType.settings, 0, 0, Buffer.alloc(5)), [
+  violation("SETTINGS: length not a multiple of 6", frame(frameType.settings, 0, 0, Buffer.alloc(5)), [
     frameSize,
   ]),
-  violation("SETTINGS: an acknowledgement with content", frame(frameType.settings, 1, 0, Buffer.alloc(6)), [
+  violation("SETTINGS: an acknowledgement with a payload", frame(frameType.settings, 1, 0, Buffer.alloc(6)), [
     frameSize,
   ]),
   violation("SETTINGS: on a stream", frame(frameType.settings, 0, 1), [protocol]),
-  borne("SETTINGS: ids that nobody knows", settings([0x99, 1], [0xffff, 0xffff_ffff])),
+  tolerated("SETTINGS: unknown ids", settings([0x99, 1], [0xffff, 0xffff_ffff])),
   violation("preface without SETTINGS", Buffer.concat([PREFACE, quietStream(1)]), [protocol], {
     isBare: true,
   }),
@@ -572,12 +583,12 @@ export const frameCases: readonly FrameCase[] = [
   ),
   violation("DATA on an idle stream", data(1, Buffer.alloc(8)), [protocol, streamClosed]),
   violation("DATA on stream 0", data(0, Buffer.alloc(8)), [protocol]),
-  refusedSomehow(
-    "DATA on a stream that the caller has closed",
+  streamOrConnectionError(
+    "DATA on a stream that the client has half-closed",
     Buffer.concat([headers(1, requestBlock(QUIET), 5), data(1, Buffer.alloc(8))]),
   ),
   violation("HEADERS on stream 0", headers(0, requestBlock(ECHO)), [protocol]),
-  violation("HEADERS on a stream of the server's", headers(2, requestBlock(ECHO)), [protocol]),
+  violation("HEADERS with an even stream id", headers(2, requestBlock(ECHO)), [protocol]),
   violation("padding longer than the frame", Buffer.concat([quietStream(1), paddedData(200)]), [protocol]),
   violation(
     "padding longer than a header block",
@@ -593,60 +604,64 @@ export const frameCases: readonly FrameCase[] = [
     protocol,
     frameSize,
   ]),
-  borne("padding as long as the frame allows", Buffer.concat([quietStream(1), paddedData(8)])),
-  borne(
+  tolerated("padding as long as the frame allows", Buffer.concat([quietStream(1), paddedData(8)])),
+  tolerated(
     "reserved bits set",
     Buffer.concat([
       headers(1, requestBlock(QUIET)),
       frame(frameType.windowUpdate, 0xff, 0x8000_0001, uint32(0x8000_0005)),
     ]),
   ),
-  violation("a header block that is no HPACK", headers(1, Buffer.alloc(40, 0xff)), [compression, protocol]),
+  violation("a header block that is invalid HPACK", headers(1, Buffer.alloc(40, 0xff)), [
+    compression,
+    protocol,
+  ]),
   violation("an index beyond the table", headers(1, Buffer.from([0x80 | 100])), [compression, protocol]),
   violation("a table size above the setting", headers(1, Buffer.from([0x3f, 0xe1, 0xff, 0x7f])), [
     compression,
     protocol,
   ]),
-  behindIt("an unknown path, and a violation right behind it", headers(1, requestBlock("/no.Such/Thing"))),
-  behindIt("another content-type, and a violation right behind it", headers(1, notGrpc)),
-  behindIt(
-    "sound calls, and a violation right behind them",
+  thenViolation("an unknown path followed by a connection error", headers(1, requestBlock("/no.Such/Thing"))),
+  thenViolation("a non-gRPC content-type followed by a connection error", headers(1, notGrpc)),
+  thenViolation(
+    "valid calls followed by a connection error",
     Buffer.concat([
       call(1, ECHO, Buffer.from("x")),
       quietStream(3),
       call(5, `${SYNTHETIC}/Fail`, Buffer.from("{}")),
     ]),
   ),
-  violation("garbage behind the preface", Buffer.alloc(4_096, 0xff), [protocol, frameSize, calm], {}),
+  violation("garbage after the preface", Buffer.alloc(4_096, 0xff), [protocol, frameSize, calm], {}),
   {
     name: "HTTP/1.1 upgrade to h2c",
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
-      const connection = await arena.open({ isBare: true });
+    run: async (context) => {
+      const connection = await context.open({ isBare: true });
       connection.send(
         Buffer.from(
           "GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n",
         ),
       );
-      let answer = "";
+      let response = "";
       connection.socket.on("data", (chunk: Buffer) => {
-        answer += chunk.toString("latin1");
+        response += chunk.toString("latin1");
       });
-      if (!(await connection.until(() => connection.isClosed))) throw new Error("stays open");
-      if (answer.startsWith("HTTP/1.1 101")) throw new Error("the server upgrades");
-      return `not upgraded (${answer.split("\r\n")[0] ?? ""}), closed`;
+      if (!(await connection.until(() => connection.isClosed)))
+        throw new Error("the server did not close the connection");
+      if (response.startsWith("HTTP/1.1 101")) throw new Error("the server accepted the upgrade");
+      return `not upgraded (${response.split("\r\n")[0] ?? ""}), closed`;
     },
   },
   {
     name: "plain HTTP/2 and garbage on the TLS port",
     riseBytesMax: USUAL_RISE,
-    run: async (arena) => {
+    run: async (context) => {
       for (const bytes of [
         session(call(1, ECHO, Buffer.alloc(3))),
         Buffer.alloc(2_000, 0x16),
         Buffer.alloc(500, 0xff),
       ]) {
-        const socket = connectTcp(arena.ports.tls, "127.0.0.1");
+        const socket = connectTcp(context.ports.tls, "127.0.0.1");
         const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
         socket.on("error", () => {});
         socket.resume();

@@ -1,16 +1,18 @@
 /**
- * npm run test:hostile-frames: frames that no sound client sends, over raw sockets, against a transport in a process of its
- * own, while a well-behaved client is served.
- *   --transport NAME  wire or grpc-js
- *   --only TEXT       the cases whose name has it; may be given several times
- *   --skip TEXT       all but those
- *   --flood-ms N      how long one flood may last (5000)
- *   --repeat-ms N     each attack again and again for so long, to see how the others are served meanwhile (0: once)
- *   --passes N        all of it so often (1): of the others' times, with and without an attack, the medians count, and none
- *                     for which the host of a virtual machine kept the processors; an attack that lacks times for that
- *                     reason, and for no other, comes again in up to as many passes more
- * A case passes when the server lives, every call of the well-behaved client succeeds, memory rises and stays within the
- * bounds that are printed, no call is left open, and the connection ends as the case says. Times are printed only.
+ * `npm run test:hostile-frames` attacks a transport in a separate process with malicious frames over raw
+ * sockets, while a well-behaved baseline client keeps making calls.
+ *
+ * An attack passes if the server survives, every baseline call succeeds, memory stays within the printed
+ * bounds, no call is left open, and the connection ends as the attack expects. Latencies are only reported.
+ *
+ * - `--transport NAME`: `wire` (default) or `grpc-js`.
+ * - `--only TEXT`: runs only the attacks whose name contains the text. May be repeated.
+ * - `--skip TEXT`: skips the attacks whose name contains the text.
+ * - `--flood-ms N`: the maximum duration of one flood (default 5000).
+ * - `--repeat-ms N`: repeats each attack for this long to measure the baseline client's latency (default 0:
+ *   once).
+ * - `--passes N`: runs all attacks this many times (default 1) and reports median latencies. Measurements
+ *   with too much CPU steal are discarded, and those attacks are retried in up to N extra passes.
  */
 import { type ChildProcess, execFileSync, fork } from "node:child_process";
 import { once } from "node:events";
@@ -21,12 +23,12 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { stolenMs } from "../../bench/harness/machine.ts";
 import { medianOf, quantile } from "../../bench/harness/statistics.ts";
-import { PATIENCE_MS } from "../timeout.ts";
+import { TIMEOUT_MS } from "../timeout.ts";
 import { transports } from "../transports.ts";
-import type { HonestLap } from "./baseline-client.ts";
+import type { BaselineLap } from "./baseline-client.ts";
 import { HostileConnection } from "./hostile-connection.ts";
-import { type Arena, type FrameCase, frameCases } from "./hostile-frame-cases.ts";
-import type { ServerNumbers, ServerPorts, ServerQuestion } from "./hostile-server.ts";
+import { type AttackContext, type FrameCase, frameCases } from "./hostile-frame-cases.ts";
+import type { CallCounts, ServerPorts, ServerRequest } from "./hostile-server.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -41,33 +43,37 @@ const { values: flags } = parseArgs({
 
 const repeatMs = Number(flags["repeat-ms"]);
 const MB = 1_048_576;
-/** What may stay of a case's memory when it is over: an allocator gives back when it will. */
+/** Memory growth that may remain after an attack, because the allocator returns memory at its own pace. */
 const STAYS_BYTES_MAX = 64 * MB;
 const SAMPLE_MS = 25;
-/** The honest client is compiled while it runs: its first calls are slower than it will ever see again. */
+/**
+ * Warm-up time for the baseline client, whose first calls are slow until the JIT compiler has optimized it.
+ */
 const WARM_UP_MS = 5_000;
-/** How long the others are watched before each attack. */
+/** How long the baseline latency is measured before each attack. */
 const CALM_MS = Math.max(1_000, repeatMs);
-/** The share of the time that the host may keep while calls are timed; a p99 leaves out twice as much of the calls. */
+/** Maximum fraction of CPU steal time in a valid measurement. It is half of the 1 % that a p99 ignores. */
 const STOLEN_MAX = 0.005;
-/** Of nice(1), where chrt(1) is missing or forbidden. */
+/** The attacker's nice(1) value if chrt(1) is missing or not permitted. */
 const ATTACKER_NICENESS = 19;
 
-const gone: ServerNumbers = { openCalls: 0, openedCalls: 0 };
-/** The others' p99 while nobody attacked, once for each attack that came after, where it is ours and not the host's. */
+const noCalls: CallCounts = { openCalls: 0, openedCalls: 0 };
+/**
+ * The baseline client's p99 latency before each attack, without the measurements that had too much CPU steal.
+ */
 const calmP99sMs: number[] = [];
-/** The others' p99 by attack, once for each pass in which the host let them make their calls. */
-const ladenP99sMs = new Map<string, number[]>();
+/** The baseline client's p99 latency during each attack, for each pass without too much CPU steal. */
+const attackedP99sMs = new Map<string, number[]>();
 
 class Attack {
   readonly #server: ChildProcess;
-  readonly #honest: ChildProcess;
+  readonly #baseline: ChildProcess;
   readonly #ports: ServerPorts;
   #isServerGone = false;
 
-  private constructor(server: ChildProcess, honest: ChildProcess, ports: ServerPorts) {
+  private constructor(server: ChildProcess, baseline: ChildProcess, ports: ServerPorts) {
     this.#server = server;
-    this.#honest = honest;
+    this.#baseline = baseline;
     this.#ports = ports;
     server.once("exit", () => {
       this.#isServerGone = true;
@@ -78,12 +84,12 @@ class Attack {
     const program = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
     const server = fork(program("./hostile-server.ts"), [flags.transport], { stdio: "inherit" });
     const [ports] = (await once(server, "message")) as [ServerPorts];
-    const honest = fork(program("./baseline-client.ts"), [String(ports.plain)], { stdio: "inherit" });
+    const baseline = fork(program("./baseline-client.ts"), [String(ports.plain)], { stdio: "inherit" });
     if (repeatMs > 0) {
-      rank(server, honest);
+      setPriorities(server, baseline);
       await sleep(WARM_UP_MS);
     }
-    return new Attack(server, honest, ports);
+    return new Attack(server, baseline, ports);
   }
 
   get isServerGone(): boolean {
@@ -91,7 +97,7 @@ class Attack {
   }
 
   stop(): void {
-    this.#honest.kill("SIGKILL");
+    this.#baseline.kill("SIGKILL");
     this.#server.kill("SIGKILL");
   }
 
@@ -100,21 +106,21 @@ class Attack {
     await this.#collect();
     const before = this.#resident();
     await this.#lap();
-    const isCalmOurs = watchHost();
+    const isCalmValid = watchCpuSteal();
     await sleep(CALM_MS);
     const calm = await this.#lap();
-    if (isCalmOurs()) calmP99sMs.push(p99Of(calm.timesMs));
+    if (isCalmValid()) calmP99sMs.push(p99Of(calm.timesMs));
     let peak = before;
     const sampler = setInterval(() => {
       peak = Math.max(peak, this.#resident());
     }, SAMPLE_MS);
     let seen = "";
     const connections: HostileConnection[] = [];
-    const arena: Arena = {
+    const context: AttackContext = {
       ports: this.#ports,
       isStrict: flags.transport !== "grpc-js",
       floodMs: Number(flags["flood-ms"]),
-      numbers: () => this.#numbers(),
+      numbers: () => this.#callCounts(),
       open: async (options = {}) => {
         const port = options.isTls === true ? this.#ports.tls : this.#ports.plain;
         const connection = await HostileConnection.open(port, options);
@@ -123,56 +129,60 @@ class Attack {
       },
     };
     const untilMs = performance.now() + repeatMs;
-    const isLadenOurs = watchHost();
+    const isAttackValid = watchCpuSteal();
     try {
-      seen = await entry.run(arena);
+      seen = await entry.run(context);
       while (performance.now() < untilMs && !this.#isServerGone) {
         for (const connection of connections.splice(0)) connection.destroy();
-        await entry.run(arena);
+        await entry.run(context);
       }
     } catch (error) {
       problems.push(error instanceof Error ? error.message : String(error));
     }
-    const laden = await this.#lap();
-    const isTelling = isLadenOurs();
+    const attacked = await this.#lap();
+    const isValid = isAttackValid();
     for (const connection of connections) connection.destroy();
     clearInterval(sampler);
-    if (!(await this.#isLeft())) problems.push("calls are still open after their connections are gone");
+    if (!(await this.#waitForCallsToEnd()))
+      problems.push("calls are still open after their connections have closed");
     const after = await this.#settled(before + STAYS_BYTES_MAX);
-    if (this.#isServerGone) problems.push("the server process has ended");
-    if (laden.failures.length > 0) {
-      problems.push(`${laden.failures.length} honest calls failed: ${laden.failures[0]}`);
+    if (this.#isServerGone) problems.push("the server process has exited");
+    if (attacked.failures.length > 0) {
+      problems.push(`${attacked.failures.length} baseline calls failed: ${attacked.failures[0]}`);
     }
     const rise = peak - before;
     if (rise > entry.riseBytesMax)
-      problems.push(`memory rose by ${mb(rise)}, ${mb(entry.riseBytesMax)} are allowed`);
+      problems.push(`memory grew by ${mb(rise)}, but only ${mb(entry.riseBytesMax)} is allowed`);
     if (after > before + STAYS_BYTES_MAX)
-      problems.push(`memory stays ${mb(after - before)} above what it was`);
+      problems.push(`memory remains ${mb(after - before)} above its level before the attack`);
     console.log(`${problems.length === 0 ? "ok" : "not ok"} ${entry.name}: ${seen}`);
     console.log(
-      `     memory ${mb(before)}, peak ${mb(peak)} (bound ${mb(before + entry.riseBytesMax)}), after ${mb(after)} (bound ${mb(before + STAYS_BYTES_MAX)}); others: p99 ${ms(p99Of(calm.timesMs))} before, ${ms(p99Of(laden.timesMs))} during (${laden.timesMs.length} calls)`,
+      `     memory ${mb(before)}, peak ${mb(peak)} (bound ${mb(before + entry.riseBytesMax)}), after ${mb(after)} (bound ${mb(before + STAYS_BYTES_MAX)}); baseline p99 ${ms(p99Of(calm.timesMs))} before, ${ms(p99Of(attacked.timesMs))} during (${attacked.timesMs.length} calls)`,
     );
     for (const problem of problems) console.log(`     ${problem}`);
-    if (isTelling) {
-      ladenP99sMs.set(entry.name, [...(ladenP99sMs.get(entry.name) ?? []), p99Of(laden.timesMs)]);
+    if (isValid) {
+      attackedP99sMs.set(entry.name, [...(attackedP99sMs.get(entry.name) ?? []), p99Of(attacked.timesMs)]);
     }
     return problems.length === 0;
   }
 
-  /** Whether the calls of the attack are over; one or two of the honest client may be open at any time. */
-  async #isLeft(): Promise<boolean> {
-    const deadline = performance.now() + PATIENCE_MS;
+  /**
+   * Waits for the attack's calls to end, and returns whether they did. The baseline client may have two calls
+   * open at any time.
+   */
+  async #waitForCallsToEnd(): Promise<boolean> {
+    const deadline = performance.now() + TIMEOUT_MS;
     while (performance.now() < deadline && !this.#isServerGone) {
-      if ((await this.#numbers()).openCalls <= 2) return true;
+      if ((await this.#callCounts()).openCalls <= 2) return true;
       await sleep(50);
     }
-    // A server that has ended is a problem of its own.
+    // A server that has exited is reported separately.
     return this.#isServerGone;
   }
 
-  /** Memory once it is below `limit`, or what it has come to. */
+  /** Waits for the resident memory to fall to `limit`, and returns the lowest value seen. */
   async #settled(limit: number): Promise<number> {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + TIMEOUT_MS;
     let lowest = Number.POSITIVE_INFINITY;
     while (performance.now() < deadline && lowest > limit && !this.#isServerGone) {
       await this.#collect();
@@ -182,32 +192,32 @@ class Attack {
     return this.#isServerGone ? 0 : lowest;
   }
 
-  async #lap(): Promise<HonestLap> {
-    this.#honest.send("lap");
-    const [lap] = (await once(this.#honest, "message")) as [HonestLap];
+  async #lap(): Promise<BaselineLap> {
+    this.#baseline.send("lap");
+    const [lap] = (await once(this.#baseline, "message")) as [BaselineLap];
     return lap;
   }
 
-  /** Has the server collect its garbage: never while the others are watched, who would wait for it. */
+  /** Makes the server run a garbage collection. This must not happen during a latency measurement. */
   async #collect(): Promise<void> {
-    await this.#ask("collect");
+    await this.#query("collect");
   }
 
-  #numbers(): Promise<ServerNumbers> {
-    return this.#ask("numbers");
+  #callCounts(): Promise<CallCounts> {
+    return this.#query("numbers");
   }
 
-  /** A server that is busy answers late. */
-  async #ask(question: ServerQuestion): Promise<ServerNumbers> {
-    if (this.#isServerGone) return gone;
-    this.#server.send(question);
+  /** Sends an IPC request to the server and waits, without a timeout, for its reply or its exit. */
+  async #query(request: ServerRequest): Promise<CallCounts> {
+    if (this.#isServerGone) return noCalls;
+    this.#server.send(request);
     return new Promise((resolve) => {
-      const settle = (numbers: ServerNumbers): void => {
+      const settle = (numbers: CallCounts): void => {
         this.#server.off("message", settle);
         this.#server.off("exit", leave);
         resolve(numbers);
       };
-      const leave = (): void => settle(gone);
+      const leave = (): void => settle(noCalls);
       this.#server.on("message", settle);
       this.#server.on("exit", leave);
     });
@@ -225,7 +235,7 @@ class Attack {
 }
 
 const mb = (bytes: number): string => `${(bytes / MB).toFixed(0)} MB`;
-/** Without a call that came back the others were not served at all. */
+/** Returns the p99 latency, or infinity if no call completed. */
 function p99Of(timesMs: readonly number[]): number {
   if (timesMs.length === 0) return Number.POSITIVE_INFINITY;
   const sorted = timesMs.toSorted((left, right) => left - right);
@@ -233,18 +243,19 @@ function p99Of(timesMs: readonly number[]): number {
 }
 const ms = (value: number): string => `${value.toFixed(1)} ms`;
 
-/** Returns what tells whether the host has left us the processors since. */
-function watchHost(): () => boolean {
+/** Returns a function that checks whether the CPU steal time since this call has stayed within STOLEN_MAX. */
+function watchCpuSteal(): () => boolean {
   const [fromMs, stolenBeforeMs] = [performance.now(), stolenMs() ?? 0];
   return () => (stolenMs() ?? 0) - stolenBeforeMs <= STOLEN_MAX * (performance.now() - fromMs);
 }
 
 /**
- * In life attacker, server and client have a machine each. Here the client gets a processor whenever it wants one, the server
- * whenever the client leaves it one, and the attacker what remains: between equals a process that wakes waits for the kernel's
- * next tick, four milliseconds at worst, and those would be taken for the server's.
+ * Sets scheduling priorities: the baseline client first, then the server, then the attacker.
+ *
+ * In production each would have its own machine. With equal priorities, a process that wakes up can wait up
+ * to 4 ms for the kernel's next tick, and that delay would be attributed to the server.
  */
-function rank(server: ChildProcess, honest: ChildProcess): void {
+function setPriorities(server: ChildProcess, baseline: ChildProcess): void {
   const schedule = (pid: number | undefined, policy: string, priority: number): void => {
     const task = ["--pid", String(priority), String(pid)];
     execFileSync("chrt", ["--all-tasks", policy, ...task], { stdio: "ignore" });
@@ -252,9 +263,11 @@ function rank(server: ChildProcess, honest: ChildProcess): void {
   try {
     schedule(process.pid, "--idle", 0);
     schedule(server.pid, "--rr", 1);
-    schedule(honest.pid, "--rr", 2);
+    schedule(baseline.pid, "--rr", 2);
   } catch {
-    console.log("chrt(1) is missing or forbidden: the others' times hold waits for a processor too");
+    console.log(
+      "chrt(1) is missing or not permitted; baseline latencies include time spent waiting for a CPU",
+    );
     setPriority(ATTACKER_NICENESS);
   }
 }
@@ -268,8 +281,8 @@ async function main(): Promise<number> {
   let attack = await Attack.start();
   const passes = Number(flags.passes);
   const passesMax = repeatMs > 0 ? 2 * passes : passes;
-  const isTimed = ({ name }: FrameCase): boolean => (ladenP99sMs.get(name)?.length ?? 0) >= passes;
-  // Pass by pass, not attack by attack: an uneven minute of the machine spoils one measurement of an attack, not all of them.
+  const isTimed = ({ name }: FrameCase): boolean => (attackedP99sMs.get(name)?.length ?? 0) >= passes;
+  // Interleave the attacks, so that a noisy minute on the host spoils only one measurement of each.
   for (let pass = 1; pass <= passesMax; pass++) {
     for (const entry of chosen) {
       if (pass > passes && isTimed(entry)) continue;
@@ -280,7 +293,7 @@ async function main(): Promise<number> {
     }
   }
   attack.stop();
-  // Without repetition the attacker has taken processors from the others.
+  // Without --repeat-ms no priorities were set, so the attacker competed with the baseline client for CPUs.
   if (repeatMs > 0) printSlowdowns(chosen);
   console.log(
     `${chosen.length - failed.size} passed, ${failed.size} failed, ${frameCases.length - chosen.length} skipped`,
@@ -290,20 +303,23 @@ async function main(): Promise<number> {
 
 function printSlowdowns(chosen: readonly FrameCase[]): void {
   const usualMs = medianOf(calmP99sMs);
-  const slowdowns = [...ladenP99sMs].map(([name, p99sMs]) => ({
+  const slowdowns = [...attackedP99sMs].map(([name, p99sMs]) => ({
     name,
     p99sMs,
     times: medianOf(p99sMs) / usualMs,
   }));
   const above = slowdowns.filter(({ times }) => times > 2);
-  console.log(`the host left us the processors for ${calmP99sMs.length} of the times without an attack`);
+  console.log(`${calmP99sMs.length} measurements without an attack had acceptable CPU steal`);
   console.log(
-    `others served within twice their usual p99, ${ms(usualMs)}, under ${slowdowns.length - above.length} of ${slowdowns.length} attacks that tell`,
+    `baseline p99 stayed within twice its usual ${ms(usualMs)} in ${slowdowns.length - above.length} of ${slowdowns.length} measured attacks`,
   );
   const worst = slowdowns.toSorted((left, right) => right.times - left.times);
   for (const { name, p99sMs, times } of worst.slice(0, Math.max(5, above.length)))
-    console.log(`     ${times.toFixed(1)} times under: ${name} (${p99sMs.map(ms).join(", ")})`);
-  for (const { name } of chosen) if (!ladenP99sMs.has(name)) console.log(`     nothing told under: ${name}`);
+    console.log(
+      `     ${times.toFixed(1)} times the usual p99 during: ${name} (${p99sMs.map(ms).join(", ")})`,
+    );
+  for (const { name } of chosen)
+    if (!attackedP99sMs.has(name)) console.log(`     no valid measurement for: ${name}`);
 }
 
 process.exitCode = await main();

@@ -1,7 +1,9 @@
 /**
- * The server that test/protocol/hostile/hostile-frames.ts attacks: one transport over the synthetic methods, plain and over TLS.
- * Started by fork; tells its ports, then answers each message with its numbers.
+ * The server that `hostile-frames.ts` forks and attacks: one transport that serves the synthetic methods on a
+ * plaintext port and a TLS port. It reports its ports over IPC, then replies to each IPC message with its
+ * call counts.
  */
+
 import { readFileSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -10,24 +12,24 @@ import { limits } from "../../../src/lib/limits.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";
 import { transportNamed } from "../transports.ts";
-import { HastyClock } from "./fast-clock.ts";
+import { FastClock } from "./fast-clock.ts";
 
 export interface ServerPorts {
   readonly plain: number;
   readonly tls: number;
 }
 
-/** Both are answered with the numbers; "collect" after a collection of garbage. */
-export type ServerQuestion = "numbers" | "collect";
+/** An IPC request. The reply to both is the call counts; "collect" runs a garbage collection first. */
+export type ServerRequest = "numbers" | "collect";
 
-export interface ServerNumbers {
+export interface CallCounts {
   readonly openCalls: number;
   readonly openedCalls: number;
 }
 
-const HASTE = 10;
+const SPEEDUP = 10;
 
-// As `metastore serve` does.
+// Use the same V8 settings as `metastore serve`.
 disableMarkingTasks(process.execArgv);
 limitHeapGrowth(process.execArgv);
 
@@ -69,16 +71,16 @@ const transport = transportNamed(process.argv[2] ?? "grpc-js")(syntheticMethods,
     received: () => {},
     sent: () => {},
   },
-  clock: new HastyClock(HASTE),
+  clock: new FastClock(SPEEDUP),
   log: silentLogger,
 });
 await transport.listen();
 
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
-process.on("message", (question: ServerQuestion) => {
-  if (question === "collect") collect();
-  process.send?.({ openCalls, openedCalls } satisfies ServerNumbers);
+process.on("message", (request: ServerRequest) => {
+  if (request === "collect") collect();
+  process.send?.({ openCalls, openedCalls } satisfies CallCounts);
 });
 process.on("disconnect", () => void transport.close(0));
 const [plain = 0, tls = 0] = transport.ports;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { TransportFactory } from "../../../src/server/api/index.ts";
 import { compareTransports, planOf } from "../../protocol/differential/comparison.ts";
-import { coverOf, type HonestDifference } from "../../protocol/differential/known-differences.ts";
-import { plants } from "../../protocol/injected-bugs.ts";
+import { findKnownDifference, type KnownDifference } from "../../protocol/differential/known-differences.ts";
+import { injectedBugs } from "../../protocol/injected-bugs.ts";
 import { transportNamed } from "../../protocol/transports.ts";
 
 const SEED = 1;
@@ -17,24 +17,24 @@ describe("The differential test of transports", () => {
     const report = await compare(grpcJs, 250);
     assert.deepEqual(report.unequal, [], `seed ${SEED}`);
     assert.equal(report.calls, 250);
-    assert.ok(report.names.size > 30, "calls of many kinds");
+    assert.ok(report.names.size > 30, "the run must cover many kinds of call");
   });
 
-  for (const [name, plant] of Object.entries(plants)) {
-    it(`finds ${name}`, async function () {
+  for (const [name, injectBug] of Object.entries(injectedBugs)) {
+    it(`detects ${name}`, async function () {
       this.timeout(60_000);
-      const report = await compare(plant(grpcJs), 400);
+      const report = await compare(injectBug(grpcJs), 400);
       assert.ok(report.unequalCount > 0, `seed ${SEED}`);
     });
   }
 
-  it("makes the same call of the same seed and number", () => {
+  it("generates the same call for the same seed and number", () => {
     assert.deepEqual(planOf(7, 123), planOf(7, 123));
     assert.notDeepEqual(planOf(7, 123), planOf(8, 123));
   });
 
-  it("lets a difference pass only by its field, its call and both its values", () => {
-    const entry: HonestDifference = {
+  it("accepts a known difference only if the field, the plan name and both values match", () => {
+    const entry: KnownDifference = {
       reason: "a text",
       plan: /^te$/,
       field: "caller.grpcMessage",
@@ -43,10 +43,10 @@ describe("The differential test of transports", () => {
     };
     const plan = { ...planOf(SEED, 0), name: "te" };
     const difference = { field: "caller.grpcMessage", left: '"a"', right: '"b"' };
-    assert.equal(coverOf(plan, difference, [entry]), entry);
-    assert.equal(coverOf({ ...plan, name: "method" }, difference, [entry]), undefined);
-    assert.equal(coverOf(plan, { ...difference, field: "caller.status" }, [entry]), undefined);
-    assert.equal(coverOf(plan, { ...difference, left: '"c"' }, [entry]), undefined);
-    assert.equal(coverOf(plan, { ...difference, right: '"c"' }, [entry]), undefined);
+    assert.equal(findKnownDifference(plan, difference, [entry]), entry);
+    assert.equal(findKnownDifference({ ...plan, name: "method" }, difference, [entry]), undefined);
+    assert.equal(findKnownDifference(plan, { ...difference, field: "caller.status" }, [entry]), undefined);
+    assert.equal(findKnownDifference(plan, { ...difference, left: '"c"' }, [entry]), undefined);
+    assert.equal(findKnownDifference(plan, { ...difference, right: '"c"' }, [entry]), undefined);
   });
 });

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect as connectTcp, createServer, type Socket } from "node:net";
-import { HastyClock } from "../../protocol/hostile/fast-clock.ts";
+import { FastClock } from "../../protocol/hostile/fast-clock.ts";
 
 const LIMIT_MS = 10_000;
-const HASTE = 100;
+const SPEEDUP = 100;
 
-describe("the hasty clock of the wire tools", () => {
-  it("lets a process that was held up past a limit read first what had come in time", async () => {
-    const clock = new HastyClock(HASTE);
+describe("FastClock", () => {
+  it("lets a paused process read the data that arrived in time before a timeout fires", async () => {
+    const clock = new FastClock(SPEEDUP);
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");
     const { port } = server.address() as { port: number };
@@ -19,19 +19,19 @@ describe("the hasty clock of the wire tools", () => {
       socket.once("data", () => resolve("the data"));
     });
     client.write("in time");
-    holdUp((2 * LIMIT_MS) / HASTE);
+    blockProcess((2 * LIMIT_MS) / SPEEDUP);
     const came = await first;
     client.destroy();
     server.close();
     assert.equal(came, "the data");
   });
 
-  it("comes to the limit all the same, and not when it is cancelled", async () => {
-    const clock = new HastyClock(HASTE);
+  it("fires a timeout unless it is cancelled", async () => {
+    const clock = new FastClock(SPEEDUP);
     const fired: string[] = [];
     clock.after(LIMIT_MS / 2, () => fired.push("cancelled")).cancel();
     const late = clock.after(LIMIT_MS, () => fired.push("cancelled later"));
-    setTimeout(() => late.cancel(), LIMIT_MS / HASTE / 4);
+    setTimeout(() => late.cancel(), LIMIT_MS / SPEEDUP / 4);
     const hold = clock.holdProcess();
     await new Promise<void>((resolve) => clock.after(2 * LIMIT_MS, resolve));
     hold.cancel();
@@ -39,6 +39,6 @@ describe("the hasty clock of the wire tools", () => {
   });
 });
 
-function holdUp(forMs: number): void {
+function blockProcess(forMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs);
 }

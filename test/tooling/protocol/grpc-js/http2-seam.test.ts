@@ -10,8 +10,8 @@ const options = {
   settings: { maxConcurrentStreams: 10, initialWindowSize: 65_535, maxHeaderListSize: 65_536 },
 };
 
-describe("The seam to grpc-js", () => {
-  it("takes the one HTTP/2 server of the pinned version, and its stream listener off it", () => {
+describe("openHttp2Seam", () => {
+  it("returns the HTTP/2 server of grpc-js with its stream listener removed", () => {
     const server = new Server();
     const { http2 } = openHttp2Seam(server, options);
     assert.equal(http2.listening, false);
@@ -19,10 +19,10 @@ describe("The seam to grpc-js", () => {
     server.forceShutdown();
   });
 
-  it("says at once when grpc-js is built differently", () => {
+  it("throws if the internals of grpc-js have changed", () => {
     const without = new Server();
     Object.assign(without, { commonServerOptions: undefined });
-    assert.throws(() => openHttp2Seam(without, options), /keeps its HTTP\/2 options/);
+    assert.throws(() => openHttp2Seam(without, options), /commonServerOptions is missing/);
     const renamed = new Server();
     Object.assign(renamed, { http2Servers: [] });
     assert.throws(() => openHttp2Seam(renamed, options));

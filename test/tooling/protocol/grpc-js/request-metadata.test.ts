@@ -10,7 +10,7 @@ describe("RequestMetadata", () => {
     missing: undefined,
   });
 
-  it("holds the text keys alone, the first value of each", () => {
+  it("exposes only text keys, with the first value of each", () => {
     assert.equal(metadata.get("hasleader"), "true");
     assert.equal(metadata.get("client-api-version"), "3.5");
     for (const key of [":path", "trace-bin", "missing", "nowhere"]) {
@@ -20,7 +20,7 @@ describe("RequestMetadata", () => {
     assert.equal(metadata.has("hasleader"), true);
   });
 
-  it("is read as a map is", () => {
+  it("implements the ReadonlyMap interface", () => {
     const expected = [
       ["hasleader", "true"],
       ["client-api-version", "3.5"],

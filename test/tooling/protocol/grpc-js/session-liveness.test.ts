@@ -5,9 +5,9 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { SessionLiveness } from "../../../protocol/grpc-js/session-liveness.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 
-const ANSWER_MS = 20_000;
+const PING_TIMEOUT_MS = 20_000;
 
-/** What liveness sees of a session: the bytes read, pings that are answered when the test says so. */
+/** A session whose byte count and PING acknowledgements the test controls. */
 class FakeSession extends EventEmitter {
   destroyed = false;
   readonly #socket = { bytesRead: 0 };
@@ -20,8 +20,8 @@ class FakeSession extends EventEmitter {
     return this.#socket;
   }
 
-  ping(answered: (error: Error | null) => void): boolean {
-    if (this.canPing) this.pings.push(answered);
+  ping(callback: (error: Error | null) => void): boolean {
+    if (this.canPing) this.pings.push(callback);
     return this.canPing;
   }
 
@@ -38,26 +38,26 @@ describe("SessionLiveness", () => {
 
   beforeEach(() => {
     clock = new SimClock();
-    liveness = new SessionLiveness(clock, ANSWER_MS);
+    liveness = new SessionLiveness(clock, PING_TIMEOUT_MS);
     session = new FakeSession();
     liveness.watch(session as unknown as ServerHttp2Session);
   });
 
-  /** Until nothing was read for livenessCheckIntervalMsMax: the second look finds what the first has seen. */
+  /** Advances the clock by two check intervals, so that the second check finds no new bytes. */
   const fallSilent = (): void => clock.advance(2 * limits.livenessCheckIntervalMsMax);
 
-  it("asks a connection that was silent for livenessCheckIntervalMsMax, and cuts it when no answer comes", () => {
+  it("pings a session that was silent for livenessCheckIntervalMsMax, and destroys it if the ping times out", () => {
     fallSilent();
     assert.equal(session.pings.length, 1);
-    clock.advance(ANSWER_MS - 1);
+    clock.advance(PING_TIMEOUT_MS - 1);
     assert.equal(session.isDestroyed, false);
     clock.advance(1);
     assert.equal(session.isDestroyed, true);
     fallSilent();
-    assert.equal(session.pings.length, 1, "a closed session is not asked again");
+    assert.equal(session.pings.length, 1, "a closed session must not be pinged again");
   });
 
-  it("lets a connection be from which something was read", () => {
+  it("does not ping a session that keeps sending data", () => {
     for (let i = 0; i < 5; i++) {
       session.socket.bytesRead++;
       clock.advance(limits.livenessCheckIntervalMsMax);
@@ -65,7 +65,7 @@ describe("SessionLiveness", () => {
     assert.equal(session.pings.length, 0);
   });
 
-  it("passes over a session that is destroyed and whose socket has not ended yet", () => {
+  it("skips a destroyed session whose socket has not ended yet", () => {
     session.destroyed = true;
     fallSilent();
     assert.equal(session.pings.length, 0);
@@ -74,23 +74,23 @@ describe("SessionLiveness", () => {
     assert.equal(session.pings.length, 0);
   });
 
-  it("keeps a silent connection that answers, and cuts one whose ping fails", () => {
+  it("keeps a silent session that acknowledges its ping, and destroys one whose ping fails", () => {
     fallSilent();
     session.pings[0]?.(null);
-    clock.advance(ANSWER_MS);
+    clock.advance(PING_TIMEOUT_MS);
     assert.equal(session.isDestroyed, false);
     clock.advance(limits.livenessCheckIntervalMsMax);
     session.pings[1]?.(new Error("gone"));
     assert.equal(session.isDestroyed, true);
   });
 
-  it("cuts a silent connection that takes no ping", () => {
+  it("destroys a silent session that cannot be pinged", () => {
     session.canPing = false;
     fallSilent();
     assert.equal(session.isDestroyed, true);
   });
 
-  it("looks no more after it was stopped, and again for the next connection", () => {
+  it("stops checking after stop, and starts again for the next session", () => {
     liveness.stop();
     fallSilent();
     assert.equal(session.pings.length, 0);

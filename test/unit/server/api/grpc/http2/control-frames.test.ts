@@ -19,7 +19,7 @@ const refuses = (code: number, ...settings: Setting[]) =>
   );
 
 describe("readSettings", () => {
-  it("hands on each setting in order, known or not", () => {
+  it("passes on known and unknown settings in order", () => {
     const settings: Setting[] = [
       ...([
         [setting.headerTableSize, 0],
@@ -44,7 +44,7 @@ describe("readSettings", () => {
     assert.deepEqual(read(), []);
   });
 
-  it("refuses values that are none, each with its code", () => {
+  it("rejects invalid values with the error codes of RFC 9113", () => {
     refuses(http2Error.protocolError, [setting.enablePush, 2]);
     refuses(http2Error.flowControlError, [setting.initialWindowSize, 2_147_483_648]);
     refuses(http2Error.flowControlError, [setting.initialWindowSize, 4_294_967_295]);
@@ -52,7 +52,7 @@ describe("readSettings", () => {
     refuses(http2Error.protocolError, [setting.maxFrameSize, 16_777_216]);
   });
 
-  it("refuses a payload that ends in the middle of a setting, and applies none of it", () => {
+  it("rejects a truncated setting without applying it", () => {
     const frame = settingsFrame([[setting.enablePush, 0]]);
     for (let end = 10; end < frame.length; end++) {
       assert.throws(
