@@ -10,8 +10,8 @@ import { startTestServer, type TestServer } from "./support/cli-process.ts";
 const run = promisify(execFile);
 const tools = join(repositoryRoot, "node_modules");
 
-/** What a user's project gets from npm, used in the ways that projects use packages. */
-describe("The package, packed and installed", function () {
+/** Installs the packed package into an empty project and uses it in the ways that projects use packages. */
+describe("installed npm package", function () {
   this.timeout(120_000);
   let folder: string;
   let server: TestServer;
@@ -20,7 +20,7 @@ describe("The package, packed and installed", function () {
     checkBuild();
     folder = mkdtempSync(join(tmpdir(), "metastore-package-"));
     writeFileSync(join(folder, "package.json"), '{ "private": true }');
-    // Without the build, which `npm test` has run: other tests are using it.
+    // Skip the build scripts: `npm test` has already built the package, and other tests are using that build.
     await run("npm", ["pack", "--ignore-scripts", "--pack-destination", folder], { cwd: repositoryRoot });
     const packed = readdirSync(folder).find((name) => name.endsWith(".tgz")) ?? "";
     await run("npm", ["install", "--no-audit", "--no-fund", packed], { cwd: folder });
@@ -33,7 +33,7 @@ describe("The package, packed and installed", function () {
 
   const node = async (file: string, text: string): Promise<string> => {
     writeFileSync(join(folder, file), text);
-    // A process that does not end by itself is killed, which rejects.
+    // A process that does not exit by itself is killed at the timeout, which fails the test.
     const { stdout } = await run(process.execPath, [file, server.endpoint], { cwd: folder, timeout: 20_000 });
     return stdout;
   };
@@ -44,14 +44,14 @@ describe("The package, packed and installed", function () {
     await client.close();
     console.log(process.getActiveResourcesInfo().filter((each) => /TCP|TLS/.test(each)).length);`;
 
-  it("brings nothing else along", () => {
+  it("installs no other packages", () => {
     assert.deepEqual(
       readdirSync(join(folder, "node_modules")).filter((name) => !name.startsWith(".")),
       ["metastore-kv"],
     );
   });
 
-  it("is imported and required, writes, closes, and leaves neither a socket nor a process, twenty times", async () => {
+  it("works with import and require, and leaves no socket open after close (20 runs)", async () => {
     for (let round = 0; round < 10; round++) {
       assert.equal(await node("a.mjs", `import { connect } from "metastore-kv";${use}`), "b\n0\n");
       const required = `const { connect } = require("metastore-kv");(async () => {${use}})();`;
@@ -59,7 +59,7 @@ describe("The package, packed and installed", function () {
     }
   });
 
-  it("is required where no module can be, as by jest", async () => {
+  it("can be required without require(esm) support, as under Jest", async () => {
     writeFileSync(
       join(folder, "f.cjs"),
       `const { connect } = require("metastore-kv");(async () => {${use}})();`,
@@ -68,7 +68,7 @@ describe("The package, packed and installed", function () {
     assert.equal((await run(process.execPath, args, { cwd: folder, timeout: 20_000 })).stdout, "b\n0\n");
   });
 
-  it("has types for both, with and without a bundler, and for those who check the types of libraries", async () => {
+  it("type-checks in ESM, CommonJS and bundler projects without skipLibCheck", async () => {
     const text = `import { connect, type KeyValue } from "metastore-kv";
       const client = connect("a:1");
       export const found: Promise<KeyValue | undefined> = client.kv.get("a");`;
@@ -84,7 +84,7 @@ describe("The package, packed and installed", function () {
     await check("--module", "esnext", "--moduleResolution", "bundler", "c.mts");
   });
 
-  it("has types that TypeScript before 5.7 reads, where a Buffer takes no argument", () => {
+  it("has types compatible with TypeScript before 5.7, where Buffer is not generic", () => {
     const dist = join(folder, "node_modules/metastore-kv/dist");
     const types = readdirSync(dist, { recursive: true, encoding: "utf8" }).filter((name) =>
       name.endsWith(".d.ts"),
@@ -94,7 +94,7 @@ describe("The package, packed and installed", function () {
     assert.deepEqual(newer, []);
   });
 
-  it("can be bundled into a module", async () => {
+  it("can be bundled into an ES module", async () => {
     writeFileSync(join(folder, "e.mjs"), `import { connect } from "metastore-kv";${use}`);
     const flags = ["e.mjs", "--bundle", "--platform=node", "--format=esm", "--outfile=bundled.mjs"];
     await run(join(tools, ".bin/esbuild"), flags, { cwd: folder });
@@ -105,12 +105,12 @@ describe("The package, packed and installed", function () {
     assert.equal(stdout, "b\n0\n");
   });
 
-  it("runs a server by a file of settings", async () => {
+  it("runs a server from a config file", async () => {
     const urls = ["listen-client-urls", "advertise-client-urls", "listen-peer-urls"];
     const settings = ["data-dir: by-file", ...urls.map((key) => `${key}: http://127.0.0.1:0`)];
     writeFileSync(join(folder, "n1.yaml"), settings.join("\n"));
     const metastore = join(folder, "node_modules/.bin/metastore");
-    // It is to serve until it is told to end.
+    // The server runs until the timeout stops it.
     const { stderr } = await run(metastore, ["serve", "--config-file=n1.yaml"], {
       cwd: folder,
       timeout: 5_000,
@@ -128,7 +128,7 @@ describe("The package, packed and installed", function () {
     assert.deepEqual(["x509.js", "program.cjs"].map(hasLibrary), [true, false]);
   });
 
-  it("runs the program, whose engine on disk is installed beside it", async () => {
+  it("runs the CLI, and supports RocksDB once rocksdb-native is installed", async () => {
     const metastore = join(folder, "node_modules/.bin/metastore");
     const { stdout } = await run(metastore, ["get", "a", "--endpoints", server.endpoint], { cwd: folder });
     assert.equal(stdout, "b");
@@ -142,7 +142,7 @@ describe("The package, packed and installed", function () {
           "--data-dir=data",
           ...ports.map((flag) => `${flag}=http://127.0.0.1:0`),
         ],
-        // It is to serve until it is told to end.
+        // The server runs until the timeout stops it.
         { cwd: folder, timeout: 5_000 },
       );
     await assert.rejects(serve(), /Install it beside MetaStore: npm install rocksdb-native@/);

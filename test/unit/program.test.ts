@@ -3,8 +3,8 @@ import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { commands } from "../../src/program.ts";
 
-describe("The program", () => {
-  it("has each file of src/commands as a command of that name", async () => {
+describe("command table", () => {
+  it("has one command for each file in src/commands, with the same name", async () => {
     const folder = fileURLToPath(new URL("../../src/commands", import.meta.url));
     const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) =>
       name.endsWith(".ts"),
@@ -16,7 +16,7 @@ describe("The program", () => {
     for (const load of Object.values(commands)) assert.equal(typeof (await load()).default, "function");
   });
 
-  it("has no command that takes stdin for an argument: it may be the script that the command stands in", async () => {
+  it("has no command that reads a missing argument from stdin, which may hold the calling script", async () => {
     for (const [name, load] of Object.entries(commands)) {
       const { args = {} } = (await load()).default as { args?: Record<string, { ignoreStdin?: boolean }> };
       for (const arg of Object.values(args)) assert.equal(arg.ignoreStdin, true, name);

@@ -13,11 +13,11 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
-describe("the CLI against a server of its own, as processes", function () {
+describe("CLI commands against a single server", function () {
   this.timeout(30_000);
   let server: TestServer;
   let env: Record<string, string>;
-  /** Puts what a test needs to find, without the cost of a process. */
+  /** Sets up test data without the cost of starting a process. */
   let client: MetaStoreClient;
   const run = (args: string[], stdin: string | Buffer = "") => metastore(args, { stdin, env });
   const text = async (args: string[]): Promise<string> => (await run(args)).stdout.toString("utf8");
@@ -33,7 +33,7 @@ describe("the CLI against a server of its own, as processes", function () {
     cleanUp();
   });
 
-  it("stores a megabyte of random bytes from stdin and gives it back unchanged", async () => {
+  it("round-trips a megabyte of random bytes from stdin or a file", async () => {
     const file = join(temporaryFolder(), "f");
     writeFileSync(file, randomBytes(1_000_000));
     const { exitCode, stderr } = await shell(
@@ -45,13 +45,13 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal(other.exitCode, 0, other.stderr);
   });
 
-  it("refuses keys and values that are not UTF-8 on the command line, which would all become the same", async () => {
+  it("rejects arguments that are not valid UTF-8", async () => {
     const { exitCode, stderr } = await shell("metastore put $'k\\xff' v", env);
     assert.equal(exitCode, 2);
-    assert.match(stderr, /^Error: not UTF-8 text: "k.+\nTry: .* metastore put KEY - < FILE/);
+    assert.match(stderr, /^Error: argument is not valid UTF-8: "k.+\nTry: .* metastore put KEY - < FILE/);
   });
 
-  it("takes flags before the command too, as etcdctl does", async () => {
+  it("accepts flags before the command, as etcdctl does", async () => {
     await client.kv.put("first", "-");
     const { METASTORE_ENDPOINTS: endpoint = "" } = env;
     const flags = ["--endpoints", endpoint, "--timeout=9s", "-o", "json", "-q"];
@@ -68,18 +68,18 @@ describe("the CLI against a server of its own, as processes", function () {
     );
   });
 
-  it("fails when its output does not reach the file, and says why in a line", async () => {
+  it("fails with a short error if stdout cannot be written", async () => {
     const { exitCode, stderr } = await shell("metastore help exit-codes > /dev/full", env);
     assert.equal(exitCode, 1);
     assert.match(stderr, /^Error: cannot write to stdout: ENOSPC.*\nTry: .*\n$/);
   });
 
-  it("waits for stdin to end and stores every byte of it", async () => {
+  it("waits for the end of a slow stdin and stores every byte", async () => {
     assert.equal((await shell("(sleep 1; echo v) | metastore put slow -", env)).exitCode, 0);
     assert.equal(await text(["get", "slow"]), "v\n");
   });
 
-  it("stores nothing where stdin cannot be read, as a directory", async () => {
+  it("stores nothing if stdin is unreadable, such as a directory", async () => {
     await client.kv.put("kept", "old");
     const { exitCode, stderr } = await shell("metastore put kept - < /", env);
     assert.deepEqual([exitCode, await text(["get", "kept"])], [2, "old"]);
@@ -88,23 +88,23 @@ describe("the CLI against a server of its own, as processes", function () {
       assert.notEqual((await shell(`metastore ${command} < /`, env)).exitCode, 0, command);
   });
 
-  it("says nothing of leases in the records of keys alone: the server has not told them", async () => {
+  it("omits the lease from keys-only records", async () => {
     await client.kv.put("leased", "v", { lease: (await client.lease.grant(60)).id });
     assert.equal("lease" in JSON.parse(await text(["get", "leased", "--keys", "-o", "jsonl"])), false);
   });
 
-  it("runs many commands in one process, each with its own output, until one fails", async () => {
+  it("batch runs commands in order and stops at the first failure, unless --keep-going is set", async () => {
     const lines = ["put x 'a b'", "# a remark", "", 'put y "1\\n2"', "get x", "get nokey", "get y --keys"];
     const stopped = await run(["batch"], lines.join("\n"));
     assert.deepEqual([stopped.exitCode, String(stopped.stdout)], [3, "OK\nOK\na b"]);
-    assert.equal(stopped.stderr, 'Error: key "nokey" does not exist\nline 6 ended with exit code 3\n');
+    assert.equal(stopped.stderr, 'Error: key "nokey" does not exist\nline 6 failed with exit code 3\n');
     const whole = await run(["batch", "--keep-going"], lines.join("\n"));
     assert.deepEqual([whole.exitCode, String(whole.stdout)], [3, "OK\nOK\na by\n"]);
     const many = await run(["batch"], "get x --keys\n".repeat(100));
     assert.deepEqual([many.exitCode, many.stderr, String(many.stdout)], [0, "", "x\n".repeat(100)]);
   });
 
-  it("ends a batch at a command that wants to read stdin: what stands behind it may be its data, and no commands", async () => {
+  it("batch stops at a command that reads stdin, even with --keep-going", async () => {
     await client.kv.put("w", "stays");
     for (const reader of [
       "put z -",
@@ -115,11 +115,11 @@ describe("the CLI against a server of its own, as processes", function () {
     ]) {
       const { exitCode, stderr } = await run(["batch", "-k"], `${reader}\n\ndel w\n`);
       assert.deepEqual([exitCode, await text(["get", "w"])], [2, "stays"], reader);
-      assert.match(stderr, /stdin holds the commands/);
+      assert.match(stderr, /stdin is already used for the batch commands/);
     }
   });
 
-  it("ends a batch at a line that is written wrongly: it may have been meant to read what follows", async () => {
+  it("batch stops at a usage error, even with --keep-going", async () => {
     await client.kv.put("w", "stays");
     for (const line of ["txn --fromat text", "tnx", "put z"]) {
       const { exitCode } = await run(["batch", "-k"], `${line}\n\ndel w\n`);
@@ -127,14 +127,14 @@ describe("the CLI against a server of its own, as processes", function () {
     }
   });
 
-  it("never takes the second line of a value for a command of the batch, and says which line it cannot read", async () => {
+  it("batch stops at an unterminated quote and reports its line number", async () => {
     await client.kv.put("w", "stays");
     const { exitCode, stderr } = await run(["batch", "-k"], 'get nokey\nput v "open\ndel w\n"\n');
     assert.deepEqual([exitCode, await text(["get", "w"])], [2, "stays"]);
-    assert.match(stderr, /\nError: line 2: a quote is not closed: put v "open\nTry: .*\n$/);
+    assert.match(stderr, /\nError: line 2: unterminated quote: put v "open\nTry: .*\n$/);
   });
 
-  it("prints every command of a batch in the format that the batch was given, errors too", async () => {
+  it("batch applies its output format to every command and error", async () => {
     const { stdout, stderr } = await run(
       ["batch", "-o", "json"],
       "put v 1\nget v\nget v -o simple\nget nokey",
@@ -146,25 +146,25 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal(JSON.parse(stderr).error.code, "NOT_FOUND");
   });
 
-  it("ends get of a missing key with 3, silent on stdout", async () => {
+  it("get exits with 3 and prints nothing to stdout for a missing key", async () => {
     const { exitCode, stdout, stderr } = await run(["get", "nokey"]);
     assert.equal(exitCode, 3);
     assert.equal(stdout.length, 0);
     assert.equal(stderr, 'Error: key "nokey" does not exist\n');
   });
 
-  it("takes times of a month for such, not for a millisecond", async () => {
+  it("handles timeouts and intervals that exceed Node's maximum timer delay", async () => {
     const { revision } = (await client.kv.put("month", "1")).header;
     const watching = await run(["watch", "month", "--rev", String(revision), "--once", "--timeout", "1000h"]);
     assert.deepEqual([watching.stderr, String(watching.stdout)], ["", "PUT\tmonth\t1\n"]);
-    const looked = await run(["cluster", "status", "--once", "--timeout", "9999h"]);
-    assert.deepEqual([looked.exitCode, looked.stderr], [0, ""]);
+    const statusRun = await run(["cluster", "status", "--once", "--timeout", "9999h"]);
+    assert.deepEqual([statusRun.exitCode, statusRun.stderr], [0, ""]);
     const status = "metastore cluster status --watch --interval 30d -o jsonl";
     const { stdout } = await shell(`${status} | timeout 5 cat | wc -l`, env);
     assert.ok(Number(String(stdout)) <= 1, String(stdout));
   });
 
-  it("ends a watch with 0 when its reader has gone, without waiting for another change", async () => {
+  it("watch exits with 0 when its reader exits, without waiting for another event", async () => {
     const { revision } = (await client.kv.put("ab", "1")).header;
     const { exitCode, stdout, tookMs } = await shell(
       `metastore watch a --prefix --rev ${revision} -o jsonl | head -1`,
@@ -178,12 +178,12 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.ok(tookMs < 8_000, `${tookMs} ms`);
   });
 
-  it("says nothing on stderr however long a watch is piped", async () => {
+  it("watch prints nothing to stderr while it is piped for several seconds", async () => {
     const { stderr } = await shell("metastore watch a | timeout 5 cat", env);
     assert.equal(stderr, "");
   });
 
-  it("says what to do when the server is stopped, and exits 4 within the timeout", async () => {
+  it("exits with 4 and a hint within the timeout if no server is running", async () => {
     const endpoint = `127.0.0.1:${await freePort()}`;
     const { exitCode, stderr, stdout, tookMs } = await metastore(["get", "a", "--timeout", "2s"], {
       env: { METASTORE_ENDPOINTS: endpoint },
@@ -203,7 +203,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal(error.retryable, true);
   });
 
-  it("has data alone on stdout, and errors on stderr: in JSON where JSON was asked for", async () => {
+  it("prints errors to stderr only, as JSON if JSON output is selected", async () => {
     for (const format of ["json", "jsonl"]) {
       const missing = await run(["get", "nokey", "-o", format]);
       assert.deepEqual([missing.exitCode, missing.stdout.length], [3, 0]);
@@ -215,30 +215,30 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal((await run(["put", "k"], "not read")).exitCode, 2);
   });
 
-  it("says what to type in place of a mistake, with exit code 2", async () => {
+  it("exits with 2 and a hint for usage errors", async () => {
     for (const [line, message, hint] of [
-      ["gett a", 'there is no command "gett"', "metastore get"],
-      ["member lst", 'there is no command "member lst"', "metastore member list"],
-      ["kv get a", 'there is no command "kv"', "metastore get, .*"],
-      ["members", 'there is no command "members"', "metastore member list"],
-      ["ls", 'there is no command "ls"', 'metastore get "" --prefix --keys .*'],
-      ["completion bash", 'there is no command "completion"', ".*metastore --help.*"],
-      ["--debug put k v", "no command given, but --debug", "begin with the command; .*"],
-      ["help nosuch", 'there is no command "nosuch"', "metastore --help"],
-      ["stop", 'there is no command "stop"', "Ctrl-C, .* ends a server .*"],
-      ["get a --prefx", "there is no flag --prefx", "--prefix"],
+      ["gett a", 'unknown command "gett"', "metastore get"],
+      ["member lst", 'unknown command "member lst"', "metastore member list"],
+      ["kv get a", 'unknown command "kv"', "get, put, del and txn are top-level commands, .*"],
+      ["members", 'unknown command "members"', "metastore member list"],
+      ["ls", 'unknown command "ls"', 'metastore get "" --prefix --keys .*'],
+      ["completion bash", 'unknown command "completion"', ".*metastore --help.*"],
+      ["--debug put k v", "expected a command, but got --debug", "put the command first; .*"],
+      ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
+      ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
+      ["get a --prefx", "unknown flag --prefx", "--prefix"],
+      ["put -dash val", "unknown flag -dash", "put -- before a key or value that starts with a dash; .*"],
+      ["put k two words", 'unexpected argument "words"', "quote keys and values .*"],
+      ["playground --members 0", "--members must be an integer greater than or equal to 1, but got 0", ".*"],
+      ["get", "missing KEY", ".*--help.*"],
+      ["get a --rev abc", '--rev is not a whole number: "abc"', "use a whole number, 0 or greater"],
+      ["member add n4", "missing required flag --peer-urls", ".*--help.*"],
+      ["get a --timeout", "--timeout requires a value", ".*--help.*"],
       [
-        "put -dash val",
-        "there is no flag -dash",
-        "write -- before a key or value that begins with a dash; .*",
+        "get a -o xml",
+        "invalid value xml for --output; expected one of: table, simple, json, jsonl",
+        ".*--help.*",
       ],
-      ["put k two words", 'one argument too many: "words"', ".* in quotes"],
-      ["playground --members 0", "--members has to be an integer greater than or equal to 1, not 0", ".*"],
-      ["get", "no KEY given", ".*--help.*"],
-      ["get a --rev abc", '--rev is not a whole number: "abc"', "give a number from 0 up"],
-      ["member add n4", "--peer-urls is missing", ".*--help.*"],
-      ["get a --timeout", "--timeout has no value", ".*--help.*"],
-      ["get a -o xml", "--output cannot be xml, but one of: table, simple, json, jsonl", ".*--help.*"],
     ] as const) {
       const { exitCode, stderr, stdout } = await run(line.split(" "));
       assert.deepEqual([exitCode, stdout.length], [2, 0], line);
@@ -246,32 +246,32 @@ describe("the CLI against a server of its own, as processes", function () {
     }
   });
 
-  it("knows what etcdctl calls the commands for users and roles", async () => {
+  it("accepts etcdctl's names for the user and role commands", async () => {
     const ofUsers = ["get", "delete", "passwd", "grant-role", "revoke-role"].map((word) => ["user", word]);
     const ofRoles = ["get", "delete", "grant-permission", "revoke-permission"].map((word) => ["role", word]);
     for (const words of [...ofUsers, ...ofRoles])
-      assert.match((await run(words)).stderr, /^Error: no (NAME|USER|ROLE)/, words.join(" "));
+      assert.match((await run(words)).stderr, /^Error: missing (NAME|USER|ROLE)/, words.join(" "));
   });
 
-  it("knows the names that people bring along", async () => {
+  it("accepts the aliases set, delete, status and health", async () => {
     assert.equal(await text(["set", "brought", "1"]), "OK\n");
     assert.equal(await text(["delete", "brought"]), "1\n");
     assert.match(await text(["status", "--once"]), /^NAME /);
     assert.match(await text(["health"]), / is healthy: /);
   });
 
-  it("says how large a value was that no request can hold, and which flag allows more", async () => {
+  it("reports the size of a value that is too large, and the flag that raises the limit", async () => {
     for (const sizeBytes of [1_600_000, 5_000_000]) {
       const { exitCode, stderr } = await run(["put", "large", "-"], Buffer.alloc(sizeBytes));
       assert.equal(exitCode, 1);
       assert.match(
         stderr,
-        new RegExp(`^Error: .* ${sizeBytes} bytes\nTry: .*--max-request-bytes.* 1572864 .*\n$`),
+        new RegExp(`^Error: .* ${sizeBytes} bytes\nTry: .*--max-request-bytes \\(default 1572864\\).*\n$`),
       );
     }
   });
 
-  it("prints a range as lines that can be taken apart, and as records", async () => {
+  it("get prints a range as escaped lines or as JSON records", async () => {
     await client.kv.put("r/1", "a\tb\nc");
     await client.kv.put("r/2", Buffer.from([0xff, 0x00]));
     assert.equal(await text(["get", "r/", "--prefix"]), "r/1\ta\\tb\\nc\nr/2\t\\xff\\x00\n");
@@ -288,7 +288,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal(await text(["get", "r/", "r/2"]), "r/1\ta\\tb\\nc\n");
   });
 
-  it("reads the past by revision and says 8 when it is compacted", async () => {
+  it("get reads an old revision, and exits with 8 once it is compacted", async () => {
     const first = (await client.kv.put("h", "1")).header.revision;
     const second = JSON.parse(await text(["put", "h", "2", "--json"])).revision;
     assert.equal(await text(["get", "h", "--rev", String(first)]), "1");
@@ -299,22 +299,22 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal((await run(["watch", "h", "--rev", String(first)])).exitCode, 8);
     const future = await run(["get", "h", "--rev", "99999"]);
     assert.equal(future.exitCode, 1);
-    assert.match(future.stderr, /^Error: the store has not come to that revision yet\nTry: /);
+    assert.match(future.stderr, /^Error: that revision does not exist yet\nTry: /);
     const { header } = await client.kv.put("h", "3");
     assert.equal(await text(["compact", "now"]), `compacted revision ${header.revision}\n`);
   });
 
-  it("stores under a condition or says 6 and stores nothing", async () => {
+  it("put exits with 6 and stores nothing if its condition fails", async () => {
     assert.equal((await run(["put", "c", "1", "--if-absent"])).exitCode, 0);
-    const refused = await run(["put", "c", "2", "--if-absent"]);
-    assert.equal(refused.exitCode, 6);
-    assert.match(refused.stderr, /nothing was stored/);
+    const rejected = await run(["put", "c", "2", "--if-absent"]);
+    assert.equal(rejected.exitCode, 6);
+    assert.match(rejected.stderr, /nothing was stored/);
     assert.equal((await run(["put", "c", "2", "--if-value", "1"])).exitCode, 0);
     assert.equal((await run(["put", "c", "3", "--if-rev", "1"])).exitCode, 6);
     assert.equal((await client.kv.get("c"))?.string(), "2");
   });
 
-  it("deletes several keys as keys, never as a range", async () => {
+  it("del treats several arguments as separate keys, not as a range", async () => {
     for (const key of ["d1", "d2", "d3"]) await client.kv.put(key, "x");
     assert.equal(await text(["del", "d1", "d3", "--prev"]), "2\nd1\tx\nd3\tx\n");
     assert.equal((await client.kv.get("d2"))?.string(), "x");
@@ -323,26 +323,26 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal((await client.kv.get("d2"))?.string(), "x");
   });
 
-  it("takes --prev-kv=true and the like as etcdctl does, and not for a further key", async () => {
+  it("parses --prev-kv=true as a boolean flag, not as a flag and a key", async () => {
     await client.kv.put("true", "stays");
     await client.kv.put("sw/a", "1");
     assert.equal(await text(["del", "sw/a", "--prev-kv=true", "--prefix=false"]), "1\nsw/a\t1\n");
     assert.equal(await text(["get", "true"]), "stays");
     assert.match(
       (await run(["get", "a", "--prefix=maybe"])).stderr,
-      /^Error: --prefix takes no value: "maybe"\n/,
+      /^Error: invalid value for the boolean flag --prefix: "maybe"\n/,
     );
     assert.equal(await text(["get", "--prefix", "--", "--prefix=true"]), "");
   });
 
-  it("takes what is gone for deleted, unless it must exist", async () => {
+  it("del succeeds for a missing key, unless --must-exist is set", async () => {
     await client.kv.put("there", "x");
     const gone = await run(["del", "gone"]);
     assert.deepEqual([gone.exitCode, gone.stdout.toString("utf8"), gone.stderr], [0, "0\n", ""]);
     for (const [args, message] of [
       [["gone"], 'key "gone" does not exist'],
       [["gone", "there"], "1 of 2 keys did not exist"],
-      [["gone", "--prefix"], 'there is no key in the range of "gone"'],
+      [["gone", "--prefix"], 'no keys in the range starting at "gone"'],
     ] as const) {
       const { exitCode, stderr } = await run(["del", ...args, "--must-exist"]);
       assert.deepEqual([exitCode, stderr], [3, `Error: ${message}\n`]);
@@ -350,7 +350,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal(await client.kv.get("there"), undefined);
   });
 
-  it("runs transactions in all three notations", async () => {
+  it("txn accepts text, YAML and JSON", async () => {
     const etcdText = 'create("t") = "0"\n\nput t "1 2"\nget t\n\nget t\n';
     const first = await run(["txn"], etcdText);
     assert.equal(first.stdout.toString("utf8"), "SUCCESS\n\nOK\n\nt\t1 2\n", first.stderr);
@@ -376,7 +376,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.equal((await run(["lease", "revoke", id])).exitCode, 0);
     assert.equal(await client.kv.get("leased"), undefined);
     assert.equal((await run(["lease", "show", id])).exitCode, 3);
-    assert.equal(await text(["lease", "revoke", id]), `lease ${id} had ended already\n`);
+    assert.equal(await text(["lease", "revoke", id]), `lease ${id} already expired or revoked\n`);
     assert.equal((await run(["lease", "revoke", id])).exitCode, 0);
     assert.equal((await run(["lease", "revoke", id, "--must-exist"])).exitCode, 3);
     assert.equal((await run(["lease", "keep-alive", id, "--once"])).exitCode, 3);
@@ -384,7 +384,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.match(await text(["lease", "show", put.lease]), /TTL\(30s\)/);
   });
 
-  it("prints what is there, then what changes, up to a revision", async () => {
+  it("watch replays history up to --until-rev, and prints current keys with --initial", async () => {
     await client.kv.put("w/a", "1");
     const last = (await client.kv.put("w/b", "2")).header.revision;
     const lines = await text([
@@ -408,7 +408,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.deepEqual(types.slice(0, 3), ["put", "put", "sync"]);
   });
 
-  it("shows the members with their health", async () => {
+  it("cluster status shows the members and their health", async () => {
     const { members } = JSON.parse(await text(["cluster", "status", "--once", "--json"]));
     assert.equal(members.length, 1);
     assert.equal(members[0].healthy, true);
@@ -417,7 +417,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.match(await text(["endpoint", "status"]), /^NAME +ID +ENDPOINT +ROLE +HEALTH .*\n.* leader +ok /);
   });
 
-  it("prints its own version and the server's", async () => {
+  it("version prints the client and server versions", async () => {
     const version = JSON.parse(await text(["version", "-w", "json"]));
     assert.match(version.client, /^\d+\.\d+\.\d+/);
     assert.match(version.server, /^3\./);
@@ -430,7 +430,7 @@ describe("the CLI against a server of its own, as processes", function () {
     assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore-kv get\n/);
   });
 
-  it("opens every help with examples, and lists the exit codes", async () => {
+  it("starts a command's help with examples, and lists the exit codes", async () => {
     const help = await run(["lease", "grant", "--help"]);
     assert.deepEqual(await run(["lease", "grant", "-h"]).then(({ stdout }) => stdout), help.stdout);
     assert.equal(help.exitCode, 0);
@@ -439,7 +439,7 @@ describe("the CLI against a server of its own, as processes", function () {
       /USAGE.* KEY \[RANGE_END\].*ARGUMENTS.*\[RANGE_END\]/s,
     );
     assert.match(help.stdout.toString("utf8"), /^Create a lease\.\n\nEXAMPLES\n/);
-    assert.match(await text(["help", "exit-codes"]), /\n8 +the revision asked for has been compacted\n/);
+    assert.match(await text(["help", "exit-codes"]), /\n8 +the requested revision has been compacted\n/);
     assert.match(await text(["serve", "--help"]), /--listen-client-urls/);
   });
 });

@@ -7,11 +7,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 
-describe("The certificate commands, as processes", function () {
+describe("metastore cert", function () {
   this.timeout(60_000);
   after(cleanUp);
 
-  it("make certificates, and tell a monitor by the exit code that one ends soon", async () => {
+  it("creates certificates, and exits with 10 if one expires soon", async () => {
     const dir = join(temporaryFolder(), "certificates");
     const run = async (...args: string[]): Promise<[number | null, string]> => {
       const { exitCode, stdout, stderr } = await metastore(["cert", ...args]);
@@ -20,18 +20,18 @@ describe("The certificate commands, as processes", function () {
     const [made, text] = await run("init", "n1=10.0.0.1", "admin", "--days", "20", "--dir", dir);
     assert.equal(made, 0, text);
     assert.match(text, /n1\.pem +\S+n1\.key +10\.0\.0\.1 +\d{4}-\d\d-\d\d$/m);
-    const [twice, refusal] = await run("init", "n1=10.0.0.1", "--dir", dir);
+    const [twice, errorText] = await run("init", "n1=10.0.0.1", "--dir", dir);
     assert.equal(twice, 2);
-    assert.match(refusal, /--overwrite/);
+    assert.match(errorText, /--overwrite/);
     const [soon, table] = await run("status", dir);
     assert.equal(soon, 10);
     assert.match(table, /^\S+n1\.pem +n1 +10\.0\.0\.1 +\S+ +\d+ days$/m);
     assert.equal((await run("status", dir, "--within", "10d"))[0], 0);
     writeFileSync(join(dir, "old.pem"), "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
-    assert.match((await run("status", dir))[1], /^Error: \S+old\.pem holds a damaged certificate: /);
+    assert.match((await run("status", dir))[1], /^Error: \S+old\.pem contains a corrupt certificate: /);
   });
 
-  it("leave no key without its certificate, and no draft of a key, when a signal ends them", async () => {
+  it("leaves no temporary file and no key without its certificate when interrupted by SIGTERM", async () => {
     const owners = Array.from({ length: 300 }, (_, index) => `n${index}`);
     const program = join(await buildCli(), "bin", "run.js");
     for (const last of ["n20.key", "n90.key", "n150.key", "n220.key"]) {

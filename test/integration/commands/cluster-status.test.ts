@@ -6,7 +6,7 @@ import { freePorts } from "../../support/harness/index.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, freePort, metastore, shell } from "../support/cli-process.ts";
 
-describe("metastore cluster status of three members", function () {
+describe("metastore cluster status with three members", function () {
   this.timeout(60_000);
   let playground: ChildProcess;
   let endpoints: string[];
@@ -35,7 +35,7 @@ describe("metastore cluster status of three members", function () {
     for (const pid of pids) assert.throws(() => process.kill(pid, 0), { code: "ESRCH" });
   });
 
-  it("finds all of them through one endpoint, healthy, with exactly one leader", async () => {
+  it("discovers all members through one endpoint and reports them healthy, with one leader", async () => {
     const { exitCode, stdout, stderr } = await run(["-o", "json"], endpoints[1]);
     assert.equal(exitCode, 0, stderr);
     const status = JSON.parse(stdout.toString("utf8"));
@@ -63,7 +63,7 @@ describe("metastore cluster status of three members", function () {
     );
   });
 
-  it("prints a document at every interval with --watch, until nobody reads any more", async () => {
+  it("prints a JSON document at every interval with --watch, until the reader exits", async () => {
     const { exitCode, stdout } = await shell(
       "metastore cluster status --watch --interval 300ms -o jsonl | head -3",
       { METASTORE_ENDPOINTS: endpoints.join(",") },
@@ -74,21 +74,21 @@ describe("metastore cluster status of three members", function () {
     for (const line of lines) assert.equal(JSON.parse(line).members.length, 3);
   });
 
-  it("refuses what it cannot do: a live screen in a pipe, an interval that is no rest", async () => {
+  it("rejects --tui in a pipe, an interval below 200ms, and --once with --watch", async () => {
     for (const args of [["--tui"], ["--interval", "10ms"], ["--once", "--watch"]]) {
       assert.equal((await run(args)).exitCode, 2, args.join(" "));
     }
   });
 
-  it("exits 4 with a reason when nobody answers", async () => {
+  it("exits with 4 and a reason if no member responds", async () => {
     const { exitCode, stderr } = await run(["--once", "--timeout", "1s"], `127.0.0.1:${await freePort()}`);
     assert.equal(exitCode, 4);
     assert.match(stderr, /refused/);
   });
 
-  it("exits 9 when a member is gone, and says which and why", async () => {
+  it("exits with 9 if a member is down, and reports the member and the reason", async () => {
     process.kill(pids[2]!, "SIGKILL");
-    // Its address refuses connections from the moment the process is gone.
+    // The member's address refuses connections as soon as its process is gone.
     const { exitCode, stdout, stderr } = await run(["--once", "-o", "json"], endpoints.slice(0, 2).join(","));
     assert.equal(exitCode, 9);
     assert.match(stderr, /^n3 \(127\.0\.0\.1:\d+\): connection refused$/m);

@@ -10,10 +10,10 @@ import {
   type TestServer,
 } from "../support/cli-process.ts";
 
-/** Strict checks want members that have been connected for 5 s. */
+/** The strict reconfiguration check requires members to have been connected for 5 s. */
 const settleMs = 5_500;
 
-describe("The commands about members against three servers, as processes", function () {
+describe("membership commands against three servers", function () {
   this.timeout(60_000);
   let servers: TestServer[];
   let peerUrls: string[];
@@ -57,7 +57,7 @@ describe("The commands about members against three servers, as processes", funct
       .sort();
   };
 
-  it("list all members, each healthy and with its own peer URL", async () => {
+  it("list all members with their peer URLs, and report them healthy", async () => {
     const { members } = JSON.parse(await out("member", "list", "-o", "json"));
     const byName = Object.fromEntries(
       members.map((member: { name: string; peerUrls: string[] }) => [member.name, member.peerUrls[0]]),
@@ -71,7 +71,7 @@ describe("The commands about members against three servers, as processes", funct
     );
   });
 
-  it("move the leader, whatever endpoint is named", async () => {
+  it("transfer leadership through any endpoint", async () => {
     for (const [i, name] of ["2", "3"].entries()) {
       const moved = await run("leader", "move", name, "--endpoints", `127.0.0.1:${clientPorts[i % 3]}`);
       assert.equal(moved.exitCode, 0, moved.stderr);
@@ -79,7 +79,7 @@ describe("The commands about members against three servers, as processes", funct
     }
   });
 
-  it("let a learner in, promote it, and remove it, whereupon its server stops", async () => {
+  it("add, promote and remove a learner, whose server then stops", async () => {
     await sleep(startedMs + settleMs - performance.now());
     const added = JSON.parse(
       await out("member", "add", "4", "--peer-urls", peerUrls[3]!, "--learner", "-o", "json"),
@@ -91,7 +91,7 @@ describe("The commands about members against three servers, as processes", funct
     const fourth = await start(4, peerUrls, "--join");
     const learner = ["--endpoints", fourth.endpoint];
     assert.match(await out("cluster", "health", ...learner), /is healthy: a learner that follows the leader/);
-    assert.match((await run("get", "a", ...learner)).stderr, /a learner serves no such request/);
+    assert.match((await run("get", "a", ...learner)).stderr, /a learner cannot serve this request/);
     await out("put", "a", "1");
     assert.equal(
       await out("member", "promote", "4"),
@@ -101,11 +101,11 @@ describe("The commands about members against three servers, as processes", funct
     assert.deepEqual(await names(), ["1", "2", "3", "4"]);
     const stopped = once(fourth.process, "exit");
     await out("member", "remove", "4");
-    assert.notEqual((await stopped)[0], null, "it ended by itself");
+    assert.notEqual((await stopped)[0], null, "the server exited by itself");
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
-  it("take a member in and out over plain HTTP, and tell it from a key", async () => {
+  it("add and remove a member over plain HTTP, without confusing it with a key of the same name", async () => {
     const at = `http://127.0.0.1:${keyPort}`;
     const posted = await fetch(`${at}/4`, {
       method: "POST",
@@ -120,7 +120,7 @@ describe("The commands about members against three servers, as processes", funct
     await fetch(`${at}/3`, { method: "PUT", body: "a key" });
     assert.equal((await fetch(`${at}/3`, { method: "DELETE" })).status, 204);
     assert.equal((await fetch(`${at}/3`, { method: "DELETE" })).status, 409);
-    assert.deepEqual(await names(), ["1", "2", "3", "4"], "the key went, the member stayed");
+    assert.deepEqual(await names(), ["1", "2", "3", "4"], "the key was deleted, not the member");
     const stopped = once(fourth.process, "exit");
     const removed = await fetch(`${at}/4`, { method: "DELETE" });
     assert.deepEqual([removed.status, removed.headers.get("x-metastore-member")], [204, id]);
@@ -128,9 +128,9 @@ describe("The commands about members against three servers, as processes", funct
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
-  it("refuse a member that comes back without its data, and one that was not added", async () => {
+  it("reject a member that restarts without its data, and one that was never added", async () => {
     const wiped = start(3, peerUrls.slice(0, 3));
-    // Its address is in use by itself; the refusal comes before it listens.
+    // The original member still holds this address, but the new process is rejected before it listens.
     await assert.rejects(wiped, /has already been bootstrapped/);
     await assert.rejects(
       start(4, peerUrls, "--join"),
@@ -139,8 +139,8 @@ describe("The commands about members against three servers, as processes", funct
     await assert.rejects(start(4, peerUrls), /cluster ID mismatch/);
   });
 
-  it("end with 9 while a member is down, and with 4 when nobody serves", async () => {
-    // During an election nobody is healthy.
+  it("cluster health exits with 9 while a member is down, and with 4 without a quorum", async () => {
+    // Make sure that the killed member is not the leader, because no member is healthy during an election.
     await out("leader", "move", "1");
     servers[2]!.process.kill("SIGKILL");
     await once(servers[2]!.process, "exit");

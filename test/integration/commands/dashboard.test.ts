@@ -10,18 +10,18 @@ import { cleanUp, freePort, startTestServer, type TestServer } from "../support/
 const enters = "\u001b[?1049h\u001b[?25l";
 const leaves = "\u001b[?7h\u001b[?25h\u001b[?1049l";
 
-/** The terminal is as it was: the last mode of each kind is the usual one. */
+/** Asserts that the terminal was restored: main screen, visible cursor and original modes. */
 function assertRestored({ output, areModesSame }: TerminalEnd): void {
   assert.ok(output.includes(enters), "the alternate screen was entered");
   assert.ok(
     output.lastIndexOf(leaves) > output.lastIndexOf(enters),
-    `left after entering: ${output.slice(-400)}`,
+    `the alternate screen was not left: ${output.slice(-400)}`,
   );
   assert.ok(output.lastIndexOf("\u001b[?25h") > output.lastIndexOf("\u001b[?25l"), "the cursor is visible");
   assert.ok(areModesSame, "raw mode is off and echo is on");
 }
 
-describe("The live screen in a terminal", function () {
+describe("dashboard in a terminal", function () {
   this.timeout(40_000);
   let server: TestServer;
   let root: string;
@@ -55,7 +55,7 @@ describe("The live screen in a terminal", function () {
     cleanUp();
   });
 
-  it("shows the members, survives any size, and leaves with q and exit code 0", async () => {
+  it("shows the members, handles any resize, and exits with 0 on q", async () => {
     const terminal = status();
     await terminal.shows(/default.*leader.*healthy/);
     for (const [rows, columns] of [
@@ -66,7 +66,7 @@ describe("The live screen in a terminal", function () {
     ] as const) {
       const from = terminal.output.length;
       terminal.resize(rows, columns);
-      // Its own clearing of the screen: it has seen the new size.
+      // The dashboard clears the screen once it has seen the new size.
       await terminal.shows("\u001b[2J", from);
     }
     await terminal.shows(/q .*quit/, terminal.output.lastIndexOf("\u001b[2J"));
@@ -79,7 +79,7 @@ describe("The live screen in a terminal", function () {
     assertRestored(end);
   });
 
-  it("leaves with Ctrl-C and exit code 130", async () => {
+  it("exits with 130 on Ctrl-C", async () => {
     const terminal = status();
     await terminal.shows(/healthy/);
     terminal.type("\u0003");
@@ -104,7 +104,7 @@ describe("The live screen in a terminal", function () {
     });
   }
 
-  it("restores the terminal on a signal that comes before the screen is loaded", async () => {
+  it("restores the terminal on a signal that arrives before Ink has loaded", async () => {
     const terminal = status();
     await terminal.shows(enters);
     process.kill(terminal.pid, "SIGTERM");
@@ -113,18 +113,18 @@ describe("The live screen in a terminal", function () {
     assertRestored(end);
   });
 
-  it("is there before anybody has answered, and calls nobody lost who may only be slow", async () => {
+  it("appears before any response, and shows a silent server as slow, not unreachable", async () => {
     const mute = createServer((socket) => socket.on("error", () => {})).listen(0, "127.0.0.1");
     await once(mute, "listening");
     const terminal = status([], {}, `127.0.0.1:${(mute.address() as AddressInfo).port}`);
-    await terminal.shows(/connecting[\s\S]*SLOW TO ANSWER/);
+    await terminal.shows(/connecting[\s\S]*SLOW TO RESPOND/);
     terminal.type("q");
     const { output } = await terminal.end();
     mute.close();
     assert.doesNotMatch(output, /unreachable/i);
   });
 
-  it("gives the terminal back while it is stopped, and takes it again when it goes on", async () => {
+  it("restores the terminal on SIGTSTP and resumes on SIGCONT", async () => {
     const terminal = status();
     await terminal.shows(/healthy/);
     process.kill(terminal.pid, "SIGTSTP");
@@ -141,33 +141,33 @@ describe("The live screen in a terminal", function () {
   });
 
   for (const [what, crash] of [
-    ["an error nobody catches", "throw new Error('planted')"],
-    ["a rejection nobody handles", "Promise.reject(new Error('planted'))"],
+    ["an uncaught exception", "throw new Error('injected')"],
+    ["an unhandled rejection", "Promise.reject(new Error('injected'))"],
   ] as const) {
-    it(`restores the terminal on ${what}, and prints it on the usual screen`, async () => {
-      const planted = `process.once("SIGURG", () => { ${crash} })`;
+    it(`restores the terminal on ${what}, and prints the error on the main screen`, async () => {
+      const injected = `process.once("SIGURG", () => { ${crash} })`;
       const terminal = status([], {
-        NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}`,
+        NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(injected)}`,
       });
       await terminal.shows(/healthy/);
       process.kill(terminal.pid, "SIGURG");
       const end = await terminal.end();
       assert.notEqual(end.code, 0);
       assertRestored(end);
-      assert.ok(end.output.slice(end.output.lastIndexOf(leaves)).includes("planted"));
+      assert.ok(end.output.slice(end.output.lastIndexOf(leaves)).includes("injected"));
     });
   }
 
-  it("waits for a cluster that is not there, and says so", async () => {
+  it("keeps retrying an unreachable cluster and shows the reason", async () => {
     const terminal = status([], {}, `127.0.0.1:${await freePort()}`);
-    await terminal.shows(/UNREACHABLE[\s\S]*connection refused; next try in/);
+    await terminal.shows(/UNREACHABLE[\s\S]*connection refused; retrying in/);
     terminal.type("q");
     const end = await terminal.end();
     assert.equal(end.code, 0);
     assertRestored(end);
   });
 
-  it("sends no colour with NO_COLOR, and prints a table on a dumb terminal", async () => {
+  it("uses no colour with NO_COLOR, and prints a table on a dumb terminal", async () => {
     const plain = status([], { NO_COLOR: "1" });
     await plain.shows(/healthy/);
     plain.type("q");

@@ -39,12 +39,12 @@ describe("metastore grpc-proxy", function () {
     const child = spawn(process.execPath, [program, "grpc-proxy", "start", "--listen-addr", at, ...flags]);
     children.push(child);
     await new Promise<void>((resolve, reject) => {
-      let said = "";
+      let stderrText = "";
       child.stderr.on("data", (chunk) => {
-        said += chunk;
-        if (said.includes("started gRPC proxy")) resolve();
+        stderrText += chunk;
+        if (stderrText.includes("started gRPC proxy")) resolve();
       });
-      child.once("exit", () => reject(new Error(said)));
+      child.once("exit", () => reject(new Error(stderrText)));
     });
     return at;
   }
@@ -66,7 +66,7 @@ describe("metastore grpc-proxy", function () {
     cleanUp();
   });
 
-  it("hands on reads, large writes, watches, leases and refusals", async () => {
+  it("forwards reads, large writes, watches, leases and errors", async () => {
     const client = through(address);
     const { id } = await client.lease.grant(60);
     const watcher = client.watch("a");
@@ -89,7 +89,7 @@ describe("metastore grpc-proxy", function () {
     assert.deepEqual(get.stdout, Buffer.from([0xff, 0x00]));
   });
 
-  it("tells of itself where somebody looks for the members, unless it is told not to", async () => {
+  it("returns its own address for MemberList, unless --advertise-client-url is empty", async () => {
     const urlsBehind = async (at: string): Promise<string[]> => {
       const { members } = await through(at).cluster.memberList();
       return members.flatMap(({ clientUrls }) => clientUrls);
@@ -99,7 +99,7 @@ describe("metastore grpc-proxy", function () {
     assert.deepEqual(await urlsBehind(named), [`http://${server.endpoint}`]);
   });
 
-  it("says over HTTP whether members can be read, and calls fail as unavailable while none can", async () => {
+  it("reports health over HTTP, and fails calls as unavailable if no member is reachable", async () => {
     const health = async (at: string): Promise<unknown[]> => {
       const response = await fetch(`http://${at}/proxy/health`);
       return [response.status, ((await response.json()) as { readonly health: string }).health];
@@ -112,7 +112,7 @@ describe("metastore grpc-proxy", function () {
     await assert.rejects(through(lonely).kv.get("a"), / 127\.0\.0\.1:\d+$/);
   });
 
-  it("goes on to another member when one is lost, and comes back", async () => {
+  it("fails over to another member when one stops", async () => {
     const second = await startTestServer();
     const both = through(await startProxy("--endpoints", `${second.endpoint},${server.endpoint}`));
     await both.kv.put("where", "second");
@@ -121,9 +121,9 @@ describe("metastore grpc-proxy", function () {
     assert.equal((await through(server.endpoint).kv.get("where"))?.value.toString(), "first");
   });
 
-  it("lives through calls that are left at any moment, and lets nobody wait for who reads nothing", async () => {
-    const asked = through(address);
-    await asked.kv.put("large", "x".repeat(1_000_000));
+  it("survives calls cancelled at any moment, and is not blocked by a client that does not read", async () => {
+    const reader = through(address);
+    await reader.kv.put("large", "x".repeat(1_000_000));
     const headers = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
     const call = (session: ClientHttp2Session, path: string): ClientHttp2Stream => {
       const stream = session.request({ ...headers, ":path": `/etcdserverpb.${path}` });
@@ -141,12 +141,12 @@ describe("metastore grpc-proxy", function () {
     const range = Buffer.concat([Buffer.from([0, 0, 0, 0, 7, 0x0a, 5]), Buffer.from("large")]);
     for (let i = 0; i < 100; i++) call(idle, "KV/Range").pause().end(range);
     await delay(500);
-    assert.equal((await asked.kv.get("large"))?.value.length, 1_000_000);
+    assert.equal((await reader.kv.get("large"))?.value.length, 1_000_000);
     assert.equal((await through(address).kv.get("large"))?.value.length, 1_000_000);
     idle.destroy();
   });
 
-  it("speaks TLS, to clients that have a certificate of its authority", async () => {
+  it("serves TLS and requires a client certificate signed by the trusted CA", async () => {
     const folder = temporaryFolder();
     await metastore(["cert", "init", "proxy=127.0.0.1", "client", "--dir", folder]);
     const file = (name: string): string => join(folder, name);
@@ -160,7 +160,7 @@ describe("metastore grpc-proxy", function () {
     assert.equal((await metastore(["put", "c", "1", ...trust])).exitCode, 4);
   });
 
-  it("refuses a certificate of its own that names a user", async () => {
+  it("rejects a --cert certificate that has a common name", async () => {
     const folder = temporaryFolder();
     await metastore(["cert", "init", "root", "--dir", folder]);
     const { exitCode, stderr } = await metastore([
@@ -168,41 +168,44 @@ describe("metastore grpc-proxy", function () {
       ...["--cert", join(folder, "root.pem"), "--key", join(folder, "root.key")],
     ]);
     assert.equal(exitCode, 2);
-    assert.match(stderr, /every caller would be that user/);
+    assert.match(stderr, /every client of the proxy would be authenticated as that user/);
   });
 
-  it("refuses one whose name stands beside another field", async () => {
+  it("rejects a --cert certificate whose common name is combined with another subject field", async () => {
     const tls = fileURLToPath(new URL("../../support/fixtures/tls/", import.meta.url));
     const cert = ["--cert", `${tls}hidden-name.cert.pem`, "--key", `${tls}localhost.key.pem`];
     const { exitCode, stderr } = await metastore(["grpc-proxy", ...cert]);
     assert.equal(exitCode, 2);
-    assert.match(stderr, /every caller would be that user/);
+    assert.match(stderr, /every client of the proxy would be authenticated as that user/);
   });
 
-  /** Answers each call so; undefined: not at all. Watches are always silent. */
-  async function startUseless(refusal: OutgoingHttpHeaders | undefined): Promise<string> {
-    const useless = createServer().on("stream", (call, { ":path": path }) => {
+  /**
+   * Starts a fake member that fails every call with the given status, or never responds if it is undefined.
+   * Its watches never send events.
+   */
+  async function startFailingMember(errorStatus: OutgoingHttpHeaders | undefined): Promise<string> {
+    const failing = createServer().on("stream", (call, { ":path": path }) => {
       call.on("error", () => {}).resume();
       const head = { ":status": 200, "content-type": "application/grpc" };
       if (path?.endsWith("/Watch")) call.respond(head);
-      else if (refusal !== undefined) call.respond({ ...head, ...refusal }, { endStream: true });
+      else if (errorStatus !== undefined) call.respond({ ...head, ...errorStatus }, { endStream: true });
     });
-    useless.listen(0, "127.0.0.1");
-    await once(useless, "listening");
-    useless.unref();
-    return `127.0.0.1:${(useless.address() as AddressInfo).port}`;
+    failing.listen(0, "127.0.0.1");
+    await once(failing, "listening");
+    failing.unref();
+    return `127.0.0.1:${(failing.address() as AddressInfo).port}`;
   }
 
-  it("has other members serve the clients, and watches, of one that is cut off, or a learner", async () => {
+  it("moves clients and watches away from a member that has no leader or is a learner", async () => {
     const cutOff = { "grpc-status": "14", "grpc-message": "etcdserver: no leader" };
     const learner = { "grpc-status": "9", "grpc-message": "etcdserver: rpc not supported for learner" };
-    for (const refusal of [cutOff, learner]) {
-      const useless = await startUseless(refusal);
-      const at = await startProxy("--endpoints", useless, "--endpoints", server.endpoint);
+    for (const errorStatus of [cutOff, learner]) {
+      const failing = await startFailingMember(errorStatus);
+      const at = await startProxy("--endpoints", failing, "--endpoints", server.endpoint);
       const watching = through(at);
       const watcher = watching.watch("w");
       await delay(200);
-      // One call of one client may be refused: the others do not come there.
+      // A client's first call may fail; after that, the proxy avoids the member.
       const calls = Array.from({ length: 6 }, () => through(at).kv.get("a"));
       const ended = await Promise.allSettled([watching.kv.get("a"), ...calls]);
       assert.ok(ended.filter(({ status }) => status === "rejected").length <= 3);
@@ -213,38 +216,43 @@ describe("metastore grpc-proxy", function () {
     }
   });
 
-  it("leaves a member that says nothing, however short the patience of its clients", async () => {
-    const at = await startProxy("--endpoints", await startUseless(undefined), "--endpoints", server.endpoint);
+  it("moves away from a silent member, even if clients use short timeouts", async () => {
+    const at = await startProxy(
+      "--endpoints",
+      await startFailingMember(undefined),
+      "--endpoints",
+      server.endpoint,
+    );
     const client = through(at);
-    const answers: boolean[] = [];
+    const results: boolean[] = [];
     for (let call = 0; call < 5; call++)
-      answers.push(
+      results.push(
         await client.kv.get("a", { timeoutMs: 900 }).then(
           () => true,
           () => false,
         ),
       );
-    assert.deepEqual(answers.slice(3), [true, true]);
+    assert.deepEqual(results.slice(3), [true, true]);
   });
 
-  it("takes certificates that have been renewed, for new connections", async () => {
+  it("reloads renewed certificates for new connections", async () => {
     const folder = temporaryFolder();
     const file = (name: string): string => join(folder, name);
     const make = () => metastore(["cert", "init", "proxy=127.0.0.1", "--dir", folder]);
     await make();
     const pair = ["--cert-file", file("proxy.pem"), "--key-file", file("proxy.key")];
     const secured = await startProxy("--endpoints", server.endpoint, ...pair);
-    const ask = () =>
+    const put = () =>
       metastore(["put", "d", "1", "--endpoints", `https://${secured}`, "--cacert", file("ca.pem")]);
-    assert.equal((await ask()).stderr, "");
+    assert.equal((await put()).stderr, "");
     for (const name of readdirSync(folder)) rmSync(file(name));
     await make();
-    assert.equal((await ask()).exitCode, 4);
+    assert.equal((await put()).exitCode, 4);
     await delay(7_000);
-    assert.equal((await ask()).stderr, "");
+    assert.equal((await put()).stderr, "");
   });
 
-  it("asks for the members once a month where it is told so, not a thousand times a second", async () => {
+  it("handles an auto-sync interval that exceeds Node's maximum timer delay", async () => {
     const at = `127.0.0.1:${await freePort()}`;
     const program = join(await buildCli(), "bin", "run.js");
     const flags = `--listen-addr ${at} --endpoints ${server.endpoint} --endpoints-auto-sync-interval 30d`;
@@ -252,17 +260,17 @@ describe("metastore grpc-proxy", function () {
     assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
   });
 
-  it("does not start with itself as an endpoint, and neither does the gateway (CVE-2020-15114)", async () => {
+  it("refuses to start with its own address as an endpoint, as does the gateway (CVE-2020-15114)", async () => {
     const port = await freePort();
     for (const command of ["gateway", "grpc-proxy"]) {
       const flags = [`--endpoints=${server.endpoint},localhost:${port}`, `--listen-addr=127.0.0.1:${port}`];
       const { exitCode, stderr } = await metastore([command, "start", ...flags]);
       assert.equal(exitCode, 2);
-      assert.match(stderr, /^Error: the endpoint localhost:\d+ is where this process would listen itself/);
+      assert.match(stderr, /^Error: the endpoint localhost:\d+ is this process's own listen address/);
     }
   });
 
-  it("does not take itself for a member that advertises its address (CVE-2020-15114)", async () => {
+  it("ignores a member that advertises the proxy's own address (CVE-2020-15114)", async () => {
     const at = `127.0.0.1:${await freePort()}`;
     const behind = await startTestServer({
       flags: ["--listen-peer-urls=http://127.0.0.1:0", `--advertise-client-urls=http://${at}`],
@@ -275,12 +283,12 @@ describe("metastore grpc-proxy", function () {
     assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
   });
 
-  it("takes the flags of etcd's proxy that do nothing here, and refuses those that would do something", async () => {
+  it("accepts etcd proxy flags that have no effect, and rejects unsupported ones", async () => {
     const at = await startProxy("--endpoints", server.endpoint, "--debug", "--max-send-bytes", "100");
     await through(at).kv.get("a");
     await startProxy("--endpoints", server.endpoint, "--auto-tls=false", "--namespace=");
     const { exitCode, stderr } = await metastore(["grpc-proxy", "start", "--namespace=x/"]);
     assert.equal(exitCode, 2);
-    assert.match(stderr, /^Error: this proxy has no --namespace/);
+    assert.match(stderr, /^Error: this proxy does not support --namespace/);
   });
 });

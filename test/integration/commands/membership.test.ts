@@ -4,18 +4,18 @@ import { RequestError } from "../../../src/lib/errors.ts";
 import { cleanUp, freePort, metastore, startTestServer } from "../support/cli-process.ts";
 import { type FakeMember, startFakeMember, stopFakeMembers } from "../support/fake-cluster.ts";
 
-interface Ran {
+interface RunResult {
   readonly exitCode: number | null;
   readonly out: string;
   readonly err: string;
 }
 
-async function run(endpoints: string, ...args: string[]): Promise<Ran> {
+async function run(endpoints: string, ...args: string[]): Promise<RunResult> {
   const { exitCode, stdout, stderr } = await metastore(args, { env: { METASTORE_ENDPOINTS: endpoints } });
   return { exitCode, out: stdout.toString("utf8"), err: stderr };
 }
 
-describe("The commands about members, as processes", function () {
+describe("membership and leader commands", function () {
   this.timeout(30_000);
   let fake: FakeMember;
   const own = "fedcba9876543210";
@@ -26,7 +26,7 @@ describe("The commands about members, as processes", function () {
   afterEach(stopFakeMembers);
   after(cleanUp);
 
-  it("list members as etcdctl does, as a table and as records", async () => {
+  it("list members in etcdctl's format, as a table and as JSON", async () => {
     fake.node.memberList[0] = { ...fake.node.memberList[0]!, name: "", clientUrls: [], isLearner: true };
     const { endpoint } = fake;
     assert.deepEqual((await run(endpoint, "member", "list")).out.split("\n").slice(0, 2), [
@@ -36,7 +36,7 @@ describe("The commands about members, as processes", function () {
     assert.equal(fake.node.barriers, 1);
     const table = await run(endpoint, "member", "list", "-o", "table", "--consistency", "s");
     assert.match(table.out, /^ID +STATUS +NAME +PEER URLS .*\n2 +started +m2 .*\n9 +unstarted +- .*true\n/);
-    assert.equal(fake.node.barriers, 1, "a serializable list asks nobody else");
+    assert.equal(fake.node.barriers, 1, "a serializable list needs no read barrier");
     const { clusterId, members } = JSON.parse((await run(endpoint, "member", "list", "-o", "json")).out);
     assert.equal(clusterId, "123456789abcdef");
     assert.deepEqual(members[2].id, own);
@@ -47,7 +47,7 @@ describe("The commands about members, as processes", function () {
     );
   });
 
-  it("add a member and tell how to start it", async () => {
+  it("add a member and print how to start it", async () => {
     const added = await run(fake.endpoint, "member", "add", "n4", "--peer-urls", "http://h:4", "--learner");
     assert.equal(added.exitCode, 0, added.err);
     assert.deepEqual(fake.node.changes, [["add", ["http://h:4"], true]]);
@@ -71,7 +71,7 @@ describe("The commands about members, as processes", function () {
     assert.match(record.command, /^metastore serve --name n5 /);
   });
 
-  it("remove, promote and update a member that is named by id or name", async () => {
+  it("remove, promote and update a member by id or name", async () => {
     const { endpoint, node } = fake;
     const update = await run(endpoint, "member", "update", "0x2", "--peer-urls", "http://h:2,http://h:1");
     assert.deepEqual([update.exitCode, update.out], [0, "Member 2 updated in cluster 123456789abcdef\n"]);
@@ -87,8 +87,8 @@ describe("The commands about members, as processes", function () {
     ]);
   });
 
-  /** The member that answers, and m9, which answers too. */
-  async function besideNine(): Promise<void> {
+  /** Reduces the cluster to two running members: the fake member and m9. */
+  async function startWithMemberNine(): Promise<void> {
     const { node, endpoint } = fake;
     const old = await startFakeMember(9n);
     node.memberList = node.memberList.flatMap((member) => {
@@ -100,8 +100,8 @@ describe("The commands about members, as processes", function () {
   const replaceNine = () =>
     run(fake.endpoint, "member", "replace", "m9", ...["--name", "n4", "--peer-urls", "http://h:4"]);
 
-  it("replace a member, though the answer to the promotion is lost and the next one says that it has its vote", async () => {
-    await besideNine();
+  it("replace a member even if the response to the promotion is lost", async () => {
+    await startWithMemberNine();
     const { node } = fake;
     const promote = node.memberPromote.bind(node);
     node.memberPromote = async (id) => {
@@ -115,21 +115,21 @@ describe("The commands about members, as processes", function () {
     assert.match(replaced.out, /\nMember 4d promoted in cluster 123456789abcdef\n$/);
   });
 
-  it("replace a member where the operator reaches the members at --endpoints alone", async () => {
+  it("replace a member if only the --endpoints are reachable, not the advertised URLs", async () => {
     const { node, endpoint } = fake;
     const old = await startFakeMember(9n);
     node.memberList = node.memberList
       .filter(({ id }) => id === node.memberId || id === 9n)
       .map((member) => ({ ...member, clientUrls: ["http://127.0.0.1:1"] }));
-    // Either of them may be asked.
+    // The command may query either member.
     old.node.memberList = node.memberList;
     const given = ["--name", "n4", "--peer-urls", "http://h:4"];
     const replaced = await run(`${endpoint},${old.endpoint}`, "member", "replace", "m9", ...given);
     assert.equal(replaced.exitCode, 0, replaced.err);
   });
 
-  it("go on with a replacement that was interrupted, when it is asked for again", async () => {
-    await besideNine();
+  it("resume an interrupted replacement when run again", async () => {
+    await startWithMemberNine();
     const { node } = fake;
     const added = { id: 0x4dn, name: "", peerUrls: ["http://h:4"], clientUrls: [], isLearner: true };
     node.memberList = [...node.memberList.filter(({ id }) => id !== 9n), added];
@@ -142,8 +142,8 @@ describe("The commands about members, as processes", function () {
     assert.deepEqual(node.changes, [["promote", 0x4dn]]);
   });
 
-  it("replace a learner by a learner", async () => {
-    await besideNine();
+  it("replace a learner with a learner, without promoting it", async () => {
+    await startWithMemberNine();
     const { node } = fake;
     node.memberList = node.memberList.map((member) => ({ ...member, isLearner: member.id === 9n }));
     const replaced = await replaceNine();
@@ -151,7 +151,7 @@ describe("The commands about members, as processes", function () {
     assert.equal(node.memberList.find(({ id }) => id === 0x4dn)?.isLearner, true);
   });
 
-  it("end with 3 for an unknown member, with 2 for URLs that are none, and ask for nothing then", async () => {
+  it("exit with 3 for an unknown member and with 2 for invalid URLs, without changing anything", async () => {
     const unknown = await run(fake.endpoint, "member", "remove", "m3");
     assert.deepEqual([unknown.exitCode, unknown.out], [3, ""]);
     assert.match(unknown.err, /^Error: no member has the id or name "m3"\nTry: +metastore member list/);
@@ -160,11 +160,14 @@ describe("The commands about members, as processes", function () {
     assert.deepEqual(fake.node.changes, []);
   });
 
-  it("say what to do when the cluster refuses", async () => {
+  it("print a hint if the cluster rejects a change", async () => {
     fake.node.changeError = new RequestError("memberNotEnoughStarted");
-    const refused = await run(fake.endpoint, "member", "remove", "m2");
-    assert.equal(refused.exitCode, 1);
-    assert.match(refused.err, /^Error: too few members .*\nTry: +start the members/);
+    const rejected = await run(fake.endpoint, "member", "remove", "m2");
+    assert.equal(rejected.exitCode, 1);
+    assert.match(
+      rejected.err,
+      /^Error: the change would leave too few started members .*\nTry: +start or remove the members/,
+    );
     fake.node.changeError = new RequestError("unhealthy");
     const unhealthy = await run(
       fake.endpoint,
@@ -181,7 +184,7 @@ describe("The commands about members, as processes", function () {
     assert.deepEqual([error.etcdCode, error.retryable, error.outcome], ["unhealthy", true, "not-applied"]);
   });
 
-  it("show the leader, and say when there is none", async () => {
+  it("show the leader, and exit with 4 if there is none", async () => {
     const { endpoint, node } = fake;
     node.leaderId = 9n;
     assert.equal((await run(endpoint, "leader", "show")).out, "m9 (9)\n");
@@ -193,7 +196,7 @@ describe("The commands about members, as processes", function () {
     assert.match(none.err, /^Error: the cluster has no leader\n/);
   });
 
-  it("move the leader from wherever it is", async () => {
+  it("send a leadership transfer to the leader among the endpoints", async () => {
     const other = await startFakeMember(2n);
     fake.node.leaderId = 2n;
     const moved = await run(`${fake.endpoint},${other.endpoint}`, "leader", "move", "m9");
@@ -201,7 +204,7 @@ describe("The commands about members, as processes", function () {
     assert.deepEqual([fake.node.changes, other.node.changes], [[], [["moveLeader", 9n]]]);
   });
 
-  it("find the leader where it advertises itself when no endpoint is its own", async () => {
+  it("use the leader's advertised URL if it is not among the endpoints", async () => {
     const { node } = fake;
     const leader = await startFakeMember();
     node.leaderId = 9n;
@@ -213,10 +216,10 @@ describe("The commands about members, as processes", function () {
     assert.deepEqual([JSON.parse(moved.out).from.id, JSON.parse(moved.out).to.id], ["9", "2"]);
     assert.deepEqual([node.changes, leader.node.changes], [[], [["moveLeader", 2n]]]);
     const already = await run(fake.endpoint, "leader", "move", "m9");
-    assert.deepEqual([already.exitCode, already.out], [0, "m9 (9) is the leader already\n"]);
+    assert.deepEqual([already.exitCode, already.out], [0, "m9 (9) is already the leader\n"]);
   });
 
-  it("tell healthy endpoints from others, and end with 9 when some are not, 4 when none is", async () => {
+  it("report each endpoint's health, exiting with 9 if some are unhealthy and with 4 if none responds", async () => {
     const down = `127.0.0.1:${await freePort()}`;
     const healthy = await run(fake.endpoint, "cluster", "health");
     assert.equal(healthy.exitCode, 0, healthy.err);
@@ -236,7 +239,7 @@ describe("The commands about members, as processes", function () {
       ]),
       [
         [fake.endpoint, true, undefined],
-        [down, false, "connection refused: nothing listens there"],
+        [down, false, "connection refused: nothing is listening at that address"],
       ],
     );
     const none = await run(down, "cluster", "health", "-o", "table");
@@ -248,7 +251,7 @@ describe("The commands about members, as processes", function () {
     assert.match(alarm.out, / is unhealthy: active alarms: NOSPACE\n$/);
   });
 
-  it("ask every member for its health with --cluster", async () => {
+  it("check the health of every member with --cluster", async () => {
     const { node, endpoint } = fake;
     const other = await startFakeMember();
     node.memberList = node.memberList.map((member, i) => ({
@@ -264,7 +267,7 @@ describe("The commands about members, as processes", function () {
     assert.deepEqual(endpoints.toSorted(), [endpoint, other.endpoint].toSorted());
   });
 
-  it("work against a server of one member", async () => {
+  it("work against a real single-member cluster", async () => {
     const server = await startTestServer();
     const { endpoint } = server;
     const listed = await run(endpoint, "member", "list");
@@ -277,12 +280,12 @@ describe("The commands about members, as processes", function () {
     assert.equal((await run(endpoint, "cluster", "health", "--cluster")).exitCode, 0);
     assert.equal(
       (await run(endpoint, "leader", "move", "default")).out,
-      `default (${id}) is the leader already\n`,
+      `default (${id}) is already the leader\n`,
     );
     const added = await run(endpoint, "member", "add", "n2", "--peer-urls", "http://127.0.0.1:1");
     assert.match(
       added.out,
-      /^Member [0-9a-f]+ added to cluster [0-9a-f]+\nIt is a learner until it has caught up, and then votes by itself\.\n/,
+      /^Member [0-9a-f]+ added to cluster [0-9a-f]+\nIt joins as a learner and is promoted automatically once it has caught up\.\n/,
     );
     const removed = await run(endpoint, "member", "remove", added.out.split(" ")[1] ?? "");
     assert.equal(removed.exitCode, 0, removed.err);

@@ -17,11 +17,11 @@ interface Ready {
   readonly members: readonly { readonly name: string; readonly pid: number; readonly clientUrl: string }[];
 }
 
-/** A playground as a process, with what it printed when it was ready. */
+/** A playground process and the record that it printed when it was ready. */
 interface Running {
   readonly child: ChildProcess;
   readonly ready: Ready;
-  /** Everything printed so far. */
+  /** Returns everything printed so far. */
   readonly printed: () => string;
 }
 
@@ -46,7 +46,7 @@ async function play(members: number): Promise<Running> {
       const end = stdout.indexOf("\n");
       if (end >= 0) resolve(JSON.parse(stdout.slice(0, end)) as Ready);
     });
-    child.once("exit", (code) => reject(new Error(`it ended with ${code}: ${stderr}`)));
+    child.once("exit", (code) => reject(new Error(`the playground exited with ${code}: ${stderr}`)));
   });
   return { child, ready, printed: () => stdout + stderr };
 }
@@ -60,7 +60,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Waits until it holds, for at most `timeoutMs`. */
+/** Waits up to `timeoutMs` for a condition to hold. */
 async function eventually(what: string, holds: () => boolean, timeoutMs = 10_000): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   while (!holds()) {
@@ -82,7 +82,7 @@ describe("metastore playground", function () {
     cleanUp();
   });
 
-  it("serves, and on SIGTERM ends its members in order and removes the data", async () => {
+  it("serves requests, and on SIGTERM stops its members and removes the data", async () => {
     const { child, ready, printed } = await play(1);
     const client = connect({ endpoints: ready.endpoints });
     await client.kv.put("greeting", "hello");
@@ -95,27 +95,27 @@ describe("metastore playground", function () {
     assert.ok(!existsSync(ready.dataDir));
   });
 
-  it("leaves nothing of three members behind when it is killed with kill -9", async () => {
+  it("leaves no processes or files behind when it is killed with SIGKILL", async () => {
     const { child, ready } = await play(3);
     assert.equal(ready.members.length, 3);
     child.kill("SIGKILL");
     await nothingIsLeft(ready);
   });
 
-  it("ends when nobody reads what it prints any more", async () => {
+  it("exits when its stdout is closed", async () => {
     const { child, ready } = await play(1);
     child.stdout!.destroy();
-    // The next event is what it finds out by.
+    // The playground detects the closed pipe when it prints the next event.
     process.kill(ready.members[0]!.pid, "SIGKILL");
     await once(child, "exit");
     await nothingIsLeft(ready);
   });
 
-  it("says why a member could not start, and leaves nothing behind then", async () => {
+  it("reports why a member failed to start, and leaves no files behind", async () => {
     const root = await buildCli();
     const [port] = await freePorts(1);
     const folder = temporaryFolder();
-    const planted = 'if (process.argv.includes("serve")) throw new Error("planted")';
+    const injected = 'if (process.argv.includes("serve")) throw new Error("injected")';
     const child = spawn(
       process.execPath,
       [join(root, "bin/run.js"), "playground", "--members", "2", "--port", String(port), "-o", "json"],
@@ -124,7 +124,7 @@ describe("metastore playground", function () {
         env: {
           ...process.env,
           TMPDIR: folder,
-          NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}`,
+          NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(injected)}`,
         },
       },
     );
@@ -134,11 +134,11 @@ describe("metastore playground", function () {
       stderr += chunk.toString("utf8");
     });
     assert.deepEqual(await once(child, "close"), [1, null]);
-    assert.match(stderr, /"error":.*n[12] ended with 1 while starting.*planted/);
+    assert.match(stderr, /"error":.*n[12] exited with 1 during start-up.*injected/);
     assert.deepEqual(readdirSync(folder), []);
   });
 
-  it("takes another port when the first choice is in use", async () => {
+  it("chooses another port if the first is in use", async () => {
     const [port] = await freePorts(1);
     const holder = createServer().listen(port, "127.0.0.1");
     await once(holder, "listening");
@@ -158,7 +158,7 @@ describe("metastore playground", function () {
     holder.close();
   });
 
-  it("kills and starts members from the keyboard, and ends with Ctrl-C", async function () {
+  it("kills and starts members on typed commands, and exits on Ctrl-C", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
     const [port] = await freePorts(1);
@@ -184,7 +184,7 @@ describe("metastore playground", function () {
     }
   });
 
-  it("shows the live screen with --tui, with keys to disturb members, and restores the terminal", async function () {
+  it("opens the dashboard with --tui, kills and starts members by key, and restores the terminal", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
     const [port] = await freePorts(1);

@@ -20,13 +20,13 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
-interface Ran {
+interface RunResult {
   readonly exitCode: number | null;
   readonly out: string;
   readonly err: string;
 }
 
-async function run(args: readonly string[], endpoint = "", stdin: Buffer | string = ""): Promise<Ran> {
+async function run(args: readonly string[], endpoint = "", stdin: Buffer | string = ""): Promise<RunResult> {
   const { exitCode, stdout, stderr } = await metastore(args, {
     stdin,
     env: endpoint === "" ? {} : { METASTORE_ENDPOINTS: endpoint },
@@ -40,7 +40,7 @@ async function succeeds(...args: Parameters<typeof run>): Promise<string> {
   return out;
 }
 
-describe("The snapshot commands, as processes", function () {
+describe("snapshot commands", function () {
   this.timeout(60_000);
   const clients: MetaStoreClient[] = [];
   const clientOf = (endpoint: string): MetaStoreClient => {
@@ -50,7 +50,7 @@ describe("The snapshot commands, as processes", function () {
   };
   let server: TestServer;
   let folder: string;
-  /** A backup of the server's first keys. */
+  /** Path of a snapshot of the server's initial keys. */
   let backup: string;
 
   before(async () => {
@@ -70,10 +70,10 @@ describe("The snapshot commands, as processes", function () {
     cleanUp();
   });
 
-  it("save what one line, a table and a record tell of", async () => {
+  it("save a snapshot and report the same summary as a line, a table and JSON", async () => {
     const { kv } = clientOf(server.endpoint);
     const { revision } = (await kv.range("none")).header;
-    const path = join(folder, "told.snap");
+    const path = join(folder, "summary.snap");
     const lines = (await succeeds(["snapshot", "save", path], server.endpoint)).split("\n");
     assert.equal(lines[0], `Snapshot saved at ${path}`);
     const [hash, ...columns] = lines[1]!.split(", ");
@@ -95,7 +95,7 @@ describe("The snapshot commands, as processes", function () {
     assert.deepEqual([saved.file, saved.endpoint, saved.hash], [path, server.endpoint, record.hash]);
   });
 
-  it("list the keys of a backup as get lists those of the server, and none of a damaged one", async () => {
+  it("list a snapshot's keys in the format of get, and print none from a corrupt file", async () => {
     for (const [start, format] of [
       ["", "simple"],
       ["key/1", "jsonl"],
@@ -110,11 +110,11 @@ describe("The snapshot commands, as processes", function () {
     const table = await succeeds(["snapshot", "ls", "-", "-o", "table"], "", bytes);
     assert.match(table, /^KEY +REV +VERSION +LEASE\nkey\/0 +27 +2 +-\n[\s\S]*\nleased +43 +1 +[0-9a-f]+\n$/);
     bytes[bytes.length >> 1]! ^= 1;
-    const damaged = await run(["snapshot", "ls", "-"], "", bytes);
-    assert.deepEqual([damaged.exitCode, damaged.out], [74, ""]);
+    const corrupt = await run(["snapshot", "ls", "-"], "", bytes);
+    assert.deepEqual([corrupt.exitCode, corrupt.out], [74, ""]);
   });
 
-  it("stream through pipes, with the remarks on stderr", async () => {
+  it("stream through pipes, with messages on stderr", async () => {
     const env = { METASTORE_ENDPOINTS: server.endpoint };
     const piped = await shell("metastore snapshot save - | gzip | gunzip | metastore snapshot status -", env);
     assert.equal(piped.exitCode, 0, piped.stderr);
@@ -126,7 +126,7 @@ describe("The snapshot commands, as processes", function () {
     assert.deepEqual(readdirSync(dataDir), ["member"]);
   });
 
-  it("are what etcdctl saves too", async function () {
+  it("verify and restore a snapshot saved by etcdctl", async function () {
     const etcdctl = findProgram("etcdctl");
     if (etcdctl === undefined) skip(this, "etcdctl is not on the PATH");
     const path = join(folder, "etcdctl.snap");
@@ -140,13 +140,13 @@ describe("The snapshot commands, as processes", function () {
     await succeeds(["snapshot", "restore", path, "--data-dir", dataDir]);
   });
 
-  it("save a consistent state under load, which a restored server has, revision by revision", async () => {
+  it("save a consistent snapshot under load, whose restored hash matches the source", async () => {
     const client = clientOf(server.endpoint);
     let isOver = false;
     let writes = 0;
     const writers = Array.from({ length: 8 }, async (_, writer) => {
       while (!isOver) {
-        // Both keys in one revision: a backup has both or none.
+        // Write both keys in one revision, so that a consistent snapshot has both or neither.
         await client.kv
           .txn()
           .do(
@@ -160,7 +160,7 @@ describe("The snapshot commands, as processes", function () {
     const paths = [1, 2].map((i) => join(folder, `load-${i}.snap`));
     const before = writes;
     for (const path of paths) await succeeds(["snapshot", "save", path], server.endpoint);
-    assert.ok(writes > before, "writes went on");
+    assert.ok(writes > before, "writes continued during the snapshots");
     isOver = true;
     await Promise.all(writers);
     for (const path of paths) {
@@ -189,7 +189,7 @@ describe("The snapshot commands, as processes", function () {
     }
   });
 
-  it("say that a member with a file of settings is started with that", async () => {
+  it("print a start command with --config-file if the member has a config file", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "n1.yaml");
     const restore = async (name: string) => {
@@ -201,11 +201,11 @@ describe("The snapshot commands, as processes", function () {
     assert.deepEqual(await restore("data"), { command: `metastore serve --config-file ${file}`, stderr: "" });
     assert.match(
       (await restore("other")).stderr,
-      /^before the start write into .*n1.yaml: data-dir: .*other\n$/,
+      /^before starting the member, set this in .*n1.yaml: data-dir: .*other\n$/,
     );
   });
 
-  it("make a cluster of three members that are restored from one backup", async () => {
+  it("restore a three-member cluster from one snapshot", async () => {
     const peers = [await freePort(), await freePort(), await freePort()].map(
       (port) => `http://127.0.0.1:${port}`,
     );
@@ -234,7 +234,7 @@ describe("The snapshot commands, as processes", function () {
       `--initial-cluster=${cluster}`,
       `--initial-advertise-peer-urls=${peers[i]}`,
     ];
-    // The data of n2 under the flags of n1.
+    // Starting n2's data with n1's flags must fail.
     await assert.rejects(
       startTestServer({ dataDir: folders[1]!, flags: flagsOf(0, "n1") }),
       /serve ended with 2:[\s\S]*was restored as the member at[\s\S]*Try: /,
@@ -264,7 +264,7 @@ describe("The snapshot commands, as processes", function () {
     await Promise.all(servers.slice(1).map((each) => each.stop()));
   });
 
-  it("say in words that a path is no file, and make nothing there (etcd PR 21769)", async () => {
+  it("report a missing file or a directory without a stack trace, and create nothing (etcd PR 21769)", async () => {
     const [missing, target] = [join(folder, "missing.snap"), join(folder, "not-made")];
     for (const path of [missing, folder])
       for (const args of [
@@ -278,10 +278,10 @@ describe("The snapshot commands, as processes", function () {
     assert.deepEqual([missing, target].filter(existsSync), []);
   });
 
-  it("refuse a backup with one wrong byte, cut off, or that is none, with 74, and leave all as it was", async () => {
+  it("exit with 74 and create nothing for a corrupt, truncated or non-snapshot file", async () => {
     const whole = readFileSync(backup);
     const prng = createPrng(7);
-    const damaged = join(folder, "damaged.snap");
+    const corrupt = join(folder, "damaged.snap");
     const target = join(folder, "never");
     const cases = [
       ...[0, 300, prng.below(whole.length), whole.length - 1].map((at) => {
@@ -293,19 +293,19 @@ describe("The snapshot commands, as processes", function () {
       Buffer.from("no snapshot at all, but a text"),
     ];
     for (const bytes of cases) {
-      writeFileSync(damaged, bytes);
-      const status = await run(["snapshot", "status", damaged]);
+      writeFileSync(corrupt, bytes);
+      const status = await run(["snapshot", "status", corrupt]);
       assert.equal(status.exitCode, 74, status.err);
       assert.match(status.err, /^Error: .*damaged\.snap[\s\S]*\nTry: {3}/);
       const piped = await run(["snapshot", "restore", "-", "--data-dir", target], "", bytes);
       assert.equal(piped.exitCode, 74, piped.err);
-      const restored = await run(["snapshot", "restore", damaged, "--data-dir", target]);
+      const restored = await run(["snapshot", "restore", corrupt, "--data-dir", target]);
       assert.equal(restored.exitCode, 74, restored.err);
       assert.equal(existsSync(target), false);
     }
   });
 
-  it("refuse what nobody can have meant with 2", async () => {
+  it("exit with 2 for invalid arguments", async () => {
     const used = join(folder, "used");
     mkdirSync(used);
     writeFileSync(join(used, "mine"), "");
@@ -315,14 +315,17 @@ describe("The snapshot commands, as processes", function () {
       [[...restore, used], /not empty/],
       [["snapshot", "restore", join(folder, "none"), "--data-dir", target], /cannot read .*none/],
       [["snapshot", "restore", backup], /data-dir/],
-      [[...restore, target, "--bump-revision", "0", "--mark-compacted"], /leaves no key/],
+      [
+        [...restore, target, "--bump-revision", "0", "--mark-compacted"],
+        /cannot be used with --bump-revision 0/,
+      ],
       [
         [...restore, target, "--name", "x", "--initial-cluster", "y=http://h:1"],
         /couldn't find local name "x"/,
       ],
       [["snapshot", "status", join(folder, "none")], /cannot read .*none/],
       [["snapshot", "save", folder], /is a directory/],
-      [["snapshot", "save", ""], /the name of the file is empty/],
+      [["snapshot", "save", ""], /the file name is empty/],
       [["snapshot", "save", join(folder, "none", "b.snap")], /cannot create/],
     ];
     for (const [args, pattern] of cases) {
@@ -334,7 +337,7 @@ describe("The snapshot commands, as processes", function () {
     assert.equal(existsSync(target), false);
   });
 
-  it("leave revisions out unless told not to, so that watches of earlier ones end and no client takes new ones for old", async () => {
+  it("bump the revision by default, so that old watches fail and revisions are not reused", async () => {
     const { revision } = JSON.parse(await succeeds(["snapshot", "status", backup, "-o", "json"]));
     const restore = async (dataDir: string, flags: readonly string[] = []): Promise<unknown[]> => {
       const args = [
@@ -365,7 +368,7 @@ describe("The snapshot commands, as processes", function () {
     await restored.stop();
   });
 
-  it("leave no draft and the older backup when the server goes silent, breaks off or a signal comes", async () => {
+  it("keep the existing file and leave no temporary file after a timeout, a truncated stream or a signal", async () => {
     const half = readFileSync(backup).subarray(0, 3_000);
     const message = encodeSnapshotResponse({ header: undefined, remainingBytes: 9, blob: half, version: "" });
     const silent = await startFakeServer({
@@ -379,8 +382,8 @@ describe("The snapshot commands, as processes", function () {
         },
       },
     });
-    const drafts = temporaryFolder();
-    const path = join(drafts, "b.snap");
+    const directory = temporaryFolder();
+    const path = join(directory, "b.snap");
     writeFileSync(path, "an older backup");
     const timedOut = await run(["snapshot", "save", path, "--timeout", "300ms"], silent.endpoint);
     assert.equal(timedOut.exitCode, 4, timedOut.err);
@@ -407,20 +410,20 @@ describe("The snapshot commands, as processes", function () {
         { stdio: "ignore" },
       );
       const ended = once(child, "exit");
-      while (readdirSync(drafts).length < 2) await new Promise((resolve) => setTimeout(resolve, 10));
+      while (readdirSync(directory).length < 2) await new Promise((resolve) => setTimeout(resolve, 10));
       child.kill(signal);
       assert.deepEqual(await ended, end);
-      assert.deepEqual(readdirSync(drafts), ["b.snap"]);
+      assert.deepEqual(readdirSync(directory), ["b.snap"]);
     }
     assert.equal(readFileSync(path, "utf8"), "an older backup");
   });
 
-  it("end with 4 when no server answers", async () => {
+  it("exit with 4 if no server responds", async () => {
     const { exitCode } = await run(
-      ["snapshot", "save", join(folder, "nobody.snap")],
+      ["snapshot", "save", join(folder, "unreachable.snap")],
       `127.0.0.1:${await freePort()}`,
     );
     assert.equal(exitCode, 4);
-    assert.equal(existsSync(join(folder, "nobody.snap")), false);
+    assert.equal(existsSync(join(folder, "unreachable.snap")), false);
   });
 });

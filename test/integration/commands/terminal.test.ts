@@ -6,10 +6,13 @@ import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, startTestServer, type TestServer } from "../support/cli-process.ts";
 
-/** Sets the title, clears the screen, and does so again in the one-byte sequences of eight-bit terminals. */
+/**
+ * Text that would set the terminal's title and clear the screen, using both 7-bit and 8-bit control
+ * sequences.
+ */
 const hostile = "a\u001b]0;title\u0007\u001b[2J\u009b2Jb\nsecond line";
 
-describe("On a terminal", function () {
+describe("output on a terminal", function () {
   this.timeout(40_000);
   let server: TestServer;
   let client: MetaStoreClient;
@@ -31,7 +34,7 @@ describe("On a terminal", function () {
     return (await PseudoTerminal.run(command, { env, columns: 200 }).end()).output;
   }
 
-  it("keys and values are shown and not obeyed, whichever command prints them", async () => {
+  it("escapes control characters in keys and values in every command that prints them", async () => {
     for (const args of [
       ["get", hostile],
       ["get", "a", "--prefix"],
@@ -43,12 +46,12 @@ describe("On a terminal", function () {
     ]) {
       const output = await shown(...args);
       assert.match(output, /\]0;title/, args.join(" "));
-      // biome-ignore lint/suspicious/noControlCharactersInRegex: that there are none is the promise
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: the test checks for control characters
       assert.doesNotMatch(output, /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f]/, args.join(" "));
     }
   });
 
-  it("a value keeps its lines, and --raw its bytes", async () => {
+  it("keeps a value's line breaks, and prints the exact bytes with --raw", async () => {
     assert.match(await shown("get", hostile), /^a\\x1b\]0;title\\x07.*b\r\nsecond line\r\nrev 2/);
     assert.equal(await shown("get", hostile, "--raw"), hostile.replace("\n", "\r\n"));
   });

@@ -8,7 +8,7 @@ import {
   type TestServer,
 } from "../support/cli-process.ts";
 
-describe("The commands about users and roles, as processes", function () {
+describe("user, role and auth commands", function () {
   this.timeout(60_000);
   let server: TestServer;
   const run = (args: string, stdin = "", user = "root:of-all"): Promise<Finished> =>
@@ -27,71 +27,68 @@ describe("The commands about users and roles, as processes", function () {
   });
   after(cleanUp);
 
-  it("say what authentication waits for, one thing after the other", async () => {
+  it("explain each missing prerequisite for enabling authentication", async () => {
     const anyone = (args: string) => run(args, "", "");
-    const said = async (args: string) => (await anyone(args)).stderr;
+    const stderrOf = async (args: string) => (await anyone(args)).stderr;
     assert.match(
-      await said("auth enable"),
-      /^Error: there is no user root yet\nTry: .*metastore user add root:PASSWORD/,
+      await stderrOf("auth enable"),
+      /^Error: the root user does not exist\nTry: .*metastore user add root:PASSWORD/,
     );
-    assert.match(
-      await said("user grant root root"),
-      /^Error: there is no such user\nTry: +metastore user list\n/,
-    );
+    assert.match(await stderrOf("user grant root root"), /^Error: no such user\nTry: +metastore user list\n/);
     await anyone("user add root:of-all");
     assert.match(
-      await said("auth enable"),
-      /^Error: the user root lacks .*\nTry: +metastore user grant root root\n/,
+      await stderrOf("auth enable"),
+      /^Error: the root user does not have .*\nTry: +metastore user grant root root\n/,
     );
-    assert.match(await said("role show none"), /^Error: there is no such role\nTry: +metastore role list\n/);
+    assert.match(await stderrOf("role show none"), /^Error: no such role\nTry: +metastore role list\n/);
     await anyone("user remove root");
   });
 
-  it("make users who may do what their roles say, and nothing else", async () => {
+  it("create users whose access is limited to their roles", async () => {
     await out("user add root:of-all");
     await out("user grant root root");
     await out("role add editor");
     assert.equal(
       await out("role grant editor readwrite config/ --prefix"),
-      "role editor may read and write every key that begins with config/\n",
+      "role editor may read and write every key that starts with config/\n",
     );
     await out("user add alice --new-password-file -", "her own\n");
     await out("user grant alice editor");
-    assert.equal(await out("auth enable"), "authentication is on\n");
+    assert.equal(await out("auth enable"), "authentication is enabled\n");
     assert.equal(await out("role show editor"), "readWrite config/ to config0\n");
     assert.equal(await out("user show alice", "", "alice:her own"), "editor\n");
     assert.equal(await out("put config/a 1", "", "alice:her own"), "OK\n");
-    const refused = await run("get other", "", "alice:her own");
-    assert.deepEqual([refused.exitCode, refused.stdout.length], [5, 0]);
-    assert.match(refused.stderr, /permission denied/);
+    const rejected = await run("get other", "", "alice:her own");
+    assert.deepEqual([rejected.exitCode, rejected.stdout.length], [5, 0]);
+    assert.match(rejected.stderr, /permission denied/);
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
   });
 
-  it("take one password from stdin, not two", async () => {
+  it("reject reading two passwords from stdin", async () => {
     const twice = "user add zed --new-password-file - --user root --password-file -";
     const { exitCode, stderr } = await run(twice, "new\nof-all\n");
     assert.equal(exitCode, 2);
-    assert.match(stderr, /^Error: stdin is asked for twice\n/);
+    assert.match(stderr, /^Error: stdin can be read only once\n/);
   });
 
-  it("give nobody an empty password, as where what should write it has failed", async () => {
+  it("reject an empty password", async () => {
     for (const line of ["user add eve --new-password-file -", "user add eve:", "user password alice:"]) {
       const { exitCode, stderr } = await run(line, "\n");
-      assert.deepEqual([exitCode, /password of "\w+" is empty/.test(stderr)], [2, true], line);
+      assert.deepEqual([exitCode, /password for "\w+" is empty/.test(stderr)], [2, true], line);
     }
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
   });
 
-  it("let del say what it has deleted before it was refused", async () => {
+  it("del reports the keys deleted before a later transaction was denied", async () => {
     const keys = Array.from({ length: 127 }, (_, i) => `config/${i}`).join(" ");
     const { exitCode, stderr } = await run(`del config/a ${keys} other -o json`, "", "alice:her own");
     const { error } = JSON.parse(stderr);
     assert.deepEqual([exitCode, error.outcome, error.retryable], [5, "unknown", false]);
-    assert.match(error.why, /^deleted before this failed: 1 key$/);
+    assert.match(error.why, /^deleted before the failure: 1 key$/);
     assert.equal((await run("get config/a", "", "alice:her own")).exitCode, 3);
   });
 
-  it("are what the client library has, and etcdctl's names for them are known", async () => {
+  it("interoperate with the client library and accept etcdctl's command names", async () => {
     const client = connect({ endpoints: server.endpoint, user: { name: "root", password: "of-all" } });
     try {
       await client.auth.roleAdd("viewer");

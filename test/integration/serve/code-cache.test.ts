@@ -5,12 +5,12 @@ import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
-/** What bin/code-cache.js keeps: where, and when it was written. */
-function kept(folder: string): Map<string, number> {
+/** Returns the modification time of each cache file that bin/code-cache.js wrote. */
+function cacheFiles(folder: string): Map<string, number> {
   return new Map(readdirSync(folder).map((name) => [name, statSync(join(folder, name)).mtimeMs]));
 }
 
-describe("What V8 has compiled", () => {
+describe("V8 code cache", () => {
   let folder: string;
   beforeEach(async () => {
     folder = join(await buildCli(), "dist", "cache");
@@ -23,19 +23,19 @@ describe("What V8 has compiled", () => {
     assert.equal(exitCode, 0, stderr);
   };
 
-  it("is used by the next command, and by the next server", async () => {
+  it("is reused by the next command and the next server", async () => {
     const run = async (): Promise<void> => {
       await runs();
       await (await startTestServer()).stop();
     };
     await run();
-    const first = kept(folder);
+    const first = cacheFiles(folder);
     assert.equal(first.size, 2);
     await run();
-    assert.deepEqual(kept(folder), first, "what V8 refuses is written anew");
+    assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");
   });
 
-  it("is made anew where it is damaged", async () => {
+  it("is rewritten if it is corrupt", async () => {
     await runs();
     const [name = ""] = readdirSync(folder);
     const whole = readFileSync(join(folder, name));
@@ -44,7 +44,7 @@ describe("What V8 has compiled", () => {
     assert.ok(statSync(join(folder, name)).size > 1000);
   });
 
-  it("leaves no draft where it cannot be kept, as on a full disk", async () => {
+  it("leaves no temporary file if it cannot be written", async () => {
     await runs();
     const [name = ""] = readdirSync(folder);
     rmSync(join(folder, name));
@@ -53,27 +53,27 @@ describe("What V8 has compiled", () => {
     assert.deepEqual(readdirSync(folder), [name]);
   });
 
-  it("is with the user's own caches where the package cannot be written", async () => {
+  it("is stored in the user's cache directory if the package is not writable", async () => {
     writeFileSync(folder, "");
     const own = temporaryFolder();
     await runs({ XDG_CACHE_HOME: own });
-    assert.equal(kept(join(own, "metastore-kv")).size, 1);
+    assert.equal(cacheFiles(join(own, "metastore-kv")).size, 1);
   });
 
-  it("is kept nowhere where there is no home, nor can be one, and the command ends", async function () {
+  it("does not block the command if no cache directory can be created", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
     writeFileSync(folder, "");
     await runs({ XDG_CACHE_HOME: "/proc/none" });
     await runs({ XDG_CACHE_HOME: "", HOME: "/proc/none" });
   });
 
-  it("is not taken from a file that somebody else has written", async function () {
+  it("is ignored if another user owns the file", async function () {
     skipIf(this, process.geteuid?.() !== 0 && "requires root");
     await runs();
     const [name = ""] = readdirSync(folder);
     chownSync(join(folder, name), 12345, 12345);
-    const first = kept(folder);
+    const first = cacheFiles(folder);
     await runs();
-    assert.notDeepEqual(kept(folder), first);
+    assert.notDeepEqual(cacheFiles(folder), first);
   });
 });

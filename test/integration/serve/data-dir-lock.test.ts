@@ -6,12 +6,12 @@ import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { cleanUp, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
-describe("a data directory that two containers share", function () {
+describe("data directory shared by two containers", function () {
   this.timeout(120_000);
   after(cleanUp);
 
   for (const engine of ["memory", "rocksdb"]) {
-    it(`is served by one of them at a time, and by the next after kill -9 (${engine})`, async function () {
+    it(`is used by one server at a time, and by the next one after kill -9 (${engine})`, async function () {
       const skipReason = pidNamespaceSkipReason ?? (engine === "rocksdb" ? rocksSkipReason : undefined);
       skipIf(this, skipReason);
       const flags = ["--listen-peer-urls=http://127.0.0.1:0", `--storage=${engine}`];
@@ -24,17 +24,17 @@ describe("a data directory that two containers share", function () {
         await client.kv.put("b", "2");
       } finally {
         client.close();
-        // Killed, unshare takes the server with it, whose output then closes too.
+        // Killing unshare also kills the server, which closes its output.
         const closed = once(first.process, "close");
         first.process.kill("SIGKILL");
         await closed;
       }
       const next = await startTestServer(options);
-      const heir = connect({ endpoints: next.endpoint });
+      const nextClient = connect({ endpoints: next.endpoint });
       try {
-        assert.equal((await heir.kv.get("b"))?.string(), "2");
+        assert.equal((await nextClient.kv.get("b"))?.string(), "2");
       } finally {
-        heir.close();
+        nextClient.close();
         const closed = once(next.process, "close");
         next.process.kill("SIGKILL");
         await closed;

@@ -12,7 +12,7 @@ import { Refusal, startFakeServer, stopFakeServers } from "../../unit/client/fak
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, shell, startTestServer, type TestServer } from "../support/cli-process.ts";
 
-describe("A command ends", function () {
+describe("command exit", function () {
   this.timeout(60_000);
   let server: TestServer;
   let client: MetaStoreClient;
@@ -31,7 +31,7 @@ describe("A command ends", function () {
     cleanUp();
   });
 
-  it("not because its reader is outside of the container, where it cannot see it", async function () {
+  it("watch keeps running if its reader is in another PID namespace and cannot be seen", async function () {
     skipIf(this, pidNamespaceSkipReason);
     const command = [...inPidNamespace, process.execPath, run, "watch", "late"].join(" ");
     const watching = shell(`${command} | head -1`, env);
@@ -48,58 +48,58 @@ describe("A command ends", function () {
     assert.deepEqual([exitCode, String(stdout)], [0, "PUT\tlate\t1\n"]);
   });
 
-  it("with its reader when it watches, and when it writes with its work", async () => {
+  it("put finishes its write and keeps its exit code after the reader has exited", async () => {
     server.process.kill("SIGSTOP");
     const writing = shell("metastore put unread 1 --timeout 30s | true", env);
     await sleep(2_000);
     server.process.kill("SIGCONT");
     assert.equal((await writing).exitCode, 0);
     assert.equal((await client.kv.get("unread"))?.string(), "1");
-    const refused = await shell("metastore put unread 2 --if-absent | true", env);
-    assert.equal(refused.exitCode, 6);
+    const rejected = await shell("metastore put unread 2 --if-absent | true", env);
+    assert.equal(rejected.exitCode, 6);
   });
 
-  it("with the last of its lines where it is a batch, whoever reads", async () => {
+  it("batch runs all its lines after the reader has exited", async () => {
     const lines = Array.from({ length: 40 }, (_, i) => `put n/${i} ${i}`).join("\\n");
     const { exitCode } = await shell(`printf '${lines}' | metastore batch | head -1`, env);
     assert.equal(exitCode, 0);
     assert.equal((await client.kv.range(prefix("n/"))).count, 40);
   });
 
-  it("by a signal without a trace in the pipes that others use after it", async () => {
+  it("a signal leaves shared pipes in blocking mode for the next program", async () => {
     const watching = `timeout 4 "${process.execPath}" "${run}" watch x`;
     const writing = await shell(`(${watching}; head -c 300000 /dev/zero) | (sleep 6; wc -c)`, env);
     assert.deepEqual([writing.stderr, String(writing.stdout).trim()], ["", "300000"]);
-    const asking = `timeout 4 "${process.execPath}" "${run}" put x -`;
-    const reading = await shell(`(sleep 6; echo rest) | (${asking}; cat)`, env);
+    const putting = `timeout 4 "${process.execPath}" "${run}" put x -`;
+    const reading = await shell(`(sleep 6; echo rest) | (${putting}; cat)`, env);
     assert.deepEqual([reading.stderr, String(reading.stdout)], ["", "rest\n"]);
-    const looking = `timeout 4 "${process.execPath}" "${run}" cluster status --watch > /dev/null`;
-    const after = await shell(`(sleep 6; echo rest) | (${looking}; cat)`, env);
+    const polling = `timeout 4 "${process.execPath}" "${run}" cluster status --watch > /dev/null`;
+    const after = await shell(`(sleep 6; echo rest) | (${polling}; cat)`, env);
     assert.deepEqual([after.stderr, String(after.stdout)], ["", "rest\n"]);
   });
 
-  it("without a word to the lease of a key that may have been stored: the key would go with it", async () => {
-    const asked: string[] = [];
-    const answer = (name: string, bytes: string, refusal?: Refusal) => () => {
-      asked.push(name);
+  it("put --ttl does not revoke its lease if the write may have been applied", async () => {
+    const calls: string[] = [];
+    const handler = (name: string, bytes: string, refusal?: Refusal) => () => {
+      calls.push(name);
       if (refusal !== undefined) throw refusal;
       return Buffer.from(bytes, "hex");
     };
     const unary = (refusal: Refusal) => ({
-      "Lease/LeaseGrant": answer("grant", "0a001005181e"),
-      "KV/Put": answer("put", "", refusal),
-      "Lease/LeaseRevoke": answer("revoke", "0a00"),
+      "Lease/LeaseGrant": handler("grant", "0a001005181e"),
+      "KV/Put": handler("put", "", refusal),
+      "Lease/LeaseRevoke": handler("revoke", "0a00"),
     });
     const unsure = await startFakeServer({ unary: unary(new Refusal(14, "etcdserver: request timed out")) });
     const refusing = await startFakeServer({ unary: unary(new Refusal(7, "etcdserver: permission denied")) });
     const put = "metastore put config/x new --ttl 30s --endpoints";
     assert.match((await shell(`${put} ${unsure.endpoint}`)).stderr, /may have been applied/);
-    assert.deepEqual(asked.splice(0), ["grant", "put"]);
+    assert.deepEqual(calls.splice(0), ["grant", "put"]);
     assert.equal((await shell(`${put} ${refusing.endpoint}`)).exitCode, 5);
-    assert.deepEqual(asked, ["grant", "put", "revoke"]);
+    assert.deepEqual(calls, ["grant", "put", "revoke"]);
   });
 
-  it("by Ctrl-C without a word against servers that had not answered yet", async () => {
+  it("Ctrl-C does not report pending servers as failed", async () => {
     let child: ChildProcessByStdio<null, Readable, Readable>;
     const interrupt = (): Promise<never> => {
       child.kill("SIGINT");
@@ -111,13 +111,13 @@ describe("A command ends", function () {
     for (const command of ["cluster health", "version"]) {
       const words = [run, ...command.split(" "), "--timeout", "30s", "--endpoints", silent.endpoint];
       child = spawn(process.execPath, words, { stdio: ["ignore", "pipe", "pipe"] });
-      const said = Promise.all([text(child.stdout), text(child.stderr)]);
+      const output = Promise.all([text(child.stdout), text(child.stderr)]);
       assert.deepEqual(await once(child, "exit"), [130, null]);
-      assert.deepEqual(await said, ["", ""], command);
+      assert.deepEqual(await output, ["", ""], command);
     }
   });
 
-  it("by Ctrl-C with the news that its write may have been applied", async () => {
+  it("Ctrl-C during a write reports that the write may have been applied", async () => {
     const silent = await startFakeServer({
       unary: {
         "KV/Put": () => {
@@ -129,8 +129,8 @@ describe("A command ends", function () {
     const child = spawn(process.execPath, [run, "put", "cut", "1", "--endpoints", silent.endpoint], {
       stdio: ["ignore", "ignore", "pipe"],
     });
-    const said = text(child.stderr);
+    const output = text(child.stderr);
     assert.deepEqual(await once(child, "exit"), [130, null]);
-    assert.match(await said, /^Error: interrupted\nWhy: .* may have been applied/);
+    assert.match(await output, /^Error: interrupted\nWhy: .* may have been applied/);
   });
 });

@@ -10,7 +10,7 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
-/** Makes the module of RocksDB one that cannot be found. */
+/** A module hook that makes rocksdb-native unresolvable. */
 const resolve = `export async function resolve(name, context, next) {
   if (name === "rocksdb-native") throw new Error("it is not installed");
   return next(name, context);
@@ -19,7 +19,7 @@ const moduleOf = (source: string): string => `data:text/javascript,${encodeURICo
 const hooks = `import { register } from "node:module"; register(${JSON.stringify(moduleOf(resolve))});`;
 const env = { NODE_OPTIONS: `--import ${moduleOf(hooks)}` };
 
-describe("without the module of RocksDB", function () {
+describe("serve without rocksdb-native", function () {
   this.timeout(60_000);
   let server: TestServer | undefined;
 
@@ -28,7 +28,7 @@ describe("without the module of RocksDB", function () {
     cleanUp();
   });
 
-  it("a start on it says how to get it and makes nothing, so that a start on memory finds a free place", async () => {
+  it("explains how to install it and creates no data, so that the memory engine can use the directory", async () => {
     const folder = temporaryFolder();
     const dataDir = join(folder, "data");
     const listen = ["--listen-client-urls", "http://127.0.0.1:0", "--listen-peer-urls", "http://127.0.0.1:0"];

@@ -8,7 +8,7 @@ import {
   type TestServer,
 } from "../support/cli-process.ts";
 
-describe("A server whose storage quota is full", function () {
+describe("server with a full storage quota", function () {
   this.timeout(30_000);
   let server: TestServer;
   let client: MetaStoreClient;
@@ -27,27 +27,27 @@ describe("A server whose storage quota is full", function () {
     cleanUp();
   });
 
-  it("takes writes again once the advice that comes with the refusal is followed", async () => {
+  it("accepts writes again after the steps in the error's hint", async () => {
     for (const key of ["a", "b"]) await client.kv.put(key, Buffer.alloc(100_000));
-    const refused = await run("put", "c", "x".repeat(110_000));
-    assert.equal(refused.exitCode, 7);
+    const rejected = await run("put", "c", "x".repeat(110_000));
+    assert.equal(rejected.exitCode, 7);
     assert.match(
-      refused.stderr,
-      /^Error: the storage quota was reached: writes are refused while its NOSPACE alarm stands\n/,
+      rejected.stderr,
+      /^Error: the storage quota is exceeded: writes are rejected while the NOSPACE alarm is active\n/,
     );
-    // It was refused, and that is sure.
-    assert.doesNotMatch(refused.stderr, /may have been applied|etcdserver/);
+    // The write was definitely rejected, so the error must not call its outcome unknown.
+    assert.doesNotMatch(rejected.stderr, /may have been applied|etcdserver/);
     const put = client.kv.put("c", Buffer.alloc(110_000));
     await assert.rejects(put, { etcdCode: "noSpace", outcome: "not-applied", retryable: false });
     for (const advice of [/metastore compact now/, /metastore alarm disarm/, /--quota-backend-bytes/]) {
-      assert.match(refused.stderr, advice);
+      assert.match(rejected.stderr, advice);
     }
     assert.match(await out("alarm", "list"), /^NOSPACE\t[0-9a-f]+\n$/);
     assert.equal((await run("put", "small", "x")).exitCode, 7);
 
     assert.equal(await out("del", "a"), "1\n");
     assert.match(await out("compact", "now", "--physical"), /^compacted/);
-    assert.match(await out("defrag"), /has given back/);
+    assert.match(await out("defrag"), /^defragmented /);
     const { alarms } = JSON.parse(await out("alarm", "disarm", "-o", "json"));
     assert.deepEqual(
       alarms.map(({ type }: { type: string }) => type),

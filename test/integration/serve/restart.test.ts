@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { cleanUp, startTestServer, type TestServer } from "../support/cli-process.ts";
 
-describe("a client across kill -9 and restart of its server", function () {
+describe("client across a kill -9 and restart of its server", function () {
   this.timeout(30_000);
   let server: TestServer;
   let client: MetaStoreClient;
@@ -18,9 +18,9 @@ describe("a client across kill -9 and restart of its server", function () {
     cleanUp();
   });
 
-  it("watches without gap or repetition, keeps its lease and finds what was acknowledged", async () => {
+  it("resumes its watch without gaps or duplicates, and keeps its lease and acknowledged writes", async () => {
     const lease = await client.lease.grant(30);
-    const keeper = client.lease.keepAlive(lease.id);
+    const keepAlive = client.lease.keepAlive(lease.id);
     const watcher = client.watch(prefix("k/"));
     await watcher.created;
     await client.kv.put("k/1", "before", { lease: lease.id });
@@ -28,7 +28,7 @@ describe("a client across kill -9 and restart of its server", function () {
     const lost = once(watcher, "disconnected");
     server.process.kill("SIGKILL");
     await Promise.all([once(server.process, "exit"), lost]);
-    // Not sent while there is no server: it waits for one.
+    // The client holds this write until a server is available.
     const pending = client.kv.put("k/2", "after");
     server = await startTestServer({ port: server.port, dataDir: server.dataDir });
     await pending;
@@ -40,8 +40,8 @@ describe("a client across kill -9 and restart of its server", function () {
     }
     assert.deepEqual(seen, ["k/1=before", "k/2=after"]);
     assert.equal((await client.kv.get("k/1"))?.string(), "before");
-    assert.equal(keeper.signal.aborted, false);
+    assert.equal(keepAlive.signal.aborted, false);
     assert.equal((await client.lease.timeToLive(lease.id))?.grantedTtl, 30);
-    keeper.stop();
+    keepAlive.stop();
   });
 });

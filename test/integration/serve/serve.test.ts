@@ -8,21 +8,21 @@ import { heapGrowthPercentMax } from "../../../src/lib/gc-tuning.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 
-/** Prints the flags that the process gives V8, and ends it at the one that it gives last. */
-const planted = `import { syncBuiltinESMExports } from "node:module";
+/** A preload script that prints each V8 flag that the server sets, and exits after the last one. */
+const preload = `import { syncBuiltinESMExports } from "node:module";
 import v8 from "node:v8";
 v8.setFlagsFromString = (flag) => {
   process.stderr.write("given to V8: " + flag + "\\n");
   if (flag.startsWith("--heap")) process.exit(0);
 };
 syncBuiltinESMExports();`;
-const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}` };
+const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };
 
 describe("serve", function () {
   this.timeout(60_000);
   after(cleanUp);
 
-  it("leaves it to V8's helpers to mark its heap, and limits how far that grows", async () => {
+  it("disables V8's incremental marking tasks and limits heap growth", async () => {
     const listen = ["--listen-client-urls", "http://127.0.0.1:0", "--listen-peer-urls", "http://127.0.0.1:0"];
     const { stderr } = await metastore(["serve", "--data-dir", temporaryFolder(), ...listen], { env });
     assert.deepEqual(stderr.match(/(?<=^given to V8: ).*$/gm), [
@@ -31,16 +31,16 @@ describe("serve", function () {
     ]);
   });
 
-  it("is what a link named etcd does, with flags as units and scripts write them for etcd", async () => {
+  it("runs through a link named etcd and accepts Go-style flags", async () => {
     const link = join(temporaryFolder(), "etcd");
     symlinkSync(join(await buildCli(), "bin/run.js"), link);
     const { stdout } = await promisify(execFile)(link, ["-version"]);
     assert.match(stdout, /^etcd Version: 3\.\d+\.\d+\n/);
-    const refused = promisify(execFile)(link, ["-name=a", "--name=a", "--data-dir", "/dev/null/data"]);
-    await assert.rejects(refused, ({ stderr }: { stderr: string }) => stderr.includes("/dev/null/data"));
+    const failing = promisify(execFile)(link, ["-name=a", "--name=a", "--data-dir", "/dev/null/data"]);
+    await assert.rejects(failing, ({ stderr }: { stderr: string }) => stderr.includes("/dev/null/data"));
   });
 
-  it("writes nothing but JSON where that is asked for, as a link named etcd does: programs read its log", async () => {
+  it("writes only JSON to stderr with --log-format=json", async () => {
     const listen = ["--listen-client-urls", "http://127.0.0.1:0", "--listen-peer-urls", "http://127.0.0.1:0"];
     const args = ["serve", "--log-format=json", "--data-dir", temporaryFolder(), ...listen];
     const server = spawn(process.execPath, [join(await buildCli(), "bin/run.js"), ...args]);

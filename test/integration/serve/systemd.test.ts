@@ -9,7 +9,10 @@ import { skip } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 
-/** systemd's end of NOTIFY_SOCKET, which Node cannot make. What comes with a message is closed by recv: the sender waits for that. */
+/**
+ * A stand-in for systemd's end of NOTIFY_SOCKET, in Python because Node has no Unix datagram sockets. `recv`
+ * closes any descriptor sent with a message, which systemd-notify waits for.
+ */
 const listener = `import socket, sys
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.bind(sys.argv[1])
@@ -18,7 +21,7 @@ while True: print(s.recv(4096).decode(), flush=True)`;
 
 const missing = ["python3", "systemd-notify"].find((tool) => spawnSync(tool, ["--version"]).status !== 0);
 
-describe("Under a unit of systemd with Type=notify", function () {
+describe("systemd readiness notification", function () {
   this.timeout(60_000);
   const children: ChildProcess[] = [];
   afterEach(async () => {
@@ -26,7 +29,7 @@ describe("Under a unit of systemd with Type=notify", function () {
     cleanUp();
   });
 
-  /** The lines of its output, as they come. */
+  /** Starts a program and returns an array that collects its output lines. */
   function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): string[] {
     const child = spawn(program, args, { env: { ...process.env, ...env } });
     children.push(child);
@@ -43,9 +46,9 @@ describe("Under a unit of systemd with Type=notify", function () {
   async function listen(test: Mocha.Context) {
     if (missing !== undefined) skip(test, `${missing} is not installed`);
     const path = join(temporaryFolder(), "notify");
-    const heard = run("python3", ["-c", listener, path]);
-    await lineWith("bound", heard);
-    return { env: { NOTIFY_SOCKET: path }, heard };
+    const received = run("python3", ["-c", listener, path]);
+    await lineWith("bound", received);
+    return { env: { NOTIFY_SOCKET: path }, heard: received };
   }
 
   const serve = (port: number, ...flags: string[]) => [
@@ -53,32 +56,32 @@ describe("Under a unit of systemd with Type=notify", function () {
     ...[`--listen-client-urls=http://127.0.0.1:${port}`, ...flags],
   ];
 
-  it("a member says READY=1 when a quorum has let it in, and not before", async function () {
-    const { env, heard } = await listen(this);
+  it("a member sends READY=1 only after it has joined a quorum", async function () {
+    const { env, heard: received } = await listen(this);
     const ports = await freePorts(2);
     const cluster = `--cluster=${ports.map((port) => `http://127.0.0.1:${port}`).join()}`;
     const log = await start(serve(0, cluster, "--id=1"), env);
     await lineWith("speaking with other members", log);
     await new Promise((resolve) => setTimeout(resolve, 1_000));
-    assert.deepEqual(heard, ["bound"]);
+    assert.deepEqual(received, ["bound"]);
     await start(serve(0, cluster, "--id=2"));
-    assert.equal(await lineWith("READY", heard), "READY=1");
+    assert.equal(await lineWith("READY", received), "READY=1");
     assert.equal(JSON.parse(await lineWith("NotifyAccess=all", log)).level, "info");
   });
 
   for (const command of ["gateway", "grpc-proxy"]) {
-    it(`${command} says READY=1 too`, async function () {
-      const { env, heard } = await listen(this);
+    it(`${command} sends READY=1`, async function () {
+      const { env, heard: received } = await listen(this);
       await start([command, "start", "--listen-addr=127.0.0.1:0"], env);
-      await lineWith("READY=1", heard);
+      await lineWith("READY=1", received);
     });
   }
 
-  for (const [trouble, env] of [
-    ["there is no systemd-notify", { PATH: "/nowhere" }],
-    ["nobody listens", {}],
+  for (const [condition, env] of [
+    ["systemd-notify is missing", { PATH: "/nowhere" }],
+    ["nothing listens on NOTIFY_SOCKET", {}],
   ] as const) {
-    it(`a member warns, and serves, where ${trouble}`, async () => {
+    it(`a member warns and keeps serving if ${condition}`, async () => {
       const [port] = (await freePorts(1)) as [number];
       const log = await start(serve(port, "--listen-peer-urls=http://127.0.0.1:0"), {
         ...env,
@@ -86,7 +89,7 @@ describe("Under a unit of systemd with Type=notify", function () {
       });
       const { level, msg } = JSON.parse(await lineWith("systemd", log));
       assert.equal(level, "warn");
-      assert.match(msg, /^could not tell systemd .*Type=simple/);
+      assert.match(msg, /^could not send READY=1 to systemd .*Type=simple/);
       assert.equal((await metastore(["put", "a", "b", `--endpoints=127.0.0.1:${port}`])).exitCode, 0);
     });
   }

@@ -1,3 +1,5 @@
+/** Builds the CLI for the integration tests. */
+
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,8 +9,8 @@ const repository = fileURLToPath(new URL("../../..", import.meta.url));
 let built: Promise<string> | undefined;
 
 /**
- * A copy of the package as npm would install it, built from src/ as it is now: bin/, dist/ and the oclif manifest. Made once per
- * test run; the path of its root.
+ * Builds a temporary copy of the package (bin/, dist/ and the oclif manifest) from the current source, once
+ * per test run, and returns its root directory.
  */
 export function buildCli(): Promise<string> {
   built ??= build();

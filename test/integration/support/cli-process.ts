@@ -1,3 +1,5 @@
+/** Runs the built CLI and test servers as child processes for the integration tests. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -16,7 +18,9 @@ export interface Finished {
 const children = new Set<ChildProcess>();
 const folders: string[] = [];
 
-/** Variables of the person who runs the tests must not reach the commands under test. */
+/**
+ * Returns the environment for a child process, without the developer's own MetaStore, etcd and Node settings.
+ */
 function environment(extra: Record<string, string>): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(METASTORE|ETCD|ETCDCTL|OCLIF|NODE_OPTIONS|NODE_V8|NO_COLOR|FORCE_COLOR)/.test(name),
@@ -24,7 +28,7 @@ function environment(extra: Record<string, string>): NodeJS.ProcessEnv {
   return { ...Object.fromEntries(inherited), ...extra };
 }
 
-/** Runs one command of the built CLI to its end. */
+/** Runs one command of the built CLI and waits for it to exit. */
 export async function metastore(
   args: readonly string[],
   options: { readonly stdin?: string | Buffer; readonly env?: Record<string, string> } = {},
@@ -73,18 +77,24 @@ export interface TestServer {
   readonly port: number;
   readonly dataDir: string;
   readonly process: ChildProcess;
-  /** Ends it by SIGTERM and resolves with its exit code. */
+  /** Stops the server with SIGTERM and resolves with its exit code. */
   stop(): Promise<number | null>;
 }
 
-/** `metastore serve` as a process, with data in a folder of its own unless one is given. */
+/**
+ * Starts `metastore serve` and waits until it is serving. The data goes to a new temporary directory unless
+ * `dataDir` is given.
+ */
 export async function startTestServer(
   options: {
     readonly port?: number;
     readonly dataDir?: string;
-    /** Further flags of serve, those about other members among them. */
+    /**
+     * Extra flags for `serve`. They replace the default --listen-peer-urls, so they must configure the peer
+     * address.
+     */
     readonly flags?: readonly string[];
-    /** A command that runs the server. */
+    /** A wrapper command to run the server under. */
     readonly under?: readonly string[];
   } = {},
 ): Promise<TestServer> {
@@ -101,7 +111,7 @@ export async function startTestServer(
       `--listen-client-urls=http://127.0.0.1:${port}`,
       `--advertise-client-urls=http://127.0.0.1:${port}`,
       `--data-dir=${join(dataDir, "data")}`,
-      // A lone member listens for others too; tests run side by side.
+      // Even a single member listens for peers. Use port 0 so that concurrent tests do not collide.
       ...(options.flags ?? ["--listen-peer-urls=http://127.0.0.1:0"]),
     ],
     { env: environment({}), stdio: ["ignore", "ignore", "pipe"] },
@@ -142,7 +152,9 @@ export async function freePort(): Promise<number> {
   return port;
 }
 
-/** Ends what a failed test left running. For `after`. */
+/**
+ * Kills any remaining child processes and removes the temporary directories. Call it from an `after` hook.
+ */
 export function cleanUp(): void {
   for (const child of children) child.kill("SIGKILL");
   children.clear();

@@ -1,3 +1,5 @@
+/** Fake members for testing the membership commands. */
+
 import {
   createGrpcServer,
   createMethodTable,
@@ -8,7 +10,7 @@ import { transportOptions } from "../../contract/transport-fixture.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
 import { FakeNode } from "../../unit/server/api/fake-node.ts";
 
-/** A member without a log behind the real API: what commands about members are tried on. */
+/** A fake node without a Raft log, served through the real gRPC API. */
 export interface FakeMember {
   readonly node: FakeNode;
   readonly endpoint: string;
@@ -16,7 +18,10 @@ export interface FakeMember {
 
 const running: { node: FakeNode; transport: Transport }[] = [];
 
-/** Ids of its members: 2n, 9n and the default; names m2, m9 and so on. */
+/**
+ * Starts a fake member. Its cluster has the member ids 2, 9 and FakeNode's default id, named m2, m9 and so
+ * on.
+ */
 export async function startFakeMember(memberId?: bigint): Promise<FakeMember> {
   const node = new FakeNode(memberId);
   const transport = createGrpcServer(createMethodTable(new Operations(node, tableOptions), tableOptions), {

@@ -11,10 +11,10 @@ import { type FakeServer, Refusal, startFakeServer, stopFakeServers } from "../c
 const clusterId = 0x7b89n;
 const unavailable = 14;
 
-/** Three members behind scripted servers, and what each does when it is asked for its status. */
+/** Three fake members whose behaviour (respond, stay silent or fail) each test can set. */
 class FakeCluster {
   readonly servers: FakeServer[] = [];
-  readonly behaviour: ("answers" | "silent" | "refuses")[] = ["answers", "answers", "answers"];
+  readonly behaviour: ("responds" | "silent" | "fails")[] = ["responds", "responds", "responds"];
   members: Member[] = [];
   leader = 1n;
   moved: bigint[] = [];
@@ -35,9 +35,9 @@ class FakeCluster {
 
   #scripts(index: number) {
     const header = { clusterId, memberId: BigInt(index + 1), revision: 42, raftTerm: 3 };
-    const behave = (answer: () => Buffer): Buffer | Promise<Buffer> => {
-      if (this.behaviour[index] === "refuses") throw new Refusal(unavailable, "read ECONNRESET");
-      return this.behaviour[index] === "silent" ? new Promise<Buffer>(() => {}) : answer();
+    const behave = (reply: () => Buffer): Buffer | Promise<Buffer> => {
+      if (this.behaviour[index] === "fails") throw new Refusal(unavailable, "read ECONNRESET");
+      return this.behaviour[index] === "silent" ? new Promise<Buffer>(() => {}) : reply();
     };
     return {
       "Maintenance/Status": () =>
@@ -70,15 +70,15 @@ class FakeCluster {
   }
 }
 
-describe("The observer of a cluster", () => {
+describe("ClusterObserver", () => {
   let cluster: FakeCluster;
   const open: ClusterObserver[] = [];
 
-  function observe(endpoints: string, patienceMs = 300, timeoutMs = 800, graceMs = 0): ClusterObserver {
+  function observe(endpoints: string, sampleWaitMs = 300, timeoutMs = 800, graceMs = 0): ClusterObserver {
     const observer = new ClusterObserver({
       library,
       connect: { endpoints },
-      sampleWaitMs: patienceMs,
+      sampleWaitMs: sampleWaitMs,
       timeoutMs,
       graceMs,
     });
@@ -94,7 +94,7 @@ describe("The observer of a cluster", () => {
     stopFakeServers();
   });
 
-  it("finds all members through one endpoint, and asks each at its own address", async () => {
+  it("discovers all members through one endpoint and polls each at its own address", async () => {
     const sample = await observe(cluster.servers[0]!.endpoint).sample();
     assert.equal(sample.clusterId, "7b89");
     assert.deepEqual(
@@ -109,7 +109,7 @@ describe("The observer of a cluster", () => {
     assert.deepEqual(sample.members[0]!.status?.leaderId, "1");
   });
 
-  it("asks a member behind the endpoint that was named, though it tells another address", async () => {
+  it("prefers a configured endpoint to the address that the member advertises", async () => {
     cluster.members[1] = { ...cluster.members[1]!, clientUrls: ["http://10.255.255.1:2379"] };
     const observer = observe(`${cluster.servers[0]!.endpoint},${cluster.servers[1]!.endpoint}`);
     const { members } = await observer.sample();
@@ -117,27 +117,27 @@ describe("The observer of a cluster", () => {
     assert.equal(members[1]!.failure, undefined);
   });
 
-  it("is not held up by a member that is silent, and calls it lost after the time-out, not before", async () => {
+  it("is not delayed by a silent member, and reports it as failed only after the timeout", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
     cluster.behaviour[2] = "silent";
     const startedMs = performance.now();
     const first = await observer.sample();
     assert.ok(performance.now() - startedMs < 700, `${performance.now() - startedMs} ms`);
-    assert.equal(first.members[2]!.failure, undefined, "its last answer stands for a while");
+    assert.equal(first.members[2]!.failure, undefined, "the previous response is still valid");
     let last = first;
     while (performance.now() - startedMs < 1_200) last = await observer.sample();
     assert.deepEqual(
       last.members.map(({ failure }) => failure),
-      [undefined, undefined, "no answer in time"],
+      [undefined, undefined, "request timed out"],
     );
-    cluster.behaviour[2] = "answers";
+    cluster.behaviour[2] = "responds";
     for (let tries = 0; tries < 10 && last.members[2]!.failure !== undefined; tries++)
       last = await observer.sample();
     assert.equal(last.members[2]!.failure, undefined);
   });
 
-  it("calls a silent member late for as long as it may only be slow, also the first time", async () => {
+  it("marks a silent member as late only during the grace period, even if it has never responded", async () => {
     cluster.behaviour.fill("silent", 1);
     const observer = observe(cluster.servers[0]!.endpoint, 100, 200, 1_000);
     const first = await observer.sample();
@@ -145,7 +145,7 @@ describe("The observer of a cluster", () => {
       first.members.map(({ isLate }) => isLate),
       [false, true, true],
     );
-    cluster.behaviour[2] = "refuses";
+    cluster.behaviour[2] = "fails";
     await sleep(1_100);
     const { members } = await observer.sample();
     assert.deepEqual(
@@ -154,18 +154,18 @@ describe("The observer of a cluster", () => {
     );
   });
 
-  it("says at once and in few words why a member cannot be reached", async () => {
+  it("reports a failed request in the next sample, with a short reason", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
-    cluster.behaviour[1] = "refuses";
+    cluster.behaviour[1] = "fails";
     const { members } = await observer.sample();
     assert.equal(members[1]!.failure, "connection closed");
   });
 
-  it("takes the list from another member when the one it asked is gone", async () => {
+  it("gets the member list from another member if the first one fails", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
-    cluster.behaviour[0] = "refuses";
+    cluster.behaviour[0] = "fails";
     cluster.leader = 2n;
     cluster.members = cluster.members.slice(0, 2);
     for (const expected of [3, 2]) {
@@ -174,18 +174,18 @@ describe("The observer of a cluster", () => {
     }
   });
 
-  it("keeps the members it knows when nobody answers, and has none to show when nobody ever did", async () => {
+  it("keeps the known members if none responds, and has no members if none ever did", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
-    cluster.behaviour.fill("refuses");
+    cluster.behaviour.fill("fails");
     const sample = await observer.sample();
     assert.equal(sample.members.length, 3);
     assert.ok(sample.members.every(({ failure }) => failure === "connection closed"));
-    const stranger = await observe(cluster.servers[0]!.endpoint).sample();
-    assert.deepEqual([stranger.members.length, stranger.failure], [0, "connection closed"]);
+    const neverConnected = await observe(cluster.servers[0]!.endpoint).sample();
+    assert.deepEqual([neverConnected.members.length, neverConnected.failure], [0, "connection closed"]);
   });
 
-  it("tells a member that has not started, or tells no usable address, from one that is lost", async () => {
+  it("distinguishes unstarted members and invalid addresses from unreachable members", async () => {
     cluster.members[1] = { ...cluster.members[1]!, name: "", clientUrls: [] };
     cluster.members[2] = { ...cluster.members[2]!, name: "n\u001b[2J", clientUrls: ["no address at all"] };
     const { members } = await observe(cluster.servers[0]!.endpoint).sample();
@@ -199,27 +199,27 @@ describe("The observer of a cluster", () => {
     );
   });
 
-  it("moves leadership by asking the leader, whichever endpoint was named", async () => {
+  it("sends a leadership transfer to the leader, whichever endpoint was configured", async () => {
     const observer = observe(cluster.servers[2]!.endpoint);
     await observer.sample();
     await observer.moveLeader("2");
     assert.deepEqual(cluster.moved, [2n]);
-    cluster.behaviour.fill("refuses");
+    cluster.behaviour.fill("fails");
     await observer.sample();
-    await assert.rejects(observer.moveLeader("1"), /no leader answers/);
+    await assert.rejects(observer.moveLeader("1"), /no leader is reachable/);
   });
 });
 
-describe("The request for metrics", () => {
+describe("MetricsRequester", () => {
   let server: Server;
   let url: string;
-  let answer: { status: number; body: string | undefined } = { status: 200, body: "" };
+  let reply: { status: number; body: string | undefined } = { status: 200, body: "" };
 
   before((done) => {
     server = createServer((_, response) => {
-      if (answer.body === undefined) return;
-      response.writeHead(answer.status);
-      response.end(answer.body);
+      if (reply.body === undefined) return;
+      response.writeHead(reply.status);
+      response.end(reply.body);
     }).listen(0, "127.0.0.1", () => {
       url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/metrics`;
       done();
@@ -230,14 +230,14 @@ describe("The request for metrics", () => {
     server.close();
   });
 
-  it("answers the text, and nothing at all when there is none, none in time or no server", async () => {
+  it("returns the body, or undefined on an error status, a timeout or a refused connection", async () => {
     const requester = new MetricsRequester(undefined);
     try {
-      answer = { status: 200, body: "etcd_mvcc_put_total 1" };
+      reply = { status: 200, body: "etcd_mvcc_put_total 1" };
       assert.equal(await requester.request(url, 1_000), "etcd_mvcc_put_total 1");
-      answer = { status: 404, body: "not here" };
+      reply = { status: 404, body: "not here" };
       assert.equal(await requester.request(url, 1_000), undefined);
-      answer = { status: 200, body: undefined };
+      reply = { status: 200, body: undefined };
       assert.equal(await requester.request(url, 100), undefined);
       assert.equal(await requester.request("http://127.0.0.1:1/metrics", 1_000), undefined);
     } finally {

@@ -3,7 +3,7 @@ import { EventEmitter } from "node:events";
 import type { ReadStream, WriteStream } from "node:tty";
 import { Terminal } from "../../../src/tui/terminal.ts";
 
-/** A terminal that remembers what is written to it; it can be told to be slow. */
+/** A fake terminal stream that records what is written and can simulate backpressure. */
 class FakeStream extends EventEmitter {
   columns = 20;
   rows = 4;
@@ -22,7 +22,7 @@ class FakeStream extends EventEmitter {
     return this;
   }
 
-  /** What was written since the last call. */
+  /** Returns what was written since the last call. */
   take(): string {
     const { written } = this;
     this.written = "";
@@ -41,8 +41,8 @@ function open(isColored = true) {
   return { terminal, stdin, stdout, stderr };
 }
 
-describe("The terminal of the live screen", () => {
-  it("enters the alternate screen and undoes all of it, once, however often it is told to leave", () => {
+describe("Terminal", () => {
+  it("enters the alternate screen, and restores the terminal once even if leave() is called twice", () => {
     const { terminal, stdin, stdout } = open();
     const listeners = process.listenerCount("exit");
     terminal.enter();
@@ -56,7 +56,7 @@ describe("The terminal of the live screen", () => {
     assert.equal(process.listenerCount("exit"), listeners);
   });
 
-  it("writes only the lines that have changed, each at its place", () => {
+  it("writes only the lines that changed, each at its own row", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     terminal.draw("one\ntwo\nthree");
@@ -73,7 +73,7 @@ describe("The terminal of the live screen", () => {
     terminal.leave();
   });
 
-  it("does not clear behind a line that fills its row: that would take its last character away", () => {
+  it("does not clear to the end after a line that fills its row, which would erase the last character", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     stdout.take();
@@ -82,7 +82,7 @@ describe("The terminal of the live screen", () => {
     terminal.leave();
   });
 
-  it("draws everything anew when the size has changed, and never more lines than there are rows", () => {
+  it("redraws all rows on repaint, and never more lines than the terminal has", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     terminal.draw("a\nb\nc\nd\ne\nf");
@@ -94,7 +94,7 @@ describe("The terminal of the live screen", () => {
     terminal.leave();
   });
 
-  it("never draws below the last row, where a terminal that was made smaller would overwrite it", () => {
+  it("does not draw below the last row after the terminal shrinks", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     terminal.draw("1\n2\n3\n4");
@@ -109,7 +109,7 @@ describe("The terminal of the live screen", () => {
     terminal.leave();
   });
 
-  it("sends no colours where none are wanted", () => {
+  it("strips colours if they are disabled", () => {
     const { terminal, stdout } = open(false);
     terminal.enter();
     stdout.take();
@@ -118,7 +118,7 @@ describe("The terminal of the live screen", () => {
     terminal.leave();
   });
 
-  it("gives a slow terminal the last frame, not all of them", () => {
+  it("skips to the latest frame under backpressure", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     stdout.isSlow = true;
@@ -133,7 +133,7 @@ describe("The terminal of the live screen", () => {
     terminal.leave();
   });
 
-  it("holds back what is written to stderr, and prints it when the screen is gone", () => {
+  it("buffers stderr and prints it after leaving the alternate screen", () => {
     const { terminal, stderr } = open();
     terminal.enter();
     stderr.write("a warning\n");
@@ -144,7 +144,7 @@ describe("The terminal of the live screen", () => {
     assert.equal(stderr.take(), "later\n");
   });
 
-  it("draws nothing after it has left, and does not touch a terminal that is gone", () => {
+  it("draws nothing after leave(), and does not write to a destroyed stream", () => {
     const { terminal, stdin, stdout } = open();
     terminal.enter();
     stdin.destroyed = true;

@@ -14,8 +14,8 @@ import {
 import { fitLine, lineWidth, spread, textWidth, toWidth } from "../../../../src/tui/styled-line.ts";
 import { startWallMs } from "../../tui/samples.ts";
 
-describe("Numbers on the screen", () => {
-  it("are short and have their unit", () => {
+describe("number formatting", () => {
+  it("formats counts, rates, durations and times compactly", () => {
     assert.equal(formatCount(2_901_337), "2,901,337");
     assert.deepEqual([0, 99_999, 291_333, 999_999, 12_345_678, 123_456_789].map(formatShortCount), [
       "0",
@@ -37,7 +37,7 @@ describe("Numbers on the screen", () => {
     assert.equal(formatClock(startWallMs), "16:24:07");
   });
 
-  it("become bars between zero and the greatest, with blanks where nothing is known", () => {
+  it("draws sparklines scaled to the maximum, with blanks for missing values", () => {
     assert.equal(sparkline([0, 1, 4, 8], 4), "▁▁▄█");
     assert.equal(sparkline([8, undefined, 8], 5), "  █ █");
     assert.equal(sparkline([0, 0], 2), "▁▁");
@@ -45,7 +45,7 @@ describe("Numbers on the screen", () => {
     assert.equal(sparkline([], 0), "");
   });
 
-  it("fill a bar by their share, and no more than all of it", () => {
+  it("fills a progress bar in proportion, clamped between empty and full", () => {
     assert.deepEqual(
       [0, 0.2, 1, 7, -1].map((share) => bar(share, 5)),
       ["░░░░░", "█░░░░", "█████", "█████", "░░░░░"],
@@ -53,16 +53,16 @@ describe("Numbers on the screen", () => {
   });
 });
 
-describe("Text on the screen", () => {
-  it("that others chose cannot command the terminal", () => {
+describe("text formatting", () => {
+  it("replaces control characters in untrusted text", () => {
     assert.equal(plainText("a\u001b[2Jb\nc\u202ed\u009be"), "a?[2Jb?c?d?e");
   });
 
-  it("counts wide characters twice and combining ones not at all", () => {
+  it("counts wide characters as two columns and combining characters as none", () => {
     assert.deepEqual(["n1", "日本", "e\u0301", "● ▸ █ ✖", "🙂"].map(textWidth), [2, 4, 1, 7, 2]);
   });
 
-  it("takes exactly the columns it is given, whatever it is", () => {
+  it("fits any text to exactly the given number of columns", () => {
     const text = fc.string({ unit: "grapheme", maxLength: 40 }).map(plainText);
     fc.assert(
       fc.property(
@@ -83,7 +83,7 @@ describe("Text on the screen", () => {
     );
   });
 
-  it("is cut with an ellipsis", () => {
+  it("truncates long text with an ellipsis", () => {
     assert.equal(toWidth("unreachable", 6), "unrea…");
     assert.equal(toWidth("日本語", 4), "日… ");
   });

@@ -4,24 +4,24 @@ import { parseMetrics } from "../../../../src/monitor/metrics-parser.ts";
 import { observedSince, quantileOf } from "../../../../src/monitor/model/histogram.ts";
 import { histogram } from "../../tui/samples.ts";
 
-describe("A histogram", () => {
-  it("tells a quantile by interpolation inside the bucket", () => {
+describe("histogram", () => {
+  it("estimates a quantile by interpolating within the bucket", () => {
     assert.equal(quantileOf(histogram(0, 100, 0, 0), 0.5)?.toFixed(6), "0.005500");
     assert.equal(quantileOf(histogram(100, 0, 0, 0), 0.99), 0.00099);
   });
 
-  it("tells the last finite bound for what lies beyond it, and nothing without observations", () => {
+  it("returns the last finite bound for a quantile beyond it, and undefined without observations", () => {
     assert.equal(quantileOf(histogram(0, 0, 0, 5), 0.99), 0.1);
     assert.equal(quantileOf(histogram(0, 0, 0, 0), 0.99), undefined);
     assert.equal(quantileOf({ bounds: [], counts: [] }, 0.5), undefined);
   });
 
-  it("tells what was observed since an earlier look, or all of it after a restart", () => {
+  it("subtracts an earlier histogram, or returns the later one after a restart", () => {
     assert.deepEqual(observedSince(histogram(5, 5, 0, 0), histogram(5, 1, 0, 0)), histogram(0, 4, 0, 0));
     assert.deepEqual(observedSince(histogram(1, 0, 0, 0), histogram(5, 5, 0, 0)), histogram(1, 0, 0, 0));
   });
 
-  it("has quantiles that grow with the share asked for", () => {
+  it("never returns a smaller value for a higher quantile", () => {
     const count = fc.nat(1_000);
     fc.assert(
       fc.property(
@@ -42,7 +42,7 @@ describe("A histogram", () => {
   });
 });
 
-describe("The text of /metrics", () => {
+describe("parseMetrics", () => {
   const text = `# HELP etcd_mvcc_put_total Total number of puts seen by this member.
 # TYPE etcd_mvcc_put_total counter
 etcd_mvcc_put_total 42
@@ -60,7 +60,7 @@ etcd_mvcc_range_total NaN
 go_goroutines 99
 `;
 
-  it("gives the numbers of the screen, the newer name of a family before the older", () => {
+  it("parses counters, gauges and histograms, preferring the newer metric name", () => {
     const parsed = parseMetrics(text);
     assert.deepEqual(
       [parsed.puts, parsed.keys, parsed.quotaBytes, parsed.ranges, parsed.watchers],
@@ -69,16 +69,16 @@ go_goroutines 99
     assert.deepEqual(parsed.fsync, { bounds: [0.001, Number.POSITIVE_INFINITY], counts: [5, 6] });
   });
 
-  it("adds up the series of a family", () => {
+  it("sums the series of a metric across labels", () => {
     assert.deepEqual(parseMetrics(text).peerRoundTrip?.counts, [3, 4]);
   });
 
-  it("falls back to the older name, and is nothing where there is nothing", () => {
+  it("falls back to the older metric name, and returns undefined for a missing metric", () => {
     assert.equal(parseMetrics("etcd_debugging_mvcc_put_total 41").puts, 41);
     assert.equal(parseMetrics("<html>not found</html>").puts, undefined);
   });
 
-  it("survives any text", () => {
+  it("does not throw on arbitrary text", () => {
     fc.assert(fc.property(fc.string(), (junk) => void parseMetrics(`etcd_${junk}\n${text}`)));
   });
 });

@@ -19,17 +19,17 @@ const states = (model: ClusterModel) => model.members.map(({ name, state }) => `
 const roles = (model: ClusterModel) => model.members.map(({ name, role }) => `${name} ${role}`);
 const repeat = <T>(times: number, value: T): T[] => Array.from({ length: times }, () => value);
 
-describe("The model of a cluster", () => {
-  it("names the roles and counts the voters of a healthy cluster", () => {
+describe("updateModel", () => {
+  it("reports the roles and voter counts of a healthy cluster", () => {
     const model = modelOf(healthy);
     assert.equal(model.health, "healthy");
     assert.deepEqual(roles(model), ["n1 leader", "n2 follower", "n3 follower"]);
     assert.deepEqual([model.votersReady, model.voters, model.learners], [3, 3, 0]);
     assert.deepEqual([model.revision, model.term, model.leaderId], [1_284_551, 14, "a1"]);
-    assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 leads in term 14"]);
+    assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 is the leader in term 14"]);
   });
 
-  it("orders members by name, numbers in names by value", () => {
+  it("sorts members by name, comparing numbers numerically", () => {
     const model = modelOf([member(10), member(9), member(1)]);
     assert.deepEqual(
       model.members.map(({ name }) => name),
@@ -37,7 +37,7 @@ describe("The model of a cluster", () => {
     );
   });
 
-  it("tells that a member is lost, for how long, and that it is back", () => {
+  it("emits events when a member becomes unreachable and when it is back", () => {
     const model = modelOf(
       healthy,
       [member(1), member(2), silent(3)],
@@ -45,10 +45,13 @@ describe("The model of a cluster", () => {
       healthy,
     );
     assert.equal(model.health, "healthy");
-    assert.deepEqual(eventTexts(model).slice(1), ["n3: lost: connection refused", "n3: is back after 2 s"]);
+    assert.deepEqual(eventTexts(model).slice(1), [
+      "n3: is unreachable: connection refused",
+      "n3: is back after 2 s",
+    ]);
   });
 
-  it("keeps what a lost member said last, marked as old", () => {
+  it("keeps the last status of an unreachable member, marked as stale", () => {
     const lost = modelOf(healthy, [member(1), member(2), silent(3)]);
     const [, , third] = lost.members;
     assert.equal(third!.state, "unreachable");
@@ -59,7 +62,7 @@ describe("The model of a cluster", () => {
     assert.equal(lost.votersReady, 2);
   });
 
-  it("tells of a new leader, in which term, and who it was before", () => {
+  it("emits an event for a new leader, with the term and the previous leader", () => {
     const elected = status({ leaderId: "a2", term: 15 });
     const model = modelOf(healthy, [
       silent(1),
@@ -68,12 +71,12 @@ describe("The model of a cluster", () => {
     ]);
     assert.equal(model.leaderId, "a2");
     assert.deepEqual(eventTexts(model).slice(1), [
-      "n1: lost: connection refused",
-      "n2: became leader, term 15 (it was n1)",
+      "n1: is unreachable: connection refused",
+      "n2: became leader, term 15 (was n1)",
     ]);
   });
 
-  it("tells that there is no leader, and then who leads", () => {
+  it("emits events for the loss of the leader and for the next election", () => {
     const none = status({ leaderId: undefined, term: 15, errors: ["etcdserver: no leader"] });
     const elected = status({ leaderId: "a3", term: 16 });
     const without = [silent(1), member(2, { status: none }), member(3, { status: none })];
@@ -86,38 +89,41 @@ describe("The model of a cluster", () => {
     assert.equal(between.health, "noLeader");
     assert.deepEqual(roles(between), ["n1 unknown", "n2 candidate", "n3 candidate"]);
     assert.deepEqual(eventTexts(model).slice(2), [
-      "cluster: no leader (it was n1)",
-      "n3: became leader, term 16 (it was n1)",
+      "cluster: no leader (was n1)",
+      "n3: became leader, term 16 (was n1)",
     ]);
   });
 
-  it("tells that the same member leads again in a later term", () => {
+  it("emits an event when the same member is re-elected in a later term", () => {
     const again = status({ term: 15 });
     const model = modelOf(
       healthy,
       healthy.map((each) => ({ ...each, status: again })),
     );
-    assert.deepEqual(eventTexts(model).slice(1), ["n1: leads again, term 15"]);
+    assert.deepEqual(eventTexts(model).slice(1), ["n1: was re-elected, term 15"]);
   });
 
-  it("calls a leader of an older term a follower: it has not heard of the newer one", () => {
+  it("shows the leader of an older term as a follower", () => {
     const newer = status({ leaderId: "a2", term: 15 });
     const model = modelOf([member(1), member(2, { status: newer }), member(3, { status: newer })]);
     assert.deepEqual(roles(model), ["n1 follower", "n2 leader", "n3 follower"]);
     assert.equal(model.leaderId, "a2");
   });
 
-  it("says that the quorum is missing when too few voters answer, learners not counted", () => {
+  it("reports no quorum if too few voters respond, not counting learners", () => {
     const learner = member(4, { isLearner: true, status: status({ isLearner: true }) });
     const model = modelOf([member(1), silent(2), silent(3), learner]);
     assert.equal(model.health, "noQuorum");
     assert.deepEqual([model.votersReady, model.voters, model.learners], [1, 3, 1]);
   });
 
-  it("tells members that are slow to answer from those that are lost", () => {
-    const late = (number: number) => ({ ...silent(number, "no answer in time"), isLate: true });
+  it("distinguishes members that are slow to respond from unreachable ones", () => {
+    const late = (number: number) => ({ ...silent(number, "request timed out"), isLate: true });
     const one = modelOf(healthy, [member(1), member(2), late(3)], healthy);
-    assert.deepEqual(eventTexts(one).slice(-2), ["n3: is slow to answer", "n3: answers again, after 1 s"]);
+    assert.deepEqual(eventTexts(one).slice(-2), [
+      "n3: is slow to respond",
+      "n3: is responding again after 1 s",
+    ]);
     const all = modelOf([late(1), late(2), late(3)]);
     assert.equal(all.health, "late");
     assert.equal(modelOf([member(1), late(2), silent(3)]).health, "late", "with n2 there is a quorum");
@@ -126,13 +132,13 @@ describe("The model of a cluster", () => {
     const gone = modelOf(
       healthy,
       [member(1), member(2), late(3)],
-      [member(1), member(2), silent(3, "no answer in time")],
+      [member(1), member(2), silent(3, "request timed out")],
     );
     assert.deepEqual(states(gone), ["n1 healthy", "n2 healthy", "n3 unreachable"]);
-    assert.equal(eventTexts(gone).at(-1), "n3: lost: no answer in time");
+    assert.equal(eventTexts(gone).at(-1), "n3: is unreachable: request timed out");
   });
 
-  it("keeps the last picture when nobody answers, and says since when", () => {
+  it("keeps the last state and the time of the last response if no member responds", () => {
     const alarmed = healthy.map((each) => ({
       ...each,
       status: status({ errors: ["memberID:161 alarm:NOSPACE"] }),
@@ -146,16 +152,16 @@ describe("The model of a cluster", () => {
     assert.deepEqual(model.alarms, ["NOSPACE n1"]);
     assert.ok(
       !eventTexts(model).some((text) => /no leader|cleared/.test(text)),
-      "what nobody says has not happened",
+      "no event is inferred without a response",
     );
   });
 
-  it("introduces the cluster when it answers for the first time, however long that took", () => {
+  it("describes the cluster at its first response, even after failed samples", () => {
     const model = modelOf([], [silent(1), silent(2), silent(3)], healthy);
-    assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 leads in term 14"]);
+    assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 is the leader in term 14"]);
   });
 
-  it("starts anew when another cluster answers at the same addresses", () => {
+  it("discards the model if a different cluster responds at the same addresses", () => {
     const other = { ...sample(1, [member(7)]), clusterId: "f00" };
     const model = updateModel(modelOf(healthy), other);
     assert.deepEqual(
@@ -165,7 +171,7 @@ describe("The model of a cluster", () => {
     assert.equal(model.events.length, 1);
   });
 
-  it("tells of members that are added, promoted and removed", () => {
+  it("emits events for added, promoted and removed members", () => {
     const learner = member(4, { isLearner: true, status: status({ isLearner: true }) });
     const model = modelOf(
       healthy,
@@ -182,7 +188,7 @@ describe("The model of a cluster", () => {
     ]);
   });
 
-  it("tells each alarm once for the cluster, and its end", () => {
+  it("emits one event per cluster when an alarm is raised or cleared", () => {
     const alarmed = healthy.map((each) => ({
       ...each,
       status: status({ errors: ["memberID:162 alarm:NOSPACE "] }),
@@ -198,18 +204,18 @@ describe("The model of a cluster", () => {
     ]);
   });
 
-  it("tells that a member runs another version after it was replaced", () => {
+  it("emits an event when a member's version changes", () => {
     const upgraded = [member(1), member(2), member(3, { status: status({ version: "3.7.0" }) })];
     assert.deepEqual(eventTexts(modelOf(healthy, upgraded)).slice(1), ["n3: now runs version 3.7.0"]);
   });
 });
 
-describe("The lag of a member", () => {
+describe("updateModel: member lag", () => {
   const behind = (entries: number, change: Partial<MemberSample> = {}) =>
     member(3, { status: status({ applied: 2_901_337 - entries }), ...change });
   const with3 = (third: MemberSample) => [member(1), member(2), third];
 
-  it("is counted behind the furthest member of all", () => {
+  it("is measured against the most advanced member", () => {
     const model = modelOf(with3(behind(239)));
     assert.deepEqual(
       model.members.map(({ lag }) => lag),
@@ -218,13 +224,13 @@ describe("The lag of a member", () => {
     assert.equal(model.members[2]!.state, "healthy");
   });
 
-  it("counts from the furthest that was ever seen, though that member is gone", () => {
+  it("is measured against the last index of an unreachable member that was ahead", () => {
     const ahead = member(1, { status: status({ index: 3_000_000, applied: 3_000_000 }) });
     const model = modelOf([ahead, member(2), member(3)], [silent(1), member(2), member(3)]);
     assert.equal(model.members[1]!.lag, 3_000_000 - 2_901_337);
   });
 
-  it("makes a member slow only when it stays for three samples, and healthy again after three without", () => {
+  it("marks a member as slow after three lagging samples, and as healthy after three normal ones", () => {
     const lagging = with3(behind(5_000));
     assert.equal(modelOf(healthy, lagging, lagging).members[2]!.state, "healthy");
     const slow = [healthy, ...repeat(3, lagging)];
@@ -233,12 +239,12 @@ describe("The lag of a member", () => {
     const after = modelOf(...slow, ...repeat(3, healthy));
     assert.equal(after.members[2]!.state, "healthy");
     assert.deepEqual(eventTexts(after).slice(1), [
-      "n3: is slow: answers in 1 ms, 5000 entries behind",
-      "n3: is no longer slow, after 3 s",
+      "n3: is slow: response 1 ms, 5000 entries behind",
+      "n3: is no longer slow after 3 s",
     ]);
   });
 
-  it("is no slowness when it is what the others write between two answers", () => {
+  it("does not mark a member as slow if the write rate explains its lag", () => {
     const at = (second: number) => {
       const index = 1_000_000 + second * 20_000;
       const latest = status({ index, applied: index });
@@ -253,7 +259,7 @@ describe("The lag of a member", () => {
     assert.deepEqual(states(model), ["n1 healthy", "n2 healthy", "n3 healthy"]);
   });
 
-  it("of a member that is back is catching up, with how far it is and how long the rest will take", () => {
+  it("shows a returning member as catching up, with progress and remaining time", () => {
     const away = with3(silent(3));
     const model = modelOf(
       healthy,
@@ -268,27 +274,27 @@ describe("The lag of a member", () => {
     assert.ok(Math.abs(third!.progress!.share - (1 - 100_000 / 2_901_337)) < 1e-9);
     const after = modelOf(healthy, away, with3(behind(300_000)), with3(behind(100_000)), healthy);
     assert.deepEqual(eventTexts(after).slice(1), [
-      "n3: lost: connection refused",
+      "n3: is unreachable: connection refused",
       "n3: is back after 1 s",
-      "n3: catches up",
-      "n3: has caught up, in 2 s",
+      "n3: is catching up",
+      "n3: caught up in 2 s",
     ]);
   });
 });
 
-describe("The numbers over time", () => {
+describe("updateModel: rates, latency and storage", () => {
   const counting = (puts: number, ranges: number) =>
     [1, 2, 3].map((number) => member(number, { metrics: metrics({ puts, ranges }) }));
   const current = (model: ClusterModel, name: string) =>
     [...model.throughput, ...model.latency].find((series) => series.name === name)?.current;
 
-  it("count a write once though every member applies it, and reads where they were served", () => {
+  it("counts each write once, and sums reads over the members", () => {
     const model = modelOf(counting(1_000, 500), counting(1_204, 700));
     assert.equal(current(model, "put"), 204);
     assert.equal(current(model, "range"), 600);
   });
 
-  it("are unknown after one sample, and a blank in the history where a sample had none", () => {
+  it("has no rate after one sample, and leaves gaps for samples without metrics", () => {
     const first = modelOf(counting(1, 1));
     assert.equal(current(first, "put"), undefined);
     const model = modelOf(counting(0, 0), counting(10, 0), healthy, counting(30, 0), counting(40, 0));
@@ -301,16 +307,16 @@ describe("The numbers over time", () => {
     ]);
   });
 
-  it("take a counter that fell for one of a new process", () => {
+  it("treats a counter that decreased as a restart", () => {
     assert.equal(current(modelOf(counting(1_000, 0), counting(40, 0)), "put"), 40);
   });
 
-  it("keep a rate while the same metrics stand for two samples", () => {
+  it("keeps the rate if metrics were not fetched again for a sample", () => {
     const later = counting(1_100, 0);
     assert.equal(current(modelOf(counting(1_000, 0), later, later), "put"), 100);
   });
 
-  it("take the fsync of the worst member over the last samples only, and call it slow when it stays", () => {
+  it("reports the worst member's fsync p99 over the recent window, and marks the member as slow", () => {
     const writing = (fsync: ReturnType<typeof histogram>) => [
       member(1, { metrics: metrics() }),
       member(2, { metrics: metrics() }),
@@ -326,12 +332,12 @@ describe("The numbers over time", () => {
     );
     assert.equal(current(model, "fsync"), 100);
     assert.equal(model.members[2]!.state, "slow");
-    // Twelve samples later nothing of it is in the window.
+    // The slow fsyncs leave the window after ten more samples.
     const calm = Array.from({ length: 14 }, () => writing(histogram(100, 0, 0, 50)));
     assert.equal(current(modelOf(start, later, ...calm), "fsync"), undefined);
   });
 
-  it("show the fullest member and the smallest quota", () => {
+  it("reports the largest database and the smallest quota", () => {
     const model = modelOf([
       member(1, { status: status({ dbSizeBytes: 10, inUseBytes: 5, quotaBytes: 100 }) }),
       member(2, { status: status({ dbSizeBytes: 20, inUseBytes: 15, quotaBytes: 80 }), metrics: metrics() }),
@@ -342,7 +348,7 @@ describe("The numbers over time", () => {
     );
   });
 
-  it("take the quota from the metrics where the status has none, as with older servers", () => {
+  it("takes the quota from the metrics if the status has none, as with older servers", () => {
     const model = modelOf([
       member(1, { status: status({ quotaBytes: 0 }), metrics: metrics({ quotaBytes: 77 }) }),
     ]);
@@ -350,7 +356,7 @@ describe("The numbers over time", () => {
   });
 });
 
-describe("Any sequence of samples", () => {
+describe("updateModel: arbitrary samples", () => {
   const statuses = fc.record({
     version: fc.constantFrom("3.4.23", "3.6.0"),
     clusterVersion: fc.constantFrom("", "3.6.0"),
@@ -373,20 +379,20 @@ describe("Any sequence of samples", () => {
         fc.boolean(),
         fc.nat(2_000),
       )
-      .map(([number, said, isLearner, answerMs]) =>
-        said === undefined
+      .map(([number, reported, isLearner, responseMs]) =>
+        reported === undefined
           ? { ...silent(number), isLearner }
           : member(number, {
-              status: said,
+              status: reported,
               isLearner,
-              responseMs: answerMs,
-              metrics: metrics({ puts: said.revision }),
+              responseMs: responseMs,
+              metrics: metrics({ puts: reported.revision }),
             }),
       ),
     { selector: ({ id }) => id },
   );
 
-  it("makes a model whose numbers hang together, and the same one each time", () => {
+  it("produces a consistent and deterministic model", () => {
     fc.assert(
       fc.property(fc.array(members, { minLength: 1, maxLength: 8 }), (steps) => {
         const model = modelOf(...steps);
@@ -415,7 +421,7 @@ describe("Any sequence of samples", () => {
     );
   });
 
-  it("never remembers more than it can show", () => {
+  it("bounds the number of events and the length of the histories", () => {
     let model: ClusterModel | undefined;
     for (let second = 0; second < 500; second++) {
       model = updateModel(
