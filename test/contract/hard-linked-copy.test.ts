@@ -16,7 +16,7 @@ import { NodeFs } from "../../src/lib/fs/fs.ts";
 import { entryType } from "../../src/server/raft/index.ts";
 import { createWal, openRocksDatabase, openWal, type Wal } from "../../src/server/storage/index.ts";
 import { skipIf } from "../support/harness/skip.ts";
-import { logWorld } from "../unit/server/storage/wal/wal-fixture.ts";
+import { logFixture } from "../unit/server/storage/wal/wal-fixture.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
 describe("A copy made with hard links", function () {
@@ -53,7 +53,7 @@ describe("A copy made with hard links", function () {
   });
 
   it("keeps its WAL unchanged when the original is opened and written again", async () => {
-    const optionsOf = (directory: string) => logWorld(fs, { directory }).options;
+    const optionsOf = (directory: string) => logFixture(fs, { directory }).options;
     await createWal(optionsOf(original));
     const first = await openWal(optionsOf(original));
     await append(first.wal, 1);

@@ -14,7 +14,7 @@ import {
 } from "../../../../src/server/storage/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
-import { identity, logWorld, salt } from "./wal/wal-fixture.ts";
+import { identity, logFixture, salt } from "./wal/wal-fixture.ts";
 
 const path = "/var/store";
 
@@ -26,17 +26,17 @@ async function initialized(fs = new SimFs({ seed: 1 })): Promise<SimFs> {
 }
 
 function populate(fs: SimFs): (paths: MemberPaths) => Promise<void> {
-  return ({ wal }) => createWal({ ...logWorld(fs).options, directory: wal }, salt);
+  return ({ wal }) => createWal({ ...logFixture(fs).options, directory: wal }, salt);
 }
 
-describe("The data directory", () => {
-  it("is nobody's when new, then the member's for good", async () => {
+describe("DataDir", () => {
+  it("has no identity when new, and keeps the identity from initialize() across a power loss", async () => {
     const fs = new SimFs({ seed: 1 });
     const fresh = await DataDir.open(fs, path, silentLogger);
     assert.equal(fresh.identity, undefined);
     await fresh.initialize(identity, "memory", populate(fs));
     assert.deepEqual(fresh.identity, identity);
-    await assert.rejects(fresh.initialize(identity, "memory", populate(fs)), /belongs to a member already/);
+    await assert.rejects(fresh.initialize(identity, "memory", populate(fs)), /is already initialized/);
     await fresh.close();
     const again = await DataDir.open(fs.reboot("dropped", { seed: 2 }), path, silentLogger);
     assert.deepEqual(again.identity, identity);
@@ -44,25 +44,25 @@ describe("The data directory", () => {
       wal: `${path}/member/wal`,
       snapshots: `${path}/member/snap`,
       database: `${path}/member/db`,
-      quotaMark: `${path}/member/quota-full`,
-      forgottenMark: `${path}/member/past-forgotten`,
+      quotaMarker: `${path}/member/quota-full`,
+      dataLossMarker: `${path}/member/past-forgotten`,
       member: `${path}/member`,
     });
   });
 
-  it("opens on a full disk once the drafts of snapshots have made room, which only a server may leave there", async () => {
+  it("removes temporary snapshot files to take the lock on a full disk, unless a server holds the lock", async () => {
     const fs = await initialized();
-    const draft = `${path}/member/snap/0000000000000009-f000000000000000.snap.tmp`;
+    const temporary = `${path}/member/snap/0000000000000009-f000000000000000.snap.tmp`;
     const whole = `${path}/member/snap/0000000000000007-0000000000000001.snap`;
-    for (const each of [draft, whole]) fs.place(each, Buffer.alloc(1_000));
+    for (const each of [temporary, whole]) fs.place(each, Buffer.alloc(1_000));
     const holder = await DataDir.open(fs, path, silentLogger);
     fs.capacityBytes = 0;
     fs.capacityBytes = -(await fs.freeBytes());
     await assert.rejects(DataDir.open(fs, path, silentLogger), /in use by process/);
-    assert.ok((await fs.stat(draft)) !== undefined, "a server is writing it");
+    assert.ok((await fs.stat(temporary)) !== undefined, "the running server may still be writing this file");
     await holder.close();
     await (await DataDir.open(fs, path, silentLogger)).close();
-    assert.equal(await fs.stat(draft), undefined);
+    assert.equal(await fs.stat(temporary), undefined);
     assert.ok((await fs.stat(whole)) !== undefined);
     fs.capacityBytes -= 1_000;
     await assert.rejects(
@@ -71,7 +71,7 @@ describe("The data directory", () => {
     );
   });
 
-  it("is looked into without being made, locked or taken for a member's too early", async () => {
+  it("holdsMember() creates and locks nothing, and is true only after initialization", async () => {
     const fs = new SimFs({ seed: 1 });
     assert.equal(await DataDir.holdsMember(fs, path), false);
     assert.equal(await fs.stat(path), undefined);
@@ -82,7 +82,7 @@ describe("The data directory", () => {
     await directory.close();
   });
 
-  it("is unused when nothing is in it, or what a restore that broke off has left", async () => {
+  it("isUnused() is true only for a missing or empty directory, or the remains of an interrupted restore", async () => {
     const fs = new SimFs({ seed: 1 });
     assert.equal(await DataDir.isUnused(fs, path), true);
     await fs.createDirectory(path);
@@ -96,12 +96,13 @@ describe("The data directory", () => {
     assert.equal(await DataDir.isUnused(fs, "/file"), false);
   });
 
-  it("is no server's to begin with after a restore broke off, and a restore's to begin anew", async () => {
+  it("rejects a server after an interrupted restore, but lets the restore start again", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member.restore/wal`);
     await assert.rejects(
       DataDir.open(fs, path, silentLogger),
-      (error) => error instanceof UsageError && /did not end/.test(error.message) && /again/.test(error.hint),
+      (error) =>
+        error instanceof UsageError && /did not finish/.test(error.message) && /again/.test(error.hint),
     );
     const directory = await DataDir.open(fs, path, silentLogger, "restore");
     assert.equal(await fs.stat(`${path}/member.restore`), undefined);
@@ -111,12 +112,12 @@ describe("The data directory", () => {
     await directory.discard();
     assert.deepEqual(await fs.readDirectory(path), []);
     await directory.initialize(identity, "memory", populate(fs));
-    await assert.rejects(directory.discard(), /belongs to a member/);
+    await assert.rejects(directory.discard(), /it is initialized/);
     await directory.close();
     assert.deepEqual((await DataDir.open(fs, path, silentLogger)).identity, identity);
   });
 
-  it("is as new again once it is emptied, for another member too", async () => {
+  it("can be initialized for another member after empty()", async () => {
     const fs = new SimFs({ seed: 1 });
     const directory = await DataDir.open(fs, path, silentLogger);
     await directory.initialize(identity, "memory", populate(fs));
@@ -128,7 +129,7 @@ describe("The data directory", () => {
     assert.equal(again.identity?.memberId, 77n);
   });
 
-  it("has lost a member's name for good before any of its files goes, so that a power cut never leaves half of one", async () => {
+  it("empty() durably renames the member directory before deleting it, so a power loss cannot leave half a member", async () => {
     const emptied = async (fs: SimFs): Promise<void> => (await DataDir.open(fs, path, silentLogger)).empty();
     const counted = (await initialized()).reboot("clean", { seed: 1 });
     await emptied(counted);
@@ -137,7 +138,7 @@ describe("The data directory", () => {
     assert.equal(await DataDir.holdsMember(fs.reboot("dropped", { seed: 1 }), path), false);
   });
 
-  it("is not emptied once another process has taken it", async () => {
+  it("empty() fails and deletes nothing if another process has taken the lock", async () => {
     const fs = await initialized();
     const directory = await DataDir.open(fs, path, silentLogger);
     fs.takeLock(`${path}/lock`);
@@ -145,7 +146,7 @@ describe("The data directory", () => {
     assert.ok(await DataDir.holdsMember(fs, path));
   });
 
-  it("is not emptied where somebody has put a file of theirs into it", async () => {
+  it("empty() deletes nothing if the member directory contains foreign files", async () => {
     for (const name of ["notes.txt", "snap/backup.snap", "wal/mine"]) {
       const fs = await initialized();
       fs.place(`${path}/member/${name}`, Buffer.from("x"));
@@ -155,7 +156,7 @@ describe("The data directory", () => {
     }
   });
 
-  it("is new or whole wherever a crash interrupts its creation", async () => {
+  it("is either uninitialized or complete after a crash at any point of initialize()", async () => {
     const { operations } = await initialized();
     assert.ok(operations > 15);
     for (let crashAt = 1; crashAt <= operations; crashAt++) {
@@ -166,7 +167,7 @@ describe("The data directory", () => {
         const found = await DataDir.open(survivor, path, silentLogger);
         if (found.identity === undefined) await found.initialize(identity, "memory", populate(survivor));
         assert.deepEqual(found.identity, identity);
-        const { wal } = await openWal({ ...logWorld(survivor).options, directory: found.paths.wal });
+        const { wal } = await openWal({ ...logFixture(survivor).options, directory: found.paths.wal });
         await wal.close();
         assert.deepEqual(await survivor.readDirectory(path), ["member"]);
         const afterPowerLoss = await DataDir.open(
@@ -179,7 +180,7 @@ describe("The data directory", () => {
     }
   });
 
-  it("is not created when an operation of it fails, and can be created afterwards", async () => {
+  it("throws StorageFailure if any file operation of the initialization fails, and can be initialized afterwards", async () => {
     const { operations } = await initialized();
     for (let operation = 1; operation <= operations; operation++) {
       const fs = new SimFs({ seed: operation, failAt: { operation, code: "EIO" } });
@@ -188,7 +189,7 @@ describe("The data directory", () => {
     }
   });
 
-  it("serves one process at a time", async () => {
+  it("rejects a second open() until the first is closed", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await DataDir.open(fs, path, silentLogger);
     await assert.rejects(DataDir.open(fs, path, silentLogger), (error) => {
@@ -200,25 +201,32 @@ describe("The data directory", () => {
     await (await DataDir.open(fs, path, silentLogger)).close();
   });
 
-  it("of etcd is recognised and refused", async () => {
+  it("rejects an etcd data directory", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member/snap`);
     fs.place(`${path}/member/snap/db`, Buffer.alloc(10));
     await assert.rejects(DataDir.open(fs, path, silentLogger), (error) => {
       assert.ok(error instanceof UsageError);
-      return /is a data directory of etcd/.test(error.message);
+      return /is an etcd data directory/.test(error.message);
     });
     fs.place(`${path}/other`, Buffer.alloc(1));
-    await assert.rejects(DataDir.open(fs, path, silentLogger), UsageError, "the lock was given back");
+    await assert.rejects(
+      DataDir.open(fs, path, silentLogger),
+      UsageError,
+      "the failed open() must release the lock",
+    );
   });
 
-  it("of a newer MetaStore is refused", async () => {
+  it("rejects a directory with a newer format", async () => {
     const fs = await initialized();
     fs.place(`${path}/member/metadata`, Buffer.from('{"format":99,"shape":"unknown"}'));
-    await assert.rejects(DataDir.open(fs, path, silentLogger), /format 99, this MetaStore reads up to \d/);
+    await assert.rejects(
+      DataDir.open(fs, path, silentLogger),
+      /format 99, but this version of MetaStore reads only formats up to \d/,
+    );
   });
 
-  it("of a development build is rejected with instructions, and no file changes", async () => {
+  it("rejects a directory from a development build with instructions, and changes no file", async () => {
     for (const format of [1, 2, 3]) {
       const fs = await initialized();
       fs.place(
@@ -235,7 +243,7 @@ describe("The data directory", () => {
     }
   });
 
-  it("takes a newer format, in one step wherever a crash comes, and none that is older", async () => {
+  it("raiseFormat() is atomic across a crash and never lowers the format", async () => {
     const raised = async (fs: SimFs): Promise<SimFs> => {
       const directory = await DataDir.open(fs, path, silentLogger);
       await directory.raiseFormat(dataDirFormats.last + 1);
@@ -254,12 +262,12 @@ describe("The data directory", () => {
       if (crashAt > operations) assert.equal(formatOf(survivor), dataDirFormats.last + 1);
       const opening = DataDir.open(survivor, path, silentLogger);
       if (formatOf(survivor) > dataDirFormats.last)
-        await assert.rejects(opening, /this MetaStore reads up to/);
+        await assert.rejects(opening, /MetaStore reads only formats up to/);
       else assert.deepEqual((await opening).identity, identity, `at ${crashAt}`);
     }
   });
 
-  it("with damaged metadata is refused, whichever bit it is", async () => {
+  it("rejects metadata that has a flipped bit, is truncated, is malformed or is missing", async () => {
     const fs = await initialized();
     const metadata = fs.contentOf(`${path}/member/metadata`);
     for (let bit = 0; bit < metadata.length * 8; bit++) {
@@ -274,26 +282,26 @@ describe("The data directory", () => {
     }
     for (const text of ["null", "7", '{"format":4}', '{"format":4,"clusterId":"c1","memberId":"xyz"}']) {
       fs.place(`${path}/member/metadata`, Buffer.from(text));
-      await assert.rejects(DataDir.open(fs, path, silentLogger), /is damaged/);
+      await assert.rejects(DataDir.open(fs, path, silentLogger), /is corrupt/);
     }
     await fs.unlink(`${path}/member/metadata`);
     await assert.rejects(DataDir.open(fs, path, silentLogger), /metadata is missing/);
   });
 
-  it("that is a file, or cannot be written, is refused with the cause", async () => {
+  it("throws StorageFailure if the path is below a regular file", async () => {
     const fs = new SimFs({ seed: 1 });
     fs.place("/file", Buffer.alloc(1));
     await assert.rejects(DataDir.open(fs, "/file/store", silentLogger), StorageFailure);
   });
 
-  it("is for its owner only, on the real file system too (CVE-2020-15113, etcd PR 11798)", async function () {
+  it("restricts permissions to the owner on a real file system, also for an existing directory (CVE-2020-15113, etcd PR 11798)", async function () {
     skipIf(this, process.platform === "win32" && "does not apply to Windows");
     const parent = mkdtempSync(join(tmpdir(), "metastore-dir-"));
     try {
       const store = join(parent, "a", "b");
       const fs = new NodeFs();
       const directory = await DataDir.open(fs, store, silentLogger);
-      const options = { ...logWorld(fs).options, ...identity };
+      const options = { ...logFixture(fs).options, ...identity };
       await directory.initialize(identity, "memory", ({ wal }) =>
         createWal({ ...options, directory: wal }, salt),
       );

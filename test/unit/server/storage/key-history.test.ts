@@ -4,7 +4,7 @@ import { runInNewContext } from "node:vm";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { put, tombstone } from "../../../contract/engine-fixture.ts";
 
-/** Puts at 2, 4 and 6, a tombstone at 8, a put at 10. */
+/** Returns a history with puts at revisions 2, 4 and 6, a tombstone at 8 and a put at 10. */
 function createHistory(): KeyHistory {
   const history = new KeyHistory(put("a", 2, 0));
   for (const record of [put("a", 4, 0), put("a", 6, 0), tombstone("a", 8, 0), put("a", 10, 0)])
@@ -22,7 +22,7 @@ describe("KeyHistory", () => {
     assert.equal(new KeyHistory(put("a", 2, 0)).newest(1), undefined);
   });
 
-  it("compaction forgets what is older than the newest record up to the revision", () => {
+  it("compact() drops the records before the newest one at the compact revision", () => {
     const history = createHistory();
     assert.equal(history.compact(1), true);
     assert.equal(history.newest(2)?.modRevision, 2);
@@ -33,7 +33,7 @@ describe("KeyHistory", () => {
     assert.equal(history.compact(4), true);
   });
 
-  it("compaction keeps a tombstone at the revision and forgets one below it", () => {
+  it("compact() keeps a tombstone at the compact revision and drops one below it", () => {
     const history = createHistory();
     assert.equal(history.compact(8), true);
     assert.equal(history.newest(8)?.modRevision, 8);
@@ -42,7 +42,7 @@ describe("KeyHistory", () => {
     assert.equal(history.newest(10)?.modRevision, 10);
   });
 
-  it("keeps what a compaction would leave, and says so before it, after it and after earlier ones", () => {
+  it("keeps() predicts which records a compaction keeps, regardless of earlier compactions", () => {
     for (let revision = 1; revision <= 11; revision++) {
       for (const earlier of [0, 3, 7, revision]) {
         const [history, records] = [createHistory(), createHistory()];
@@ -61,7 +61,7 @@ describe("KeyHistory", () => {
     }
   });
 
-  it("a key with a few records takes little more for them than a reference each", () => {
+  it("stores a few older records without reserving spare array capacity", () => {
     setFlagsFromString("--expose-gc");
     const collectGarbage = runInNewContext("gc") as () => void;
     const record = put("a", 2, 0);
@@ -71,11 +71,11 @@ describe("KeyHistory", () => {
     for (const history of histories) for (let i = 0; i < 4; i++) history.push(record);
     collectGarbage();
     const bytes = (process.memoryUsage().heapUsed - before) / histories.length;
-    // An array of four takes 64 to 80, one with room for more above 200.
-    assert.ok(bytes < 120, `${bytes.toFixed(0)} bytes a key`);
+    // An exactly sized array of four takes 64 to 80 bytes. One with spare capacity takes more than 200.
+    assert.ok(bytes < 120, `${bytes.toFixed(0)} bytes per key`);
   });
 
-  it("a tombstone at the end leaves nothing once the revision is past it", () => {
+  it("compact() reports an empty history once the compact revision is past a final tombstone", () => {
     const history = new KeyHistory(put("a", 2, 0));
     history.push(tombstone("a", 3, 0));
     assert.equal(history.compact(3), true);

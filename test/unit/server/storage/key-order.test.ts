@@ -9,7 +9,7 @@ import { costOf } from "../../../../src/server/storage/record-cost.ts";
 import { put, tombstone } from "../../../contract/engine-fixture.ts";
 
 const RUN = 8_192;
-const noTurn = (): Promise<void> => Promise.resolve();
+const noYield = (): Promise<void> => Promise.resolve();
 
 function keysOf(map: SortedMap<KeyHistory>): ByteString[] {
   const keys: ByteString[] = [];
@@ -22,11 +22,14 @@ function keysOf(map: SortedMap<KeyHistory>): ByteString[] {
 
 const ignore = (): void => {};
 
-/** Orders a put of each of these keys, and behind all of them a tombstone of each that `isDead`. */
+/**
+ * Sorts a put of each key, followed by a tombstone for each key that `isDead` selects. Returns the live and
+ * the deleted keys.
+ */
 async function ordered(
   keys: readonly string[],
   isDead = (_key: string): boolean => false,
-  yieldControl = noTurn,
+  yieldControl = noYield,
 ) {
   const order = new KeyOrder(ignore);
   for (const [i, key] of keys.entries()) order.add(new KeyHistory(put(key, i + 2, 0)));
@@ -38,7 +41,7 @@ async function ordered(
 }
 
 describe("KeyOrder", () => {
-  it("of nothing is nothing", async () => {
+  it("returns empty maps for no records", async () => {
     assert.deepEqual(await ordered([]), { live: [], dead: [] });
   });
 
@@ -47,7 +50,7 @@ describe("KeyOrder", () => {
     ["descending", (i: number) => 1_000_000 - i],
     ["scattered", (i: number) => (i * 7_919) % 1_000_003],
   ] as const) {
-    it(`puts ${name} keys of many runs in order, and those of deleted keys apart`, async () => {
+    it(`sorts ${name} keys across several runs, and separates deleted keys`, async () => {
       const keys = Array.from({ length: 5 * RUN + 17 }, (_, i) => String(place(i)).padStart(7, "0"));
       const isDead = (key: string): boolean => key.endsWith("3");
       const sorted = [...keys].sort();
@@ -58,7 +61,7 @@ describe("KeyOrder", () => {
     });
   }
 
-  it("joins the records of a key from many runs, oldest first, and tells whose history each is now", async () => {
+  it("joins a key's records from several runs into one history, oldest first, and reports each join", async () => {
     const joined: [revision: number, history: KeyHistory][] = [];
     const order = new KeyOrder((record, history) => joined.push([record.modRevision, history]));
     const revisions: number[] = [];
@@ -67,7 +70,7 @@ describe("KeyOrder", () => {
       if (isOurs) revisions.push(i + 2);
       order.add(new KeyHistory(put(isOurs ? "a" : `b${i}`, i + 2, 0)));
     }
-    const { live, latestBytes } = await order.order(noTurn);
+    const { live, latestBytes } = await order.order(noYield);
     const history = live.get("a" as ByteString) as KeyHistory;
     assert.deepEqual(
       joined,
@@ -80,8 +83,8 @@ describe("KeyOrder", () => {
     assert.equal(latestBytes, bytes);
   });
 
-  it("ends its turn after each 8,192 keys, however many there are", async () => {
-    for (const [count, turns] of [
+  it("yields to the event loop after every 8,192 keys", async () => {
+    for (const [count, yields] of [
       [RUN - 1, 0],
       [RUN, 1],
       [4 * RUN + 5, 4],
@@ -91,11 +94,11 @@ describe("KeyOrder", () => {
       await ordered(keys, undefined, async () => {
         ended++;
       });
-      assert.equal(ended, turns, `${count} keys`);
+      assert.equal(ended, yields, `${count} keys`);
     }
   });
 
-  it("equals one sort, whatever the keys and their order", async () => {
+  it("gives the same result as a plain sort for random keys", async () => {
     const key = fc.string({ unit: "binary-ascii", maxLength: 3 });
     await fc.assert(
       fc.asyncProperty(

@@ -5,7 +5,7 @@ import { KeyTable } from "../../../../src/server/storage/key-table.ts";
 import { put } from "../../../contract/engine-fixture.ts";
 
 describe("KeyTable", () => {
-  it("holds and forgets keys of every length and byte", () => {
+  it("stores and deletes keys of any length and byte values", () => {
     const table = new KeyTable();
     const keys = ["", "a", "\0", "\xff", "ab", "abc", "abcd", "abcde", "a".repeat(5_000)];
     for (let i = 0; i < 2_000; i++) keys.push(`/registry/pods/${i}`);

@@ -11,7 +11,7 @@ import { engineSuite } from "../../../contract/engine-suite.ts";
 engineSuite("MemoryEngine", () => ({ engine: new MemoryEngine() }));
 
 describe("MemoryEngine", () => {
-  it("a record counts its key, its value and a fixed overhead", () => {
+  it("counts a record's size as its key, its value and a fixed overhead", () => {
     const engine = new MemoryEngine();
     engine.append([put("key", 2, 0, "value")]);
     assert.equal(engine.stats().sizeBytes, 3 + 5 + RECORD_OVERHEAD_BYTES);
@@ -20,7 +20,7 @@ describe("MemoryEngine", () => {
     assert.equal(engine.storedBytes(), engine.stats().sizeBytes);
   });
 
-  it("many versions of one key are found at every revision and go in one compaction", () => {
+  it("finds any of 50,000 versions of one key, and removes them in one compaction", () => {
     const engine = new MemoryEngine();
     for (let modRevision = 2; modRevision < 50_002; modRevision++)
       engine.append([put("hot", modRevision, 0)]);
@@ -28,11 +28,11 @@ describe("MemoryEngine", () => {
       assert.equal(engine.at(put("hot", 2, 0).key, modRevision)?.modRevision, modRevision);
     let steps = 1;
     while (!engine.compactStep(50_000, 1_000)) steps++;
-    assert.ok(steps >= 45 && steps <= 51, `${steps} bites of a thousand`);
+    assert.ok(steps >= 45 && steps <= 51, `${steps} batches of 1,000 records`);
     assert.equal(engine.stats().records, 2);
   });
 
-  it("a compaction looks at what was written since the last one, not at all that is kept", () => {
+  it("examines only the records written since the previous compaction", () => {
     const engine = new MemoryEngine();
     for (let i = 0; i < 20_000; i++) engine.append([put(`k${i}`, 2 + i, 0)]);
     let revision = 20_001;
@@ -45,7 +45,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("many compactions, some of them given up for a later one, leave what one would", () => {
+  it("gives the same result for many compactions, some interrupted by later ones, as for a single one", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
       const [engine, whole] = [new MemoryEngine(), new MemoryEngine()];
@@ -73,7 +73,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("what a compaction keeps is read in bites, before it, while it removes and after it", () => {
+  it("kept() returns the records that survive a compaction, before, during and after it", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const prng = createPrng(seed);
       const history = Array.from({ length: 3_000 }, (_, i) => {
@@ -91,9 +91,9 @@ describe("MemoryEngine", () => {
         const cursor = engine.kept(0, 2_900, revision);
         const kept: VersionedRecord[] = [];
         for (let isLast = false; !isLast; ) {
-          const bite = cursor.next(1 + prng.below(400));
-          kept.push(...bite.records);
-          ({ isLast } = bite);
+          const batch = cursor.next(1 + prng.below(400));
+          kept.push(...batch.records);
+          ({ isLast } = batch);
           if (reading > 0 && !isCompacted) isCompacted = engine.compactStep(revision, 1 + prng.below(200));
         }
         assert.deepEqual(kept, expected, `seed ${seed}, reading ${reading}`);
@@ -101,7 +101,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("a replacement of many keys, some written again or deleted on the way, is what the same appends make", async () => {
+  it("has the same contents after restoring many records as after appending them", async () => {
     const prng = createPrng(5);
     const records: VersionedRecord[] = [];
     for (let modRevision = 2; modRevision < 30_002; modRevision++) {
@@ -113,7 +113,7 @@ describe("MemoryEngine", () => {
     const engine = new MemoryEngine();
     const replacement = engine.beginReplacement();
     for (let i = 0; i < records.length; i += 500) await replacement.append(records.slice(i, i + 500));
-    assert.throws(() => replacement.commit(), /prepared before it is committed/);
+    assert.throws(() => replacement.commit(), /prepare\(\) must complete before commit/);
     await replacement.prepare(turn);
     replacement.commit();
     const whole = { start: EMPTY, end: OPEN_END };
@@ -127,7 +127,7 @@ describe("MemoryEngine", () => {
     assert.deepEqual(engine.range(whole, 40_000, 0), appended.range(whole, 40_000, 0));
   });
 
-  it("after a replacement, whatever is written, read and compacted, answers are those of an engine that was appended to", async () => {
+  it("behaves the same after a restore as after appends, under random writes, reads and compactions", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const keys = 1 + prng.below(1_000);
@@ -154,8 +154,8 @@ describe("MemoryEngine", () => {
         assert.deepEqual(replaced.latest(key), appended.latest(key), `seed ${seed}, step ${step}`);
         assert.deepEqual(replaced.newest(key, at), appended.newest(key, at), `seed ${seed}, step ${step}`);
         if (prng.below(50) === 0) compacted = prng.below(revision + 1);
-        const bite = 1 + prng.below(30);
-        if (prng.below(3) === 0) for (const engine of engines) engine.compactStep(compacted, bite);
+        const batch = 1 + prng.below(30);
+        if (prng.below(3) === 0) for (const engine of engines) engine.compactStep(compacted, batch);
       }
       for (const engine of engines) while (!engine.compactStep(revision, 1_000));
       assert.deepEqual(replaced.stats(), appended.stats(), `seed ${seed}`);
@@ -166,7 +166,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("what compaction leaves is packed, so that a long life does not leave tiny chunks", () => {
+  it("keeps exactly the newest records through 200 compactions in small batches", () => {
     const engine = new MemoryEngine();
     let modRevision = 1;
     for (let round = 0; round < 200; round++) {

@@ -5,7 +5,7 @@ import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { RecordLog } from "../../../../src/server/storage/record-log.ts";
 import { put } from "../../../contract/engine-fixture.ts";
 
-/** Its key has no other record, as far as the log is told. */
+/** Appends a record with a history of its own and a size of 1. */
 const append = (log: RecordLog, record: VersionedRecord): void =>
   log.append(record, new KeyHistory(record), 1);
 
@@ -18,7 +18,7 @@ function createLog(count: number): RecordLog {
 const positions = (records: readonly VersionedRecord[]): number[] =>
   records.map((record) => record.modRevision * 2 + record.sub);
 
-/** What is left of it. */
+/** Reads a cursor to its end. */
 function rest(cursor: RecordCursor, countMax = 900): VersionedRecord[] {
   const records: VersionedRecord[] = [];
   for (;;) {
@@ -31,7 +31,7 @@ function rest(cursor: RecordCursor, countMax = 900): VersionedRecord[] {
 const positionsFrom = (log: RecordLog, fromRevision: number, toRevision: number): number[] =>
   positions(rest(log.cursor(fromRevision, toRevision)));
 
-/** Removes from the log up to a revision, in no order. */
+/** Removes, in random order, the records up to `toRevision` that `isKept` rejects. */
 function removeUpTo(log: RecordLog, toRevision: number, isKept: (record: VersionedRecord) => boolean): void {
   const prng = createPrng(toRevision);
   const removed = rest(log.cursor(0, toRevision)).filter((record) => !isKept(record));
@@ -42,7 +42,7 @@ function removeUpTo(log: RecordLog, toRevision: number, isKept: (record: Version
 }
 
 describe("RecordLog", () => {
-  it("reads any stretch of revisions, whole", () => {
+  it("returns all records of any revision range, for any page size", () => {
     const log = createLog(5_000);
     assert.equal(log.count, 5_000);
     assert.equal(log.newestRevision, 2_501);
@@ -64,29 +64,29 @@ describe("RecordLog", () => {
     }
   });
 
-  it("shows any stretch of revisions in bites, whatever is removed between them", () => {
+  it("visits a revision range in batches, even if records are removed between batches", () => {
     const log = createLog(5_000);
     const seen: number[] = [];
     let after: VersionedRecord | undefined;
-    let bites = 0;
+    let batches = 0;
     do {
       after = log.visit(100, 2_000, after, 300, ({ modRevision, sub }) => seen.push(2 * modRevision + sub));
-      bites++;
-      // What has been seen goes, and chunks move.
-      if (bites === 5) removeUpTo(log, 700, () => false);
+      batches++;
+      // Remove visited records, which repacks the chunks.
+      if (batches === 5) removeUpTo(log, 700, () => false);
     } while (after !== undefined);
     assert.deepEqual(
       seen,
       Array.from({ length: 3_802 }, (_, i) => 200 + i),
     );
-    assert.equal(bites, 13);
+    assert.equal(batches, 13);
     assert.equal(
-      log.visit(9_000, 9_999, undefined, 10, () => assert.fail("there is none")),
+      log.visit(9_000, 9_999, undefined, 10, () => assert.fail("there are no records in this range")),
       undefined,
     );
   });
 
-  it("removes any records, and knows how many are left and how large they are", () => {
+  it("tracks the count and size of the remaining records after removals", () => {
     for (const keptOf of [2, 3, 10, 100, 5_000]) {
       const log = createLog(5_000);
       const isKept = ({ modRevision, sub }: VersionedRecord): boolean =>
@@ -100,7 +100,7 @@ describe("RecordLog", () => {
     }
   });
 
-  it("a record that is not there cannot be removed", () => {
+  it("fails an assertion when removing a record that is not in the log", () => {
     const log = createLog(10);
     const record = put("a", 3, 0);
     append(log, put("a", 9, 0));
@@ -108,7 +108,7 @@ describe("RecordLog", () => {
     assert.throws(() => new RecordLog().remove(record), { name: "AssertionError" });
   });
 
-  it("shows each record with the history it came with, also after others were removed", () => {
+  it("keeps each record's key history after other records are removed", () => {
     const log = new RecordLog();
     const histories = new Map<VersionedRecord, KeyHistory>();
     for (let modRevision = 2; modRevision < 2_002; modRevision++) {
@@ -126,7 +126,7 @@ describe("RecordLog", () => {
     assert.equal(log.count, 250 + 501);
   });
 
-  it("a cursor keeps its place at every point of a removal, and loses nothing that stays", () => {
+  it("keeps a cursor's position across a removal, and skips no remaining record", () => {
     for (let taken = 0; taken <= 3_000; taken += 100) {
       const log = createLog(3_000);
       const open = log.cursor(0, 9_999);
@@ -149,7 +149,7 @@ describe("RecordLog", () => {
     }
   });
 
-  it("a cursor ends when other records take the place of all", () => {
+  it("ends open cursors on replaceBy()", () => {
     const log = createLog(100);
     const open = log.cursor(0, 9_999);
     assert.equal((open.next(10) as readonly VersionedRecord[]).length, 10);
@@ -158,7 +158,7 @@ describe("RecordLog", () => {
     assert.equal(positionsFrom(log, 0, 9_999).length, 200);
   });
 
-  it("removal of everything leaves an empty log that can be written again", () => {
+  it("accepts appends after all records have been removed", () => {
     const log = createLog(2_000);
     removeUpTo(log, 9_999, () => false);
     assert.equal(log.count, 0);

@@ -19,7 +19,7 @@ async function open(
   return await DiskEngine.open({ database, cacheSizeBytes, yieldControl: turn, onFailure });
 }
 
-/** With the record synced. */
+/** Opens an engine, appends `record` and syncs it. */
 async function openWith(database: DiskDatabase, record: VersionedRecord): Promise<DiskEngine> {
   const engine = await open(database);
   await engine.loader.load([{ kind: "key", key: record.key, revision: undefined }]);
@@ -28,7 +28,7 @@ async function openWith(database: DiskDatabase, record: VersionedRecord): Promis
   return engine;
 }
 
-/** How often the files have been rewritten from now on. */
+/** Returns a function that reports how often the database files have been rewritten since this call. */
 function countRewrites(database: PlainDiskDatabase): () => number {
   let rewrites = 0;
   const { compact } = database;
@@ -39,15 +39,17 @@ function countRewrites(database: PlainDiskDatabase): () => number {
   return () => rewrites;
 }
 
-/** Each call ends fewer than `turnsMax` turns later. */
-function slowDatabase(prng: Prng, turnsMax: number): PlainDiskDatabase {
+/**
+ * Returns a database whose calls take a random number of event-loop iterations, fewer than `iterationsMax`.
+ */
+function slowDatabase(prng: Prng, iterationsMax: number): PlainDiskDatabase {
   return new PlainDiskDatabase(async () => {
-    for (let i = prng.below(turnsMax); i > 0; i--) await turn();
+    for (let i = prng.below(iterationsMax); i > 0; i--) await turn();
   });
 }
 
-/** Writes go out after each append, and calls of the database end in turns that a seed draws. */
-async function restless(seed: number): Promise<EngineUnderTest> {
+/** Returns an engine that flushes after about half of its appends, on a database with random delays. */
+async function flushingEngine(seed: number): Promise<EngineUnderTest> {
   const prng = createPrng(seed);
   const database = slowDatabase(prng, 3);
   const engine = await open(database);
@@ -59,13 +61,16 @@ async function restless(seed: number): Promise<EngineUnderTest> {
   return { engine, close: () => engine.close() };
 }
 
-/** Nothing is written before the end: all is in layers. */
-async function lazy(): Promise<EngineUnderTest> {
+/** Returns an engine that does not flush until it is closed, so that all records stay in layers. */
+async function unflushedEngine(): Promise<EngineUnderTest> {
   const engine = await open(new PlainDiskDatabase());
   return { engine, close: () => engine.close() };
 }
 
-/** Every third of the keys is deleted again, half of those before the rest went to the database. */
+/**
+ * Returns an engine with `total` keys, a third of them deleted. Half of the deletions are in the database and
+ * half in a layer.
+ */
 async function manyKeys(total: number) {
   const engine = await open(new PlainDiskDatabase());
   const keyAt = (i: number): ByteString => put(`k${String(i).padStart(5, "0")}`, 1, 0).key;
@@ -84,11 +89,11 @@ async function manyKeys(total: number) {
   return { keyAt, alive, engine };
 }
 
-engineSuite("DiskEngine that writes all the time", () => restless(7));
-engineSuite("DiskEngine that has written nothing yet", lazy);
+engineSuite("DiskEngine with frequent flushes", () => flushingEngine(7));
+engineSuite("DiskEngine without flushes", unflushedEngine);
 
 describe("DiskEngine", () => {
-  it("finds after a restart what was synced, with its counts, its seal and what was kept beside it", async () => {
+  it("recovers synced records, counts, checkpoint, side data and lease attachments after a restart", async () => {
     const database = new PlainDiskDatabase();
     const first = await open(database);
     assert.equal(first.recovered.meta, undefined);
@@ -105,8 +110,7 @@ describe("DiskEngine", () => {
     const stats = first.stats();
     assert.equal(first.storedBytes(), database.sizeBytes());
     const { sizeBytes } = database;
-    database.sizeBytes = () =>
-      assert.fail("the counts, which every write looks at, ask the database nothing");
+    database.sizeBytes = () => assert.fail("stats() runs on every write and must not query the database");
     first.stats();
     database.sizeBytes = sizeBytes;
     const second = await open(database);
@@ -129,7 +133,7 @@ describe("DiskEngine", () => {
     assert.equal(database.openIterators, 0);
   });
 
-  it("gives records in one shape, wherever they are: an answer has them as they are", async () => {
+  it("returns records from disk with the same fields in the same order as appended records", async () => {
     const database = new PlainDiskDatabase();
     const record = put("k", 5, 0, "v");
     await (await openWith(database, record)).close();
@@ -141,7 +145,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("has a root in the form of format 1", async () => {
+  it("stores the root entry as format 1 JSON", async () => {
     const database = new PlainDiskDatabase();
     const engine = await openWith(database, put("k", 5, 1, "v"));
     const [bytes] = await database.getMany([rootKey]);
@@ -153,7 +157,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("names a root that is not whole, rather than to open with what is left of it", async () => {
+  it("fails to open if a field of the root entry is missing or has the wrong type", async () => {
     const database = new PlainDiskDatabase();
     await (await openWith(database, put("k", 5, 1, "v"))).close();
     const [bytes] = await database.getMany([rootKey]);
@@ -164,18 +168,18 @@ describe("DiskEngine", () => {
       for (const wrong of [undefined, null, {}, "1.5", -0.5]) {
         if (name === "side" && typeof wrong === "string") continue;
         await writeRoot({ ...root, [name]: wrong });
-        await assert.rejects(open(database), /database is damaged: the root entry/, `${name}: ${wrong}`);
+        await assert.rejects(open(database), /database is corrupt: the root entry/, `${name}: ${wrong}`);
       }
     }
     for (const other of [{ ...root, format: undefined }, null, 1, "root", [], {}]) {
       await writeRoot(other);
-      await assert.rejects(open(database), /database is damaged: the root entry/, JSON.stringify(other));
+      await assert.rejects(open(database), /database is corrupt: the root entry/, JSON.stringify(other));
     }
     await writeRoot(root);
     await (await open(database)).close();
   });
 
-  it("counts the keys behind every page from anywhere, of what is in the database and in layers", async () => {
+  it("returns the correct keys and total count for limited ranges that span the database and the layers", async () => {
     const prng = createPrng(5);
     const total = 3_000;
     const { keyAt, alive, engine } = await manyKeys(total);
@@ -201,18 +205,18 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("reads a key as it was when the read began, though it is deleted before the database answers", async () => {
+  it("returns a key as it was when the read began, even if it is deleted before the lookup completes", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const database = slowDatabase(prng, 6);
       const engine = await open(database, undefined, 0);
       const { key } = put("a", 2, 0);
-      const wants = [{ kind: "key", key, revision: undefined }] as const;
-      await engine.loader.load(wants);
+      const readSet = [{ kind: "key", key, revision: undefined }] as const;
+      await engine.loader.load(readSet);
       engine.append([put("a", 2, 0)]);
       await engine.sync();
-      await engine.loader.load(wants);
-      const reading = engine.loader.view(wants);
+      await engine.loader.load(readSet);
+      const reading = engine.loader.view(readSet);
       engine.append([tombstone("a", 3, 0)]);
       await engine.sync();
       assert.equal((await reading).latest(key)?.modRevision, 2, `seed ${seed}`);
@@ -220,7 +224,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("reads a key that was deleted while a compaction removes the last of it", async () => {
+  it("reads a deleted key as missing while a compaction removes its tombstone", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const database = slowDatabase(prng, 4);
@@ -245,7 +249,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("leaves nothing out of the history that goes to the database while a cursor over it is turned", async () => {
+  it("skips no record in a history cursor while records move from layers to the database", async () => {
     const last = 40;
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
@@ -280,7 +284,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("lets reads that have begun end before it closes, and begins no other", async () => {
+  it("finishes reads in flight before closing, and rejects new reads", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const prng = createPrng(seed);
       const database = slowDatabase(prng, 4);
@@ -299,15 +303,15 @@ describe("DiskEngine", () => {
       await assert.rejects(
         async () => await cursor.next(10),
         { code: "stopped" },
-        "it did not come to the end",
+        "a cursor must fail rather than appear to have reached the end",
       );
       const next = cursor.next(10);
-      assert.ok(next instanceof Promise, "nobody catches what is thrown at once");
+      assert.ok(next instanceof Promise, "the cursor must reject rather than throw synchronously");
       await assert.rejects(next, { code: "stopped" });
     }
   });
 
-  it("shows what it was before when a replacement was not committed, and nothing of it is left", async () => {
+  it("discards an uncommitted snapshot restore on restart and keeps the old contents", async () => {
     const database = new PlainDiskDatabase();
     const first = await open(database);
     await first.loader.load([{ kind: "key", key: put("a", 2, 0).key, revision: undefined }]);
@@ -325,7 +329,7 @@ describe("DiskEngine", () => {
     assert.equal(second.recovered.meta?.toString(), "old");
   });
 
-  it("is the replacement after a restart once that was committed and synced, and the old content is gone", async () => {
+  it("has only the restored contents after a committed snapshot restore and a restart", async () => {
     const database = new PlainDiskDatabase();
     const first = await open(database);
     const records = Array.from({ length: 1_000 }, (_, i) => put(`old${i}`, 2 + i, 0));
@@ -345,7 +349,7 @@ describe("DiskEngine", () => {
     assert.deepEqual([second.stats().liveKeys, second.stats().records], [2, 3]);
   });
 
-  it("goes on with the content that a read began with when a replacement is committed meanwhile", async () => {
+  it("completes a read on the old contents if a snapshot restore is committed meanwhile", async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const database = slowDatabase(createPrng(seed), 6);
       const engine = await open(database, undefined, 0);
@@ -363,7 +367,7 @@ describe("DiskEngine", () => {
         { kind: "key", key, revision: 11 },
         { kind: "range", interval, revision: 11, limit: 0 },
       ]);
-      for (let turns = seed % 8; turns > 0; turns--) await turn();
+      for (let iterations = seed % 8; iterations > 0; iterations--) await turn();
       replacement.commit();
       engine.flushSoon();
       const view = await reading;
@@ -375,7 +379,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("is after a crash either what was replaced or the replacement, whole", async () => {
+  it("has either all the old or all the restored contents after a crash during a restore", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const database = new SimDiskDatabase({ seed });
       const engine = await openWith(database, put("old", 2, 0));
@@ -385,7 +389,7 @@ describe("DiskEngine", () => {
       replacement.commit();
       engine.append([put("new", 4, 0)]);
       engine.flushSoon();
-      for (let turns = seed % 10; turns > 0; turns--) await turn();
+      for (let iterations = seed % 10; iterations > 0; iterations--) await turn();
       const found = await open(database.reboot("torn", { seed }));
       const records = await found.records(0, 9).next(9);
       assert.match(records.map(({ key }) => key).join(), /^(old|new,new)$/, `seed ${seed}`);
@@ -393,7 +397,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("begins nothing more once it is closed, also when a compaction goes on and hears that there is nothing to do", async () => {
+  it("does not start a file rewrite if a compaction finishes after close()", async () => {
     const failures: Error[] = [];
     const engine = await open(new SimDiskDatabase({ seed: 1 }), (failure) => failures.push(failure));
     await engine.loader.load([{ kind: "key", key: put("a", 2, 0).key, revision: undefined }]);
@@ -406,7 +410,7 @@ describe("DiskEngine", () => {
     assert.deepEqual(failures, []);
   });
 
-  it("misses nothing after a crash that its seal does not know to be compacted", async () => {
+  it("never loses compacted records in a crash unless the checkpoint records the compaction", async () => {
     let removed = 0;
     for (let seed = 1; seed <= 60; seed++) {
       const database = new SimDiskDatabase({ seed });
@@ -427,7 +431,7 @@ describe("DiskEngine", () => {
     assert.ok(removed > 5, `${removed} crashes came after the removal`);
   });
 
-  it("reads large records of the past a few at a time", async () => {
+  it("fetches large old versions in small batches", async () => {
     const database = new PlainDiskDatabase();
     const engine = await open(database);
     const keys = Array.from({ length: 60 }, (_, i) => `k${i + 10}`);
@@ -442,20 +446,20 @@ describe("DiskEngine", () => {
       engine.append([record]);
     }
     await engine.sync();
-    let most = 0;
+    let largestBatch = 0;
     const getMany = database.getMany.bind(database);
     database.getMany = (places) => {
-      most = Math.max(most, places.length);
+      largestBatch = Math.max(largestBatch, places.length);
       return getMany(places);
     };
     const interval = { start: put("k", 1, 0).key, end: OPEN_END };
     const view = await engine.loader.view([{ kind: "range", interval, revision: 61, limit: 0 }]);
     assert.deepEqual(view.range(interval, 61, 0).records, records.slice(0, 60));
-    assert.ok(most <= 16, `${most} records at once`);
+    assert.ok(largestBatch <= 16, `${largestBatch} records at once`);
     await engine.close();
   });
 
-  it("gives a change that goes on over many loads a megabyte of records at a time, however few those are", async () => {
+  it("limits a page of an incremental write to about a megabyte, even if it has few records", async () => {
     const engine = await open(new PlainDiskDatabase());
     const value = "x".repeat(400_000) as ByteString;
     const records = Array.from({ length: 8 }, (_, i) => ({ ...put(`k${i}`, 2 + i, 0), value }));
@@ -468,7 +472,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("refuses a read of more than it may bring into memory, and answers the next one", async () => {
+  it("rejects a read that exceeds readBytesMax, and serves the next read", async () => {
     const engine = await DiskEngine.open({
       database: new PlainDiskDatabase(),
       cacheSizeBytes: 0,
@@ -480,14 +484,14 @@ describe("DiskEngine", () => {
     await engine.loader.load(records.map(({ key }) => ({ kind: "key", key, revision: undefined })));
     for (const record of records) engine.append([record]);
     await engine.sync();
-    const want = {
+    const prefetch = {
       kind: "range",
       interval: { start: OPEN_END, end: OPEN_END },
       revision: undefined,
     } as const;
-    await assert.rejects(engine.loader.view([{ ...want, limit: 0 }]), { code: "responseTooLarge" });
-    const view = await engine.loader.view([{ ...want, limit: 5 }]);
-    assert.equal(view.range(want.interval, 21, 5).count, 20);
+    await assert.rejects(engine.loader.view([{ ...prefetch, limit: 0 }]), { code: "responseTooLarge" });
+    const view = await engine.loader.view([{ ...prefetch, limit: 5 }]);
+    assert.equal(view.range(prefetch.interval, 21, 5).count, 20);
     await engine.close();
   });
 
@@ -519,8 +523,8 @@ describe("DiskEngine", () => {
     assert.ok(writeBytesMax > 0 && writeBytesMax < readBytesMax / 4, `a write had ${writeBytesMax} bytes`);
   });
 
-  /** `keys` of two versions each. */
-  async function openWithPast(database: PlainDiskDatabase, keys: number): Promise<DiskEngine> {
+  /** Opens an engine with `keys` keys that have two versions each. */
+  async function openWithOldVersions(database: PlainDiskDatabase, keys: number): Promise<DiskEngine> {
     const engine = await open(database);
     const records = Array.from({ length: 2 * keys }, (_, i) => put(`k${i % keys}`, 2 + i, 0));
     await engine.loader.load(records.map(({ key }) => ({ kind: "key", key, revision: undefined })));
@@ -529,27 +533,27 @@ describe("DiskEngine", () => {
     return engine;
   }
 
-  it("rewrites the files only when something will come of it, once for all who ask", async () => {
+  it("defragment() rewrites the files only if there is space to reclaim, and concurrent calls share one rewrite", async () => {
     const database = new PlainDiskDatabase(() => turn());
     const rewrites = countRewrites(database);
-    const engine = await openWithPast(database, 500);
+    const engine = await openWithOldVersions(database, 500);
     await Promise.all([engine.defragment(), engine.defragment()]);
     assert.equal(rewrites(), 1);
     await engine.defragment();
-    assert.equal(rewrites(), 1, "nothing was removed since");
+    assert.equal(rewrites(), 1, "nothing has been removed since the last rewrite");
     await engine.compactStep(503, 10);
     await engine.defragment();
     assert.equal(rewrites(), 2);
     while (!(await engine.compactStep(1_001, 100)));
     await engine.defragment();
-    assert.equal(rewrites(), 3, "what compaction began for half of the records");
+    assert.equal(rewrites(), 3, "defragment() must share the rewrite that the compaction started");
     await engine.close();
   });
 
-  it("rewrites the files by itself when three tenths of the records have been removed since the last time", async () => {
+  it("rewrites the files automatically once the removed records exceed 30 % of the remaining ones", async () => {
     const database = new PlainDiskDatabase();
     const rewrites = countRewrites(database);
-    const engine = await openWithPast(database, 500);
+    const engine = await openWithOldVersions(database, 500);
     const removeTo = async (revision: number): Promise<void> => {
       while (!(await engine.compactStep(revision, 100)));
     };
@@ -566,7 +570,7 @@ describe("DiskEngine", () => {
 
   it("skips the rewrite after a compaction and rejects a defragmentation if the disk is nearly full", async () => {
     const database = new PlainDiskDatabase();
-    await (await openWithPast(database, 500)).sync();
+    await (await openWithOldVersions(database, 500)).sync();
     const noSpace = Object.assign(new Error("no space"), { code: "ENOSPC" });
     const failures: Error[] = [];
     const skipped: Error[] = [];
@@ -589,9 +593,9 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("goes on with a compaction where its last bite ended, not at what is removed already", async () => {
+  it("starts each compaction batch where the previous one ended", async () => {
     const database = new PlainDiskDatabase();
-    const engine = await openWithPast(database, 500);
+    const engine = await openWithOldVersions(database, 500);
     const starts: Uint8Array[] = [];
     const { iterate } = database;
     database.iterate = (range) => {
@@ -599,15 +603,15 @@ describe("DiskEngine", () => {
       return iterate.call(database, range);
     };
     while (!(await engine.compactStep(1_001, 100)));
-    assert.ok(starts.length >= 5, `${starts.length} bites`);
+    assert.ok(starts.length >= 5, `${starts.length} batches`);
     for (let i = 1; i < starts.length - 1; i++) {
-      assert.ok(Buffer.compare(starts[i - 1]!, starts[i]!) < 0, `bite ${i}`);
+      assert.ok(Buffer.compare(starts[i - 1]!, starts[i]!) < 0, `batch ${i}`);
     }
     assert.equal(engine.stats().records, 500);
     await engine.close();
   });
 
-  it("tells of a failed write once, and serves nothing any more", async () => {
+  it("reports a failed write once, and rejects all later reads and writes", async () => {
     const failures: Error[] = [];
     const database = new PlainDiskDatabase();
     const engine = await open(database, (error) => failures.push(error));

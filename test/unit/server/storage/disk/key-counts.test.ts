@@ -5,7 +5,7 @@ import { KeyCounts } from "../../../../../src/server/storage/disk/key-counts.ts"
 
 const keyOf = (i: number): ByteString => `k${String(i).padStart(6, "0")}` as ByteString;
 
-/** All splits that are due, with the keys that are alive. */
+/** Performs all pending splits, given the set of live keys. */
 function splitAll(counts: KeyCounts, alive: ReadonlySet<ByteString>): void {
   for (;;) {
     const bucket = counts.beginSplit();
@@ -15,7 +15,7 @@ function splitAll(counts: KeyCounts, alive: ReadonlySet<ByteString>): void {
   }
 }
 
-/** What the database has of the counts: all that was ever taken, written over each other. */
+/** Models the counts in the database by applying each result of takeChanges(). */
 class StoredCounts {
   readonly #counts = new Map<ByteString, number>();
 
@@ -24,7 +24,11 @@ class StoredCounts {
   }
 
   write(changes: ReturnType<KeyCounts["takeChanges"]>): void {
-    assert.equal(new Set(changes.map(({ start }) => start)).size, changes.length, "each bucket once");
+    assert.equal(
+      new Set(changes.map(({ start }) => start)).size,
+      changes.length,
+      "a bucket must appear only once in a set of changes",
+    );
     for (const { start, count } of changes) {
       if (count === undefined) this.#counts.delete(start);
       else this.#counts.set(start, count);
@@ -40,7 +44,7 @@ class StoredCounts {
 }
 
 describe("KeyCounts", () => {
-  it("counts any interval as whole buckets and at most two parts, whatever came and went", () => {
+  it("counts any interval as whole buckets plus at most two partial ranges, after any creations and deletions", () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 9_999 }), { minLength: 1, maxLength: 40 }),
@@ -82,7 +86,7 @@ describe("KeyCounts", () => {
     );
   });
 
-  it("follows what happens to a bucket while its keys are read for a split", () => {
+  it("accounts for keys that are created or deleted during a split", () => {
     const counts = new KeyCounts();
     const keys = Array.from({ length: 3_000 }, (_, i) => keyOf(2 * i));
     for (const key of keys) counts.change(key, 1);
@@ -96,11 +100,11 @@ describe("KeyCounts", () => {
     assert.equal(counts.count("\0" as ByteString, "\0" as ByteString).count, 3_001);
   });
 
-  it("has as many buckets as the keys that are alive need, not those that ever were, and so has the database", () => {
+  it("keeps the number of stored buckets proportional to the live keys, not to all keys ever created", () => {
     const counts = new KeyCounts();
     const stored = new StoredCounts();
     const alive = new Set<ByteString>();
-    const turn = (): void => {
+    const flush = (): void => {
       stored.write(counts.takeChanges());
       splitAll(counts, alive);
     };
@@ -111,9 +115,9 @@ describe("KeyCounts", () => {
         counts.change(keyOf(i - 1_000), -1);
         alive.delete(keyOf(i - 1_000));
       }
-      if (i % 500 === 499) turn();
+      if (i % 500 === 499) flush();
     }
-    turn();
+    flush();
     assert.ok(stored.size <= 8, `${stored.size} buckets for 1,000 keys`);
     assert.equal(stored.read().total, 1_000);
   });
@@ -129,13 +133,13 @@ describe("KeyCounts", () => {
     for (const key of alive) counts.change(key, -1);
     const before = stored.size;
     stored.write(counts.takeChanges());
-    assert.ok(stored.size > before / 2, "not all in one turn");
+    assert.ok(stored.size > before / 2, "one call must not merge all buckets");
     const again = stored.read();
     for (let i = 0; i < 10; i++) stored.write(again.takeChanges());
     assert.equal(stored.size, 1);
   });
 
-  it("gives what has changed once, and is the same again when that is loaded", () => {
+  it("returns each change once, and gives the same counts after they are loaded again", () => {
     const counts = new KeyCounts();
     const alive = new Set(Array.from({ length: 5_000 }, (_, i) => keyOf(i)));
     for (const key of alive) counts.change(key, 1);

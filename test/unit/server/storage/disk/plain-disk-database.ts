@@ -9,7 +9,9 @@ import type {
   DiskRange,
 } from "../../../../../src/server/storage/disk/database.ts";
 
-/** The law of DiskDatabase in the plainest way: all in memory, each call ends in a later turn. */
+/**
+ * A minimal in-memory DiskDatabase for tests. Each call awaits `wait` first, which lets a test inject delays.
+ */
 export class PlainDiskDatabase implements DiskDatabase {
   readonly #pairs = new SortedMap<Buffer>();
   readonly #wait: () => Promise<void>;

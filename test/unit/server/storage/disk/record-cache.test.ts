@@ -4,13 +4,13 @@ import { RecordCache } from "../../../../../src/server/storage/disk/record-cache
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { put } from "../../../../contract/engine-fixture.ts";
 
-/** What 100 records of these take: 1 of key, 43 of value, 256 beside. */
+/** Size of 100 test records, each with a 1-byte key, a 43-byte value and 256 bytes of overhead. */
 const SIZE_BYTES = 30_000;
 const record = (name: string, modRevision: number, valueBytes = 43): VersionedRecord =>
   put(name, modRevision, 0, "x".repeat(valueBytes));
 
 describe("RecordCache", () => {
-  it("has what was set last, and nothing that was deleted", () => {
+  it("returns the record set last, and nothing after a delete", () => {
     const cache = new RecordCache(SIZE_BYTES);
     const [first, second] = [record("a", 2), record("a", 3)];
     cache.set(first);
@@ -21,31 +21,31 @@ describe("RecordCache", () => {
     assert.equal(cache.get(first.key), undefined);
   });
 
-  it("holds at least half of its size of what was used last, and never more than its size", () => {
+  it("keeps the most recently used records up to half its size, and never exceeds its size", () => {
     const cache = new RecordCache(SIZE_BYTES);
     const hot = record("\x00", 2);
     cache.set(hot);
     const records = Array.from({ length: 250 }, (_, i) => record(String.fromCharCode(i + 1), 3 + i));
     for (const each of records) {
       cache.set(each);
-      assert.equal(cache.get(hot.key), hot, "it is in use all the time");
+      assert.equal(cache.get(hot.key), hot, "a record in constant use must stay cached");
     }
     const held = records.map(({ key }) => cache.get(key) !== undefined);
     assert.ok(
       held.slice(-48).every((isHeld) => isHeld),
-      "the last ones are there",
+      "the most recent records must be cached",
     );
     assert.ok(held.filter((isHeld) => isHeld).length <= 99);
   });
 
-  it("takes no record that would push out all others, and forgets the one it had in its place", () => {
+  it("does not cache a very large record, and drops the previous record of its key", () => {
     const cache = new RecordCache(SIZE_BYTES);
     cache.set(record("a", 2));
     cache.set(record("a", 3, SIZE_BYTES / 8));
     assert.equal(cache.get(record("a", 2).key), undefined);
   });
 
-  it("never answers with another record than the one set last, whatever is done", () => {
+  it("never returns a stale record after any sequence of operations", () => {
     const step = fc.record({
       kind: fc.constantFrom("set", "set", "get", "delete"),
       name: fc.integer({ min: 0, max: 30 }),

@@ -8,23 +8,23 @@ import type { VersionedRecord } from "../../../../../src/server/storage/engine.t
 import { put, tombstone } from "../../../../contract/engine-fixture.ts";
 import { PlainDiskDatabase } from "./plain-disk-database.ts";
 
-/** Tells how many keys were looked at. */
-class WatchedLayer extends DiskLayer {
-  looked = 0;
+/** A layer that counts how many of its keys a scan examines. */
+class CountingLayer extends DiskLayer {
+  examined = 0;
 
-  override *entries(...asked: Parameters<DiskLayer["entries"]>): Generator<LayerEntry, undefined> {
-    for (const answer of super.entries(...asked)) {
-      this.looked++;
-      yield answer;
+  override *entries(...args: Parameters<DiskLayer["entries"]>): Generator<LayerEntry, undefined> {
+    for (const entry of super.entries(...args)) {
+      this.examined++;
+      yield entry;
     }
   }
 }
 
 const all = { start: "a", end: "\0" } as never;
 
-async function listOf(moment: ReadPoint, limit: number): Promise<string[]> {
+async function listOf(point: ReadPoint, limit: number): Promise<string[]> {
   const found: string[] = [];
-  await scan(moment, { interval: all, revision: moment.revision, limit }, (key, { modRevision }) => {
+  await scan(point, { interval: all, revision: point.revision, limit }, (key, { modRevision }) => {
     if (limit > 0 && found.length === limit) return false;
     found.push(`${key}@${modRevision}`);
     return true;
@@ -33,18 +33,18 @@ async function listOf(moment: ReadPoint, limit: number): Promise<string[]> {
 }
 
 describe("scan", () => {
-  it("looks at no more of what waits for the disk than a limit needs", async () => {
-    const layers = [new WatchedLayer(1), new WatchedLayer(5_001)];
+  it("examines only as many keys of the layers as the limit requires", async () => {
+    const layers = [new CountingLayer(1), new CountingLayer(5_001)];
     for (let i = 0; i < 10_000; i++)
       layers[i < 5_000 ? 0 : 1]!.append(put(`k${100_000 + i}`, i + 2, 0), undefined);
-    const moment = { database: new PlainDiskDatabase(), layout: new DiskLayout(1), layers, revision: 10_001 };
-    assert.deepEqual(await listOf(moment, 3), ["k100000@2", "k100001@3", "k100002@4"]);
-    const looked = layers.reduce((sum, layer) => sum + layer.looked, 0);
-    assert.ok(looked < 10, `${looked} keys looked at`);
-    assert.equal((await listOf(moment, 0)).length, 10_000);
+    const point = { database: new PlainDiskDatabase(), layout: new DiskLayout(1), layers, revision: 10_001 };
+    assert.deepEqual(await listOf(point, 3), ["k100000@2", "k100001@3", "k100002@4"]);
+    const examined = layers.reduce((sum, layer) => sum + layer.examined, 0);
+    assert.ok(examined < 10, `${examined} keys were examined`);
+    assert.equal((await listOf(point, 0)).length, 10_000);
   });
 
-  it("finds with a limit what it finds without, whatever is written, waits, and was deleted", async () => {
+  it("returns a prefix of the unlimited result for any limit, with random puts and deletes in the database and layers", async () => {
     const layout = new DiskLayout(1);
     for (let seed = 1; seed <= 100; seed++) {
       const prng = createPrng(seed);
@@ -69,10 +69,10 @@ describe("scan", () => {
           await database.write(operations);
         }
       }
-      const moment = { database, layout, layers, revision };
+      const point = { database, layout, layers, revision };
       const expected = [...alive.values()].map(({ key, modRevision }) => `${key}@${modRevision}`).sort();
       for (let limit = 0; limit <= expected.length + 1; limit++)
-        assert.deepEqual(await listOf(moment, limit), expected.slice(0, limit === 0 ? undefined : limit));
+        assert.deepEqual(await listOf(point, limit), expected.slice(0, limit === 0 ? undefined : limit));
     }
   });
 });

@@ -13,7 +13,10 @@ import { put, tombstone } from "../../../../contract/engine-fixture.ts";
 import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
 
 const KEYS = 900;
-/** Before the change: every key was put twice, a third of them has a lease, and a tenth of them is deleted. */
+/**
+ * Revision before the incremental write. By then every key has been put twice, a third have a lease, and a
+ * tenth are deleted.
+ */
 const LAST_REVISION = 2 * KEYS + 1 + KEYS / 10;
 const CHANGE_REVISION = LAST_REVISION + 1;
 
@@ -46,7 +49,10 @@ async function openFilled(seed: number): Promise<{ database: SimDiskDatabase; en
   return { database, engine };
 }
 
-/** One revision that deletes, puts again, moves from lease to lease, and brings keys that were not there. */
+/**
+ * Returns the records of one large revision that deletes keys, recreates keys, moves keys between leases and
+ * adds new keys.
+ */
 function changeOf(): VersionedRecord[] {
   const records: VersionedRecord[] = [];
   const add = (make: (revision: number, sub: number) => VersionedRecord): void =>
@@ -62,7 +68,7 @@ function changeOf(): VersionedRecord[] {
   return records;
 }
 
-/** Everything in the database: values, the past, what a compaction removes, leases, counts, the root. */
+/** Returns every key-value pair of the database, from all key spaces. */
 async function pairsOf(database: SimDiskDatabase): Promise<string[]> {
   const iterator = database.iterate({ start: Buffer.alloc(1), end: Buffer.alloc(9, 0xff) });
   const pairs = await iterator.next(Number.MAX_SAFE_INTEGER);
@@ -70,7 +76,10 @@ async function pairsOf(database: SimDiskDatabase): Promise<string[]> {
   return pairs.map(({ key, value }) => `${key.toString("latin1")}=${value.toString("latin1")}`);
 }
 
-/** Appends the change in pieces, each of which is written when the next is loaded for; without its end. */
+/**
+ * Appends the large revision as an incremental write, but does not end it. Each load writes the previous part
+ * to the database.
+ */
 async function changeInParts(engine: DiskEngine): Promise<void> {
   const records = changeOf();
   const change = engine.loader.beginIncrementalWrite();
@@ -81,8 +90,8 @@ async function changeInParts(engine: DiskEngine): Promise<void> {
   }
 }
 
-describe("Taking back a change that a crash has interrupted", () => {
-  it("leaves the bytes of a database that never saw it, wherever the crash came", async () => {
+describe("undoAfter", () => {
+  it("restores the database byte for byte after a crash during an incremental write", async () => {
     let inParts = 0;
     for (let seed = 1; seed <= 6; seed++) {
       const { database, engine } = await openFilled(seed);
@@ -99,10 +108,10 @@ describe("Taking back a change that a crash has interrupted", () => {
       assert.equal(found.stats().liveKeys, KEYS - KEYS / 10);
       await found.close();
     }
-    assert.ok(inParts > 2, `${inParts} of them had something to take back`);
+    assert.ok(inParts > 2, `only ${inParts} runs had anything to undo`);
   });
 
-  it("may be interrupted at each of its writes, and begins again", async () => {
+  it("completes when it is repeated after a crash at any of its own writes", async () => {
     const { database, engine } = await openFilled(1);
     const records = async (from: SimDiskDatabase): Promise<string[]> =>
       (await pairsOf(from)).filter((pair) => !pair.includes("root="));
@@ -112,11 +121,11 @@ describe("Taking back a change that a crash has interrupted", () => {
     const layout = new DiskLayout(1);
     const last = { modRevision: LAST_REVISION, sub: 0 };
     let crashes = 0;
-    for (let isWhole = false; !isWhole; ) {
+    for (let isFinished = false; !isFinished; ) {
       const first = database.reboot("dropped", { seed: crashes, crashAt: crashes + 1 });
       const undone = undoAfter(first, layout, last).then(() => true);
-      isWhole = await Promise.race([undone, first.crashed.then(() => false)]);
-      if (!isWhole) crashes++;
+      isFinished = await Promise.race([undone, first.crashed.then(() => false)]);
+      if (!isFinished) crashes++;
       const second = first.reboot("torn", { seed: crashes });
       await undoAfter(second, layout, last);
       assert.deepEqual(await records(second), before, `${crashes} crashes`);

@@ -17,7 +17,7 @@ import { identity, metadata } from "../wal/wal-fixture.ts";
 
 const header = encodeSnapshotHeader({ ...identity, metadata: metadata(3) });
 
-/** A header with these records and a checksum that holds. */
+/** Returns a header with the given records and a valid checksum. */
 function headerWith(records: Buffer): Buffer {
   const bytes = Buffer.concat([header.subarray(0, 32), records, Buffer.alloc(4)]);
   bytes.writeUInt32LE(bytes.length, 12);
@@ -25,7 +25,7 @@ function headerWith(records: Buffer): Buffer {
   return bytes;
 }
 
-/** A file of one chunk whose footer is changed before the digest is made. */
+/** Reads a one-chunk snapshot whose footer is modified before the digest is computed. */
 async function readWithFooter(change: (footer: Buffer) => void): Promise<void> {
   const data = Buffer.from("chunk");
   const chunk = encodeChunkHeader(data, headerChecksum(header));
@@ -39,37 +39,43 @@ async function readWithFooter(change: (footer: Buffer) => void): Promise<void> {
   for await (const _ of (await openSnapshotFile(fs, "/snapshot")).chunks);
 }
 
-describe("The layout of a snapshot", () => {
-  it("has a header that gives back what it was made of", () => {
+describe("Snapshot layout", () => {
+  it("round-trips a header", () => {
     assert.equal(snapshotHeaderBytes(header, "file"), header.length);
     assert.deepEqual(decodeSnapshotHeader(header, "file"), { ...identity, metadata: metadata(3) });
   });
 
-  it("refuses headers that are whole but hold other records, or none", () => {
+  it("rejects a header with a valid checksum but no record or the wrong kind of record", () => {
     const hardState = Buffer.alloc(28);
     hardState.writeUInt32LE(1, 0);
-    assert.throws(() => decodeSnapshotHeader(headerWith(hardState), "file"), /holds one snapshot mark/);
-    assert.throws(() => decodeSnapshotHeader(headerWith(Buffer.alloc(0)), "file"), /its header is empty/);
+    assert.throws(
+      () => decodeSnapshotHeader(headerWith(hardState), "file"),
+      /a record that is not a snapshot record/,
+    );
+    assert.throws(
+      () => decodeSnapshotHeader(headerWith(Buffer.alloc(0)), "file"),
+      /the header contains no snapshot record/,
+    );
     assert.throws(() => decodeSnapshotHeader(headerWith(Buffer.alloc(4, 9)), "file"), StorageFailure);
   });
 
-  it("refuses headers of impossible sizes", () => {
+  it("rejects a header that declares an impossible size", () => {
     for (const bytes of [0, 35, 0xffff_ffff]) {
       const copy = Buffer.from(header);
       copy.writeUInt32LE(bytes, 12);
-      assert.throws(() => snapshotHeaderBytes(copy, "file"), /its header claims/);
+      assert.throws(() => snapshotHeaderBytes(copy, "file"), /the header declares an invalid size/);
     }
   });
 
-  it("refuses footers whose counts do not hold, though their digest does", async () => {
+  it("rejects a footer with wrong counts, even if the digest is valid", async () => {
     await readWithFooter(() => undefined);
     await assert.rejects(
       readWithFooter((footer) => footer.writeUInt32LE(2, chunkHeaderBytes)),
-      /1 chunks of 2/,
+      /found 1 chunks .* declares 2 chunks/,
     );
     await assert.rejects(
       readWithFooter((footer) => footer.writeUInt32LE(9, chunkHeaderBytes + 8)),
-      /5 bytes of 9/,
+      /with 5 bytes, but .* with 9 bytes/,
     );
     await assert.rejects(
       readWithFooter((footer) => footer.fill(0xff, chunkHeaderBytes)),
@@ -77,7 +83,7 @@ describe("The layout of a snapshot", () => {
     );
   });
 
-  it("carries the checksum on from chunk to chunk", () => {
+  it("chains the checksum from one chunk to the next", () => {
     const data = Buffer.from("abc");
     const one = encodeChunkHeader(data, 1);
     const two = encodeChunkHeader(data, 2);

@@ -19,8 +19,8 @@ async function newStore(fs = new SimFs({ seed: 1 })) {
   return { fs, store: new FileSnapshotStore({ fs, directory: snapshotDirectory, ...identity }) };
 }
 
-/** Lets what is under way come to where it waits for something else. */
-async function turns(): Promise<void> {
+/** Runs the event loop until pending work has finished or is blocked. */
+async function runPending(): Promise<void> {
   for (let i = 0; i < 100; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
@@ -30,8 +30,8 @@ async function read(store: FileSnapshotStore, index: number): Promise<Buffer[]> 
   return chunks;
 }
 
-describe("A snapshot", () => {
-  it("gives back its metadata and its chunks as they were", async () => {
+describe("FileSnapshotStore", () => {
+  it("round-trips a snapshot's metadata and chunks", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 2000 }), { maxLength: 20 }),
@@ -55,7 +55,7 @@ describe("A snapshot", () => {
     assert.deepEqual(await content.chunks.next(), { done: true, value: undefined });
   });
 
-  it("is written in pieces from a producer that takes its time, large chunks and empty ones included", async () => {
+  it("writes chunks from an asynchronous producer, including large ones, and skips empty ones", async () => {
     const { store } = await newStore();
     const large = Buffer.alloc(3_000_000, 5);
     async function* produce(): AsyncGenerator<Uint8Array> {
@@ -69,12 +69,12 @@ describe("A snapshot", () => {
     assert.deepEqual(await read(store, 3), [Buffer.from("first"), large, Buffer.from("last")]);
   });
 
-  it("never leaves much for the disk to do at once: the log's syncs wait for that", async () => {
+  it("writes in small durable blocks, so that syncs of the log are not delayed", async () => {
     const { fs, store } = await newStore();
     const written: number[] = [];
     const { open } = fs;
     fs.open = async (path, options) => {
-      assert.ok(options.durable, "each write is durable before the next");
+      assert.ok(options.durable, "each write must be durable before the next starts");
       const file = await open.call(fs, path, options);
       const { write } = file;
       file.write = (buffers, position, done) => {
@@ -92,7 +92,7 @@ describe("A snapshot", () => {
     assert.ok(Math.max(...written) < 512 * 1_024, `${Math.max(...written)} bytes in one write`);
   });
 
-  it("is durable once written, and absent when its producer fails", async () => {
+  it("keeps a completed snapshot across a power loss, and creates none if the producer throws", async () => {
     const { fs, store } = await newStore();
     await store.write(metadata(3), [Buffer.from("x")]);
     const failing = function* (): Generator<Uint8Array> {
@@ -106,7 +106,7 @@ describe("A snapshot", () => {
     await assert.rejects(later.open(metadata(4)), /cannot read the snapshot .* ENOENT/);
   });
 
-  it("leaves nothing on the disk when it breaks off, fails to be written or does not fit", async () => {
+  it("leaves no file behind if the producer or a write fails", async () => {
     const chunk = Buffer.alloc(1 << 20, 7);
     async function* breaksOff(): AsyncGenerator<Uint8Array> {
       yield chunk;
@@ -124,7 +124,7 @@ describe("A snapshot", () => {
     assert.deepEqual(await fs.readDirectory(snapshotDirectory), []);
   });
 
-  it("never takes the last snapshotSpareBytes of the disk, which the log needs", async () => {
+  it("stops writing rather than use the snapshotSpareBytes reserved for the log", async () => {
     const { fs, store } = await newStore();
     fs.capacityBytes = limits.snapshotSpareBytes + (10 << 20);
     let leastFreeBytes = fs.capacityBytes;
@@ -143,7 +143,7 @@ describe("A snapshot", () => {
     await store.write(metadata(4), chunks(8));
   });
 
-  it("is not begun where there is no room for what it takes at least (etcd PR 22145)", async () => {
+  it("does not start a snapshot whose minimum size does not fit on the disk (etcd PR 22145)", async () => {
     const { fs, store } = await newStore();
     fs.capacityBytes = limits.snapshotSpareBytes + (10 << 20);
     let isRead = false;
@@ -156,7 +156,7 @@ describe("A snapshot", () => {
     await store.write(metadata(4), chunks(), 9 << 20);
   });
 
-  it("replaces an unmarked one of the same index", async () => {
+  it("replaces an existing snapshot of the same index", async () => {
     const { fs, store } = await newStore();
     await store.write(metadata(3), [Buffer.from("old")]);
     await store.write(metadata(3), [Buffer.from("new")]);
@@ -164,8 +164,8 @@ describe("A snapshot", () => {
     assert.equal((await fs.readDirectory(snapshotDirectory)).length, 1);
   });
 
-  it("that is written twice at once is the later one, whichever ends first", async () => {
-    // A member takes one of its own at the entry of the one that is still coming from the leader.
+  it("keeps the later of two concurrent writes for the same entry, whichever finishes first", async () => {
+    // A member takes its own snapshot at the same entry as one that it is still receiving from the leader.
     for (const endsFirst of ["received", "own"]) {
       const { store } = await newStore();
       const ends = { received: createDeferred<void>(), own: createDeferred<void>() };
@@ -174,10 +174,10 @@ describe("A snapshot", () => {
         await ends[name].promise;
         yield Buffer.from(name);
       }
-      const received = assert.rejects(store.write(metadata(3), slow("received")), /a later one/);
-      await turns();
+      const received = assert.rejects(store.write(metadata(3), slow("received")), /has superseded this one/);
+      await runPending();
       const own = store.write(metadata(3), slow("own"));
-      await turns();
+      await runPending();
       ends[endsFirst as "received" | "own"].resolve();
       await (endsFirst === "own" ? own : received);
       ends.received.resolve();
@@ -187,7 +187,7 @@ describe("A snapshot", () => {
     }
   });
 
-  it("that is being written stays when older ones go", async () => {
+  it("does not remove a snapshot that is being written when it removes older ones", async () => {
     const { fs, store } = await newStore();
     const end = createDeferred<void>();
     async function* slow(): AsyncGenerator<Uint8Array> {
@@ -195,7 +195,7 @@ describe("A snapshot", () => {
       await end.promise;
     }
     const received = store.write(metadata(3), slow());
-    await turns();
+    await runPending();
     await store.write(metadata(5), [Buffer.from("own")]);
     await store.removeBefore(5);
     end.resolve();
@@ -205,7 +205,7 @@ describe("A snapshot", () => {
     assert.equal((await fs.readDirectory(snapshotDirectory)).length, 1);
   });
 
-  it("that ends while older ones are looked for fails nobody", async () => {
+  it("does not fail removeBefore() if a write finishes after the directory was listed", async () => {
     const { fs, store } = await newStore();
     const end = createDeferred<void>();
     async function* slow(): AsyncGenerator<Uint8Array> {
@@ -213,7 +213,7 @@ describe("A snapshot", () => {
       await end.promise;
     }
     const received = store.write(metadata(3), slow());
-    await turns();
+    await runPending();
     const readDirectory = fs.readDirectory.bind(fs);
     fs.readDirectory = async (path) => {
       const names = await readDirectory(path);
@@ -224,7 +224,7 @@ describe("A snapshot", () => {
     await store.removeBefore(5);
   });
 
-  it("of another member, or under another's name, is refused", async () => {
+  it("rejects a snapshot that belongs to another member or does not match its file name", async () => {
     const { fs, store } = await newStore();
     await store.write(metadata(3), [Buffer.from("x")]);
     const other = new FileSnapshotStore({ fs, directory: snapshotDirectory, ...identity, memberId: 5n });
@@ -234,10 +234,10 @@ describe("A snapshot", () => {
       `${snapshotDirectory}/${name}`,
       `${snapshotDirectory}/0000000000000008-0000000000000001.snap`,
     );
-    await assert.rejects(store.open(metadata(8)), /it is the snapshot of entry 3/);
+    await assert.rejects(store.open(metadata(8)), /its header is for entry 3/);
   });
 
-  it("of a newer format is refused", async () => {
+  it("rejects a snapshot with a newer format", async () => {
     const { fs, store } = await newStore();
     await store.write(metadata(3), [Buffer.from("x")]);
     const path = `${snapshotDirectory}/${(await fs.readDirectory(snapshotDirectory))[0]}`;
@@ -250,7 +250,7 @@ describe("A snapshot", () => {
     );
   });
 
-  it("goes when a newer one stands, and at start when the log does not count on it", async () => {
+  it("removes older, temporary and unreferenced snapshots, but not foreign files", async () => {
     const { fs, store } = await newStore();
     for (const index of [3, 5, 8]) await store.write(metadata(index), [Buffer.from("x")]);
     fs.place(`${snapshotDirectory}/other`, Buffer.from("not ours"));
@@ -271,7 +271,7 @@ describe("A snapshot", () => {
     assert.deepEqual(await fs.readDirectory(snapshotDirectory), ["other"]);
   });
 
-  it("that cannot be written says why", async () => {
+  it("reports a full disk or a missing directory as StorageFailure", async () => {
     for (let operation = 6; operation <= 9; operation++) {
       const fs = new SimFs({ seed: 1, failAt: { operation, code: "ENOSPC" } });
       const { store } = await newStore(fs);
@@ -284,7 +284,7 @@ describe("A snapshot", () => {
     await assert.rejects(gone.removeBefore(5), StorageFailure);
   });
 
-  it("has a header that decodes, or StorageFailure comes out", () => {
+  it("throws only StorageFailure or DecodeError when decoding random bytes as a header", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (noise, hasMagic) => {
         const bytes = Buffer.concat([Buffer.from(hasMagic ? "MSTOSNAP\x01\0\0\0" : ""), noise]);

@@ -33,8 +33,8 @@ async function decoded(bytes: Uint8Array, sizes: readonly number[]): Promise<Buf
   return chunks;
 }
 
-describe("A snapshot as a stream", () => {
-  it("is the same in whatever blocks it comes, empty ones among them", async () => {
+describe("encodeSnapshot and readSnapshot", () => {
+  it("round-trip the chunks for any block sizes, including empty blocks", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 500 }), { maxLength: 10 }),
@@ -51,7 +51,7 @@ describe("A snapshot as a stream", () => {
     );
   });
 
-  it("ends with the digest of everything except the data of its chunks", async () => {
+  it("end a snapshot with the SHA-256 of everything except the chunks' data", async () => {
     const [one, other] = [Buffer.from("one chunk"), Buffer.from("another")];
     const sha256 = (...parts: Uint8Array[]): Buffer => {
       const digest = createDigest();
@@ -70,7 +70,7 @@ describe("A snapshot as a stream", () => {
     );
   });
 
-  it("is refused with any bit turned", async () => {
+  it("reject a snapshot with any single bit flipped", async () => {
     const bytes = await encoded([Buffer.from("some"), Buffer.from("chunks")]);
     for (let bit = 0; bit < 8 * bytes.length; bit++) {
       bytes[bit >> 3]! ^= 1 << (bit & 7);
@@ -79,7 +79,7 @@ describe("A snapshot as a stream", () => {
     }
   });
 
-  it("takes no memory for what a chunk claims and does not bring", async () => {
+  it("allocate no memory for a chunk size that is declared but not delivered", async () => {
     const bytes = await encoded([Buffer.from("data")]);
     const at = bytes.indexOf("data") - 8;
     bytes.writeUInt32LE(snapshotChunkBytesMax, at);
@@ -88,14 +88,14 @@ describe("A snapshot as a stream", () => {
       decoded(bytes, [64]),
       (error) =>
         error instanceof StorageFailure &&
-        new RegExp(`ends in its chunk 0, at byte ${bytes.length}`).test(error.message),
+        new RegExp(`truncated in its chunk 0 at byte ${bytes.length}`).test(error.message),
     );
     assert.ok(process.memoryUsage().arrayBuffers - before < snapshotChunkBytesMax / 2);
     bytes.writeUInt32LE(snapshotChunkBytesMax + 1, at);
-    await assert.rejects(decoded(bytes, [64]), new RegExp(`chunk 0 at byte ${at} claims`));
+    await assert.rejects(decoded(bytes, [64]), new RegExp(`chunk 0 at byte ${at} declares an invalid size`));
   });
 
-  it("holds the largest value that --max-request-bytes may allow, behind a chunk that is nearly full", async function () {
+  it("handle the largest value that --max-request-bytes allows, added to a nearly full chunk", async function () {
     this.timeout(60_000);
     const state = createState();
     const value = "x".repeat(limits.proposalBytesInFlightMax / 2);
@@ -112,7 +112,7 @@ describe("A snapshot as a stream", () => {
     }
     close();
     assert.ok(largestBytes > value.length + 260_000);
-    // On their way to another member they are frames.
+    // A chunk must also fit in one frame when it is sent to another member.
     assert.ok(snapshotChunkBytesMax + 1_024 < peerLimits.frameBytesMax);
   });
 });

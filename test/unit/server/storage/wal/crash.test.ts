@@ -6,7 +6,7 @@ import {
   createWorkload,
   entry,
   type LogModel,
-  logWorld,
+  logFixture,
   plain,
   runWorkload,
   type Step,
@@ -18,18 +18,22 @@ import {
 const isFull = process.env["METASTORE_FULL"] === "1";
 const modes: readonly CrashMode[] = ["clean", "dropped", "torn"];
 
-/** Of `count` numbers from 1, all in the full run, else about `sample` spread over them. */
+/**
+ * Yields the numbers from 1 to `count`: all of them in a full run, otherwise about `sample` evenly spaced
+ * ones.
+ */
 function* sampled(count: number, sample: number): Generator<number> {
   const step = isFull ? 1 : Math.max(1, count / sample);
   for (let at = 1; at <= count; at += step) yield Math.floor(at);
 }
 
-const empty: LogModel = { entries: [], hardState: { term: 0, vote: 0n, commit: 0 }, mark: undefined };
+const empty: LogModel = { entries: [], hardState: { term: 0, vote: 0n, commit: 0 }, snapshot: undefined };
 
-/** Whether what was found is what the log held after some step; a commit index may be an older one. */
+/** Returns whether the recovered log matches `model`. The recovered commit index may be lower. */
 function isState(found: Found, model: LogModel): boolean {
   const { entries, hardState, snapshotRecord } = found;
-  if (entries.length !== model.entries.length || snapshotRecord?.index !== model.mark?.index) return false;
+  if (entries.length !== model.entries.length || snapshotRecord?.index !== model.snapshot?.index)
+    return false;
   if (hardState.term !== model.hardState.term || hardState.vote !== model.hardState.vote) return false;
   if (hardState.commit > model.hardState.commit) return false;
   return entries.every((at, i) => {
@@ -45,14 +49,17 @@ function isState(found: Found, model: LogModel): boolean {
 
 type Found = Awaited<ReturnType<typeof openWal>>;
 
-/** Opens the log, checks that it is a legal prefix with all that was acknowledged, and that it goes on. */
+/**
+ * Opens the log and checks that it holds a prefix of the workload with every acknowledged step, and that it
+ * accepts new writes.
+ */
 async function checkRecovery(
   fs: SimFs,
   workload: readonly Step[],
   acknowledged: number,
   what: string,
 ): Promise<void> {
-  const { options, snapshots } = logWorld(fs);
+  const { options, snapshots } = logFixture(fs);
   if (acknowledged === 0 && (await fs.stat(walDirectory)) === undefined) return;
   if (acknowledged === 0 && !(await fs.readDirectory(walDirectory)).some((name) => name.endsWith(".wal")))
     return;
@@ -71,19 +78,23 @@ async function checkRecovery(
     for await (const chunk of (await snapshots.open(snapshotRecord)).chunks) chunks.push(chunk);
     assert.deepEqual(Buffer.concat(chunks), Buffer.concat(snapshotChunks(snapshotRecord.index)), what);
   }
-  const next = entry((snapshotRecord?.index ?? 0) + found.entries.length + 1, hardState.term + 1, "goes on");
+  const next = entry(
+    (snapshotRecord?.index ?? 0) + found.entries.length + 1,
+    hardState.term + 1,
+    "after recovery",
+  );
   await appended(found.wal, { entries: [next] });
-  const again = await openWal(logWorld(fs.reboot("dropped", { seed: 9 })).options);
+  const again = await openWal(logFixture(fs.reboot("dropped", { seed: 9 })).options);
   assert.deepEqual(plain(again.entries), plain([...found.entries, next]), `${what}: second recovery`);
   assert.equal(again.repaired, undefined, what);
 }
 
-describe("The log and the snapshots after a crash", function () {
+describe("Crash recovery of the write-ahead log and snapshots", function () {
   this.timeout(isFull ? 7_200_000 : 60_000);
   const steps = 2000;
   const workload = createWorkload(20_261, steps);
 
-  it("hold all that was acknowledged and a legal prefix, wherever the crash comes", async () => {
+  it("recovers a prefix of the workload with every acknowledged write, after a crash at any point", async () => {
     const whole = new SimFs({ seed: 1 });
     const finished = await runWorkload(whole, workload);
     assert.ok(finished.isFinished);
@@ -102,7 +113,7 @@ describe("The log and the snapshots after a crash", function () {
     console.log(`      ${recoveries} recoveries, ${whole.operations} operations in the workload`);
   });
 
-  it("acknowledge nothing after a failed operation, and lose nothing acknowledged before", async () => {
+  it("acknowledges nothing after an I/O error, and loses nothing that was acknowledged before it", async () => {
     const whole = new SimFs({ seed: 1 });
     await runWorkload(whole, workload);
     let failures = 0;
@@ -110,12 +121,12 @@ describe("The log and the snapshots after a crash", function () {
       const code = operation % 2 === 0 ? "EIO" : "ENOSPC";
       const fs = new SimFs({ seed: operation, failAt: { operation, code } });
       const run = await runWorkload(fs, workload);
-      const { acknowledged, world } = run;
-      failures += world.failures.length;
-      assert.ok(world.failures.length <= 1);
+      const { acknowledged, fixture } = run;
+      failures += fixture.failures.length;
+      assert.ok(fixture.failures.length <= 1);
       await settled();
-      // Where a snapshot could not be written the log itself is well and still answers what was waiting.
-      if (world.failures.length > 0) {
+      // If only a snapshot write failed, the log is healthy and still acknowledges its pending batches.
+      if (fixture.failures.length > 0) {
         assert.equal(run.acknowledged, acknowledged, `an acknowledgement after the failure of ${operation}`);
       }
       for (const mode of modes) {
@@ -127,7 +138,7 @@ describe("The log and the snapshots after a crash", function () {
     assert.ok(failures > 0);
   });
 
-  it("hold all that was acknowledged when the recovery after a failure fails too", async () => {
+  it("loses no acknowledged write if the recovery after an I/O error also fails", async () => {
     const whole = new SimFs({ seed: 1 });
     await runWorkload(whole, workload);
     for (const operation of sampled(whole.operations, 12)) {
@@ -137,15 +148,15 @@ describe("The log and the snapshots after a crash", function () {
       for (let again = 1; again <= 6; again++) {
         const failAt = { operation: again, code: "EIO" };
         const second = fs.reboot("clean", { seed: operation + again, failAt });
-        // Whoever started it closes nothing: the process ends.
-        await openWal(logWorld(second).options).catch(() => undefined);
+        // Nothing is closed, because the process would exit here.
+        await openWal(logFixture(second).options).catch(() => undefined);
         const third = second.reboot("clean", { seed: again });
         await checkRecovery(third, workload, run.acknowledged, `failures at ${operation}, then at ${again}`);
       }
     }
   });
 
-  it("hold all that was acknowledged when recovery itself is cut off", async () => {
+  it("loses no acknowledged write if a second crash interrupts the recovery", async () => {
     for (const crashAt of sampled(1500, 30)) {
       const fs = new SimFs({ seed: crashAt, crashAt });
       const run = await runWorkload(fs, workload);
@@ -154,7 +165,7 @@ describe("The log and the snapshots after a crash", function () {
         const second = fs.reboot("torn", { seed: crashAt + again, crashAt: again });
         await Promise.race([
           second.crashed,
-          openWal(logWorld(second).options).then(
+          openWal(logFixture(second).options).then(
             () => undefined,
             () => undefined,
           ),

@@ -7,7 +7,7 @@ import {
   appended,
   entry,
   identity,
-  logWorld,
+  logFixture,
   metadata,
   newLog,
   plain,
@@ -18,7 +18,9 @@ import {
 const isFull = process.env["METASTORE_FULL"] === "1";
 const sizeBytes = 65_536;
 
-/** All numbers below `count` in the full run, else one of each `step` of them, at a place that changes. */
+/**
+ * Yields the numbers below `count`: all of them in a full run, otherwise a random one out of every `step`.
+ */
 function* sampled(count: number, step: number): Generator<number> {
   if (isFull) step = 1;
   const prng = createPrng(count);
@@ -34,8 +36,11 @@ interface Counts {
 
 const counts = (): Counts => ({ detected: 0, repaired: 0, harmless: 0, silent: 0 });
 
-/** Opens a log whose file at `path` is `content`; what of it was lost in silence? */
-async function judge(
+/**
+ * Opens a log made of `files` and counts the outcome: error detected, repaired, harmless, or entries silently
+ * lost.
+ */
+async function classify(
   files: ReadonlyMap<string, Buffer>,
   expected: readonly string[],
   into: Counts,
@@ -44,9 +49,9 @@ async function judge(
   await fs.createDirectory(walDirectory);
   for (const [path, content] of files) fs.place(path, content);
   try {
-    const found = await openWal(logWorld(fs).options);
-    const isWhole = JSON.stringify(plain(found.entries)) === JSON.stringify(expected);
-    if (!isWhole) into.silent++;
+    const found = await openWal(logFixture(fs).options);
+    const isComplete = JSON.stringify(plain(found.entries)) === JSON.stringify(expected);
+    if (!isComplete) into.silent++;
     else if (found.repaired === undefined) into.harmless++;
     else into.repaired++;
   } catch (error) {
@@ -55,7 +60,7 @@ async function judge(
   }
 }
 
-/** A log with frames of many shapes: small, zeros, sectors that are zero but for a bit, large, replaced tails. */
+/** Creates a log with varied frames: small, large, all zeros, and zero except for one bit. */
 async function sampleLog(isClosed: boolean, segmentBytes = sizeBytes) {
   const { wal, fs } = await newLog(undefined, { segmentBytes });
   const prng = createPrng(7);
@@ -73,7 +78,8 @@ async function sampleLog(isClosed: boolean, segmentBytes = sizeBytes) {
   oneBit[1700] = 4;
   await add(oneBit);
   await add(Buffer.alloc(4096, 0xff));
-  // The last frame: acknowledged, and nothing behind it says so. Its records are zeros nearly all.
+  // The last frame is the hardest case. It is acknowledged, no later frame proves that, and it is almost all
+  // zeros.
   await add(Buffer.alloc(2500));
   if (isClosed) await wal.close();
   const survivor = fs.reboot("dropped", { seed: 1 });
@@ -82,7 +88,7 @@ async function sampleLog(isClosed: boolean, segmentBytes = sizeBytes) {
     if (name.endsWith(".wal"))
       files.set(`${walDirectory}/${name}`, survivor.contentOf(`${walDirectory}/${name}`));
   }
-  const expected = plain((await openWal(logWorld(survivor, { segmentBytes }).options)).entries);
+  const expected = plain((await openWal(logFixture(survivor, { segmentBytes }).options)).entries);
   assert.equal(expected.length, last);
   return { files, expected };
 }
@@ -99,49 +105,49 @@ function report(what: string, { detected, repaired, harmless, silent }: Counts):
   );
 }
 
-describe("Damage to a log", function () {
+describe("Corruption of the write-ahead log", function () {
   this.timeout(isFull ? 3_600_000 : 60_000);
 
   for (const isClosed of [false, true]) {
     const how = isClosed ? "closed" : "killed right after its last acknowledgement";
 
-    it(`of one bit anywhere is detected, or costs nothing, when it was ${how} (etcd PR 11924)`, async () => {
+    it(`a single bit flip is detected or loses no entry, in a log that was ${how} (etcd PR 11924)`, async () => {
       const { files, expected } = await sampleLog(isClosed);
       const [[path, content]] = [...files] as [[string, Buffer]];
       const result = counts();
       for (const bit of sampled(content.length * 8, 257)) {
-        await judge(new Map([[path, flipped(content, bit)]]), expected, result);
+        await classify(new Map([[path, flipped(content, bit)]]), expected, result);
       }
       report("bit flips", result);
       assert.equal(result.silent, 0);
       assert.ok(result.detected > 100 && result.repaired > 100);
     });
 
-    it(`by cutting the file at any length is detected when it was ${how}`, async () => {
+    it(`truncation at any length is detected, in a log that was ${how}`, async () => {
       const { files, expected } = await sampleLog(isClosed);
       const [[path, content]] = [...files] as [[string, Buffer]];
       const result = counts();
       for (const length of sampled(content.length, 127)) {
-        await judge(new Map([[path, content.subarray(0, length)]]), expected, result);
+        await classify(new Map([[path, content.subarray(0, length)]]), expected, result);
       }
       report("truncations", result);
       assert.deepEqual({ ...result, detected: 0 }, { detected: 0, repaired: 0, harmless: 0, silent: 0 });
     });
   }
 
-  it("of one bit in any segment but the last is detected, or costs nothing", async () => {
+  it("a single bit flip in an earlier segment is detected or loses no entry", async () => {
     const { files, expected } = await sampleLog(false, 16_384);
     assert.ok(files.size >= 3);
     const [path, content] = [...files][1]!;
     const result = counts();
     for (const bit of sampled(content.length * 8, 257)) {
-      await judge(new Map([...files, [path, flipped(content, bit)]]), expected, result);
+      await classify(new Map([...files, [path, flipped(content, bit)]]), expected, result);
     }
     report("bit flips in an inner segment", result);
     assert.equal(result.silent, 0);
   });
 
-  it("of whole sectors is detected wherever a later write proves that they were there", async () => {
+  it("a zeroed or misplaced sector is detected if a later write proves that it was durable", async () => {
     const { files, expected } = await sampleLog(true);
     const [[path, content]] = [...files] as [[string, Buffer]];
     const result = counts();
@@ -149,24 +155,24 @@ describe("Damage to a log", function () {
     for (let sector = 0; sector + 1024 < dataEnd; sector += 512) {
       const copy = Buffer.from(content);
       copy.fill(0, sector, sector + 512);
-      await judge(new Map([[path, copy]]), expected, result);
+      await classify(new Map([[path, copy]]), expected, result);
       content.copy(copy, 0);
       content.copy(copy, sector, sector + 512, sector + 1024);
-      await judge(new Map([[path, copy]]), expected, result);
+      await classify(new Map([[path, copy]]), expected, result);
     }
     report("zeroed and misdirected sectors", result);
     assert.equal(result.silent, 0);
     assert.equal(result.repaired, 0);
   });
 
-  it("by a missing, foreign, swapped or older segment is detected", async () => {
+  it("a missing, swapped, enlarged or foreign segment is detected", async () => {
     const { files, expected } = await sampleLog(false, 16_384);
     const paths = [...files.keys()];
     const check = async (change: (copy: Map<string, Buffer>) => void): Promise<void> => {
       const copy = new Map(files);
       change(copy);
       const result = counts();
-      await judge(copy, expected, result);
+      await classify(copy, expected, result);
       assert.equal(result.detected, 1);
     };
     for (const path of paths) await check((copy) => copy.delete(path));
@@ -183,7 +189,7 @@ describe("Damage to a log", function () {
     }
   });
 
-  it("keeps what a newer version wrote from being read", async () => {
+  it("a segment with a newer format version is rejected", async () => {
     const { files } = await sampleLog(true);
     const [[path, content]] = [...files] as [[string, Buffer]];
     const { crc32 } = await import("../../../../../src/lib/hash/crc32.ts");
@@ -193,11 +199,14 @@ describe("Damage to a log", function () {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(walDirectory);
     fs.place(path, newer);
-    await assert.rejects(openWal(logWorld(fs).options), /log format 2, this MetaStore reads up to 1/);
+    await assert.rejects(
+      openWal(logFixture(fs).options),
+      /log format 2, but this version of MetaStore reads only formats up to 1/,
+    );
   });
 });
 
-describe("Damage to a snapshot", function () {
+describe("Corruption of a snapshot file", function () {
   this.timeout(isFull ? 3_600_000 : 60_000);
 
   const sample = async (): Promise<{ path: string; content: Buffer; chunks: Buffer[] }> => {
@@ -228,7 +237,7 @@ describe("Damage to a snapshot", function () {
     }
   };
 
-  it("of one bit anywhere, or by cutting the file at any length, is detected", async () => {
+  it("a single bit flip, truncation at any length or trailing data is detected", async () => {
     const { path, content } = await sample();
     assert.equal(content.length, sizeBytes);
     let flips = 0;

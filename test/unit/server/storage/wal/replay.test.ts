@@ -9,7 +9,7 @@ import {
   entries,
   entry,
   identity,
-  logWorld,
+  logFixture,
   metadata,
   newLog,
   plain,
@@ -21,25 +21,28 @@ function replay(firstIndex = 1, isContinuation = false): LogReplay {
   return new LogReplay(firstIndex, emptyHardState, isContinuation);
 }
 
-describe("Replaying a log", () => {
-  it("refuses a gap, and an entry that a snapshot stands for already (CVE-2020-15112, GHSA-m332-53r6-2w93)", () => {
+describe("LogReplay", () => {
+  it("rejects a gap, and an entry that a snapshot already covers (CVE-2020-15112, GHSA-m332-53r6-2w93)", () => {
     const log = replay();
     log.enter("segment", 0);
     for (const at of entries(1, 3)) log.entry(at);
-    assert.throws(() => log.entry(entry(5, 1)), /segment: entry 5 follows entry 3/);
+    assert.throws(() => log.entry(entry(5, 1)), /segment: gap in the log: entry 5 follows entry 3/);
     log.snapshotRecord(metadata(3));
-    assert.throws(() => log.entry(entry(3, 2)), /entry 3 follows a snapshot at 3/);
+    assert.throws(() => log.entry(entry(3, 2)), /entry 3 is already covered by the snapshot at index 3/);
   });
 
-  it("refuses snapshot marks that go back, and keeps equal ones", () => {
+  it("rejects a snapshot record with a lower index than the previous one, and accepts an equal index", () => {
     const log = replay();
     log.snapshotRecord(metadata(7));
     log.snapshotRecord(metadata(7));
-    assert.throws(() => log.snapshotRecord(metadata(6)), /snapshot mark 6 follows mark 7/);
+    assert.throws(
+      () => log.snapshotRecord(metadata(6)),
+      /snapshot record for index 6 follows one for the higher index 7/,
+    );
     assert.equal(log.snapshots.length, 2);
   });
 
-  it("goes on where older segments were released, even when the tail was replaced across the cut", () => {
+  it("accepts entries that overwrite the tail of a segment that has since been deleted", () => {
     const log = replay(101, true);
     log.snapshotRecord(metadata(50));
     for (const at of entries(95, 120, 2)) log.entry(at);
@@ -49,22 +52,25 @@ describe("Replaying a log", () => {
     assert.equal(log.lastIndex, 120);
   });
 
-  it("refuses a log whose beginning or end is missing", () => {
+  it("rejects a log whose beginning or end is missing", () => {
     assert.throws(
       () => replay(101, true).finish("log"),
-      /starts behind entry 100, and its newest snapshot mark is at 0/,
+      /starts after entry 100, but its newest snapshot covers only entries up to 0/,
     );
     const log = replay();
     log.entry(entry(1, 1));
     log.hardState({ term: 1, vote: 0n, commit: 2 });
-    assert.throws(() => log.finish("log"), /entries up to 2 were committed, and the log ends at 1/);
+    assert.throws(
+      () => log.finish("log"),
+      /entries up to 2 were committed, but the write-ahead log ends at entry 1/,
+    );
   });
 });
 
-describe("Recovering a log", () => {
+describe("WAL recovery", () => {
   const first = `${walDirectory}/0000000000000000-0000000000000001.wal`;
 
-  it("refuses a header that belongs to another name, another log or no number", async () => {
+  it("rejects a segment header that does not match its file name or the previous segment, or has an out-of-range number", async () => {
     const { wal, fs } = await newLog();
     await wal.close();
     const whole = fs.contentOf(first);
@@ -82,31 +88,34 @@ describe("Recovering a log", () => {
       const copy = Buffer.alloc(whole.length);
       encodeSegmentHeader({ ...header, ...changed }).copy(copy);
       fs.place(path, copy);
-      return openWal(logWorld(fs).options);
+      return openWal(logFixture(fs).options);
     };
     await assert.rejects(
       opened({ firstIndex: 2 }),
-      /its header says segment 0 from entry 2, its name does not/,
+      /the header \(segment 0, first entry 2\) does not match the file name/,
     );
     await assert.rejects(opened({ frameSequence: 2 ** 60 }), /segment header: number above 2\^53/);
     await opened({});
     const second = `${walDirectory}/0000000000000001-0000000000000001.wal`;
-    await assert.rejects(opened({ sequence: 1, salt: 2 }, second), /comes from another log/);
+    await assert.rejects(opened({ sequence: 1, salt: 2 }, second), /belongs to a different log/);
     await assert.rejects(
       opened({ sequence: 1, chain: 9 }, second),
-      /continues after frame 0, the segment before/,
+      /does not continue the previous one: it expects that to end with frame 0/,
     );
   });
 
-  it("says which file cannot be read", async () => {
+  it("names the file or directory that cannot be read", async () => {
     const { wal, fs } = await newLog();
     await wal.close();
     fs.open = () => Promise.reject(new SimFsError("EACCES", "open", first));
-    await assert.rejects(openWal(logWorld(fs).options), /cannot read .*0001\.wal: EACCES/);
-    await assert.rejects(openWal(logWorld(fs, { directory: "/none" }).options), /cannot read \/none: ENOENT/);
+    await assert.rejects(openWal(logFixture(fs).options), /cannot read .*0001\.wal: EACCES/);
+    await assert.rejects(
+      openWal(logFixture(fs, { directory: "/none" }).options),
+      /cannot read \/none: ENOENT/,
+    );
   });
 
-  it("stops the member when the torn end cannot be repaired", async () => {
+  it("fails if a torn write cannot be zeroed", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 1) });
     const survivor = fs.reboot("dropped", { seed: 1 });
@@ -115,17 +124,20 @@ describe("Recovering a log", () => {
     const broken = new SimFs({ seed: 1, failAt: { operation: 3, code: "EIO" } });
     await broken.createDirectory(walDirectory);
     broken.place(first, torn);
-    await assert.rejects(openWal(logWorld(broken).options), /cannot be written: EIO/);
+    await assert.rejects(
+      openWal(logFixture(broken).options),
+      /cannot write to the write-ahead log in .*: EIO/,
+    );
   });
 
-  it("makes the next segment itself when it could not be prepared, and fails when that fails too", async () => {
+  it("creates the next segment on demand if preallocating it failed", async () => {
     const big = Buffer.alloc(5000);
     const write = async (fs: SimFs) => {
-      const world = await newLog(fs);
+      const fixture = await newLog(fs);
       const warnings: string[] = [];
-      await world.wal.close();
-      const { options, failures } = logWorld(fs, {
-        log: { ...world.options.log, warn: (text) => warnings.push(text) },
+      await fixture.wal.close();
+      const { options, failures } = logFixture(fs, {
+        log: { ...fixture.options.log, warn: (text) => warnings.push(text) },
       });
       const { wal } = await openWal(options);
       const before = fs.operations;
@@ -134,19 +146,22 @@ describe("Recovering a log", () => {
       return { wal, fs, warnings, failures, before };
     };
     const { before } = await write(new SimFs({ seed: 1 }));
-    // Two frames, more than half a segment, then the preparation: its file is created by the third operation.
+    // Two frames fill more than half the segment and trigger the preallocation, whose file the third
+    // operation creates.
     const fs = new SimFs({ seed: 1, failAt: { operation: before + 3, code: "ENOSPC" } });
     const { wal, warnings, failures } = await write(fs);
-    assert.deepEqual(warnings, ["the next log segment could not be prepared"]);
+    assert.deepEqual(warnings, [
+      "could not preallocate the next write-ahead log segment; will retry when it is needed",
+    ]);
     for (let i = 3; i <= 6; i++) await appended(wal, { entries: [entry(i, 1, big)] });
     await wal.close();
     assert.deepEqual(failures, []);
-    assert.equal((await openWal(logWorld(fs).options)).entries.length, 6);
+    assert.equal((await openWal(logFixture(fs).options)).entries.length, 6);
   });
 
-  it("refuses to create a log over one that exists", async () => {
+  it("does not create a log in a directory that already has one", async () => {
     const { wal, options } = await newLog();
     await appended(wal, { entries: entries(1, 1) });
-    await assert.rejects(createWal(options), /already holds a log/);
+    await assert.rejects(createWal(options), /already contains a write-ahead log/);
   });
 });

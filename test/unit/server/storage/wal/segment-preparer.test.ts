@@ -15,7 +15,7 @@ async function setUp(options: { failAtOperation?: number; log?: Logger } = {}) {
 }
 
 describe("SegmentPreparer", () => {
-  it("hands out a file of real zeros that it made ahead, and makes one at a time", async () => {
+  it("preallocates one zero-filled file, however often begin() is called", async () => {
     const { fs, preparer } = await setUp();
     preparer.begin();
     preparer.begin();
@@ -25,7 +25,7 @@ describe("SegmentPreparer", () => {
     await file.close();
   });
 
-  it("makes a file on the spot when none is prepared, or none of that size", async () => {
+  it("creates a file on demand if none of the requested size is preallocated", async () => {
     const { fs, preparer } = await setUp();
     const first = await preparer.take(SIZE_BYTES);
     preparer.begin();
@@ -35,7 +35,7 @@ describe("SegmentPreparer", () => {
     assert.equal(new Set([first.path, larger.path, prepared.path]).size, 3);
   });
 
-  it("tries again on a new file when the first could not be made, and leaves nothing of that one", async () => {
+  it("retries with a new file after a failed preallocation, and removes the failed one", async () => {
     for (const failAtOperation of [1, 2, 3]) {
       const warnings: string[] = [];
       const log = { ...silentLogger, warn: (message: string) => warnings.push(message) };
@@ -47,12 +47,12 @@ describe("SegmentPreparer", () => {
     }
   });
 
-  it("fails when the file that is needed now cannot be made", async () => {
+  it("rejects if a file cannot be created on demand", async () => {
     const { preparer } = await setUp({ failAtOperation: 2 });
     await assert.rejects(preparer.take(SIZE_BYTES), { code: "ENOSPC" });
   });
 
-  it("removes what nobody took", async () => {
+  it("discard() removes an unused preallocated file", async () => {
     const { fs, preparer } = await setUp();
     await preparer.discard();
     preparer.begin();

@@ -1,3 +1,8 @@
+/**
+ * Fixtures for the tests of the write-ahead log and of snapshots: a log on a simulated file system, and a
+ * seeded workload with a model of what the log must contain after each step.
+ */
+
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import type { Fs } from "../../../../../src/lib/fs/fs.ts";
@@ -34,8 +39,8 @@ const confState: ConfState = {
   autoLeave: false,
 };
 
-/** A log on a file system, with what was reported about it. */
-export interface LogWorld {
+/** The options for a log on a given file system, and the failures that the log has reported. */
+export interface LogFixture {
   readonly fs: Fs;
   readonly clock: SimClock;
   readonly options: WalOptions;
@@ -45,7 +50,7 @@ export interface LogWorld {
   readonly snapshots: FileSnapshotStore;
 }
 
-export function logWorld(fs: Fs, overrides: Partial<WalOptions> = {}): LogWorld {
+export function logFixture(fs: Fs, overrides: Partial<WalOptions> = {}): LogFixture {
   const clock = new SimClock();
   const failures: StorageFailure[] = [];
   const failure = createDeferred<never>();
@@ -67,18 +72,18 @@ export function logWorld(fs: Fs, overrides: Partial<WalOptions> = {}): LogWorld 
   return { fs, clock, options, failures, failed: failure.promise, snapshots };
 }
 
-/** A new log in a new file system. */
+/** Creates and opens an empty log. */
 export async function newLog(
   fs = new SimFs({ seed: 1 }),
   overrides: Partial<WalOptions> = {},
-): Promise<LogWorld & { wal: Wal; fs: SimFs }> {
-  const world = logWorld(fs, overrides);
+): Promise<LogFixture & { wal: Wal; fs: SimFs }> {
+  const fixture = logFixture(fs, overrides);
   await fs.createDirectory(walDirectory);
   await fs.syncDirectory("/data");
   await fs.syncDirectory("/");
-  await createWal(world.options, salt);
-  const { wal } = await openWal(world.options);
-  return { ...world, fs, wal };
+  await createWal(fixture.options, salt);
+  const { wal } = await openWal(fixture.options);
+  return { ...fixture, fs, wal };
 }
 
 export function entry(index: number, term: number, data: Uint8Array | string = `entry ${index}`): Entry {
@@ -97,19 +102,19 @@ export function appended(wal: Wal, batch: Partial<WalBatch>): Promise<void> {
   return new Promise((resolve) => wal.append({ hardState: undefined, entries: [], ...batch }, resolve));
 }
 
-/** Lets everything that is under way in a SimFs finish. */
+/** Waits for the pending operations of a SimFs to finish. */
 export async function settled(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Comparable and printable. */
+/** Converts entries to strings that can be compared and printed. */
 export function plain(list: readonly Entry[]): string[] {
   return list.map(
     ({ index, term, type, data }) => `${index}@${term}/${type}:${Buffer.from(data).toString("latin1")}`,
   );
 }
 
-/** The chunks of the snapshot at `index` in the workload. */
+/** Returns the chunks of the workload's snapshot at `index`. */
 export function snapshotChunks(index: number): Uint8Array[] {
   return [Buffer.from(`state at ${index}`), Buffer.alloc(700, index & 0xff)];
 }
@@ -128,15 +133,18 @@ export type Step =
 export interface LogModel {
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
-  readonly mark: SnapshotMetadata | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
 }
 
-/** A repeatable course of a log: batches of all sizes, replaced tails, votes, commits, snapshots, quiet times. */
+/**
+ * Generates a reproducible workload: batches of varied sizes, overwritten tails, votes, commits, snapshots
+ * and idle periods.
+ */
 export function createWorkload(seed: number, steps: number): Step[] {
   const prng = createPrng(seed);
   const workload: Step[] = [];
-  let model: LogModel = { entries: [], hardState: emptyHardState, mark: undefined };
-  const base = (): number => model.mark?.index ?? 0;
+  let model: LogModel = { entries: [], hardState: emptyHardState, snapshot: undefined };
+  const base = (): number => model.snapshot?.index ?? 0;
   const last = (): number => base() + model.entries.length;
   const data = (): Uint8Array => {
     const choice = prng.below(40);
@@ -152,8 +160,8 @@ export function createWorkload(seed: number, steps: number): Step[] {
     } else if (choice < 7 && model.hardState.commit > base()) {
       const index = model.hardState.commit;
       const term = model.entries[index - base() - 1]!.term;
-      model = { ...model, entries: model.entries.slice(index - base()), mark: metadata(index, term) };
-      workload.push({ kind: "snapshot", metadata: model.mark!, after: model });
+      model = { ...model, entries: model.entries.slice(index - base()), snapshot: metadata(index, term) };
+      workload.push({ kind: "snapshot", metadata: model.snapshot!, after: model });
     } else {
       let { term, vote, commit } = model.hardState;
       let from = last() + 1;
@@ -177,16 +185,16 @@ export function createWorkload(seed: number, steps: number): Step[] {
 }
 
 export interface WorkloadRun {
-  /** How many steps, from the first, are known to be durable. */
+  /** Number of steps, counted from the first, that have been acknowledged as durable. */
   acknowledged: number;
   isFinished: boolean;
-  readonly world: LogWorld;
+  readonly fixture: LogFixture;
 }
 
 /** Runs the workload until it ends, the file system crashes or something fails. */
 export async function runWorkload(fs: SimFs, workload: readonly Step[]): Promise<WorkloadRun> {
-  const world = logWorld(fs);
-  const run: WorkloadRun = { acknowledged: 0, isFinished: false, world };
+  const fixture = logFixture(fs);
+  const run: WorkloadRun = { acknowledged: 0, isFinished: false, fixture };
   const work = drive(run, fs, workload).catch((error: unknown) => {
     if (!(error instanceof StorageFailure || error instanceof SimFsError)) throw error;
   });
@@ -195,7 +203,7 @@ export async function runWorkload(fs: SimFs, workload: readonly Step[]): Promise
 }
 
 async function drive(run: WorkloadRun, fs: SimFs, workload: readonly Step[]): Promise<void> {
-  const { options, clock, snapshots } = run.world;
+  const { options, clock, snapshots } = run.fixture;
   await fs.createDirectory(walDirectory);
   await fs.createDirectory(snapshotDirectory);
   await fs.syncDirectory("/data");
@@ -219,7 +227,7 @@ async function drive(run: WorkloadRun, fs: SimFs, workload: readonly Step[]): Pr
     } else if (step.isWaitedFor) {
       const isDone = new Promise<void>((resolve) => wal.append(step.batch, resolve));
       clock.runDeferred();
-      await Promise.race([isDone, run.world.failed]);
+      await Promise.race([isDone, run.fixture.failed]);
       acknowledge();
     } else {
       wal.append(step.batch, acknowledge);

@@ -8,7 +8,7 @@ import {
   entries,
   entry,
   identity,
-  logWorld,
+  logFixture,
   metadata,
   newLog,
   plain,
@@ -20,12 +20,12 @@ const segmentFiles = async (fs: SimFs): Promise<string[]> => fs.readDirectory(wa
 const firstSegment = `${walDirectory}/0000000000000000-0000000000000001.wal`;
 
 async function reopened(fs: SimFs) {
-  const world = logWorld(fs);
-  return { ...world, ...(await openWal(world.options)) };
+  const fixture = logFixture(fs);
+  return { ...fixture, ...(await openWal(fixture.options)) };
 }
 
-describe("The write-ahead log", () => {
-  it("gives back what was appended, after a clean close", async () => {
+describe("Wal", () => {
+  it("recovers the appended entries and hard state after a clean close", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 5n, commit: 2 } });
     await appended(wal, { entries: [entry(4, 1, Buffer.alloc(0)), { ...entry(5, 1), type: 2 }] });
@@ -50,7 +50,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(found.hardState, { term: 0, vote: 0n, commit: 0 });
   });
 
-  it("merges what is appended during a write into one next write, and calls done in order", async () => {
+  it("merges batches appended during a write into one write, and calls their callbacks in order", async () => {
     const syncs: WalSync[] = [];
     const { wal } = await newLog(undefined, { onSync: (sync) => syncs.push(sync) });
     const calls: number[] = [];
@@ -71,7 +71,7 @@ describe("The write-ahead log", () => {
     );
   });
 
-  it("replaces the tail from a lower index on", async () => {
+  it("overwrites the tail when entries are appended at a lower index", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
     await appended(wal, { entries: [entry(3, 2), entry(4, 3)] });
@@ -82,7 +82,7 @@ describe("The write-ahead log", () => {
     );
   });
 
-  it("does not wait for the disk with a new commit index alone, and writes it when quiet", async () => {
+  it("does not wait for the disk if only the commit index changed, and writes it when idle", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     const { syncs } = wal.stats;
@@ -101,7 +101,7 @@ describe("The write-ahead log", () => {
     assert.equal(found.hardState.commit, 3);
   });
 
-  it("writes a commit index that is awaited, and is done when it is durable", async () => {
+  it("makes the commit index durable before the callback if isCommitAwaited is set", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     const { syncs } = wal.stats;
@@ -112,7 +112,7 @@ describe("The write-ahead log", () => {
     assert.equal(found.hardState.commit, 3);
   });
 
-  it("writes a waiting commit index when it is closed", async () => {
+  it("writes a pending commit index on close", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     wal.append({ hardState: { term: 1, vote: 1n, commit: 2 }, entries: [] }, () => undefined);
@@ -121,7 +121,7 @@ describe("The write-ahead log", () => {
     assert.equal((await reopened(fs)).hardState.commit, 2);
   });
 
-  it("calls done of an empty batch behind those that wait", async () => {
+  it("runs the callback of an empty batch after those of earlier batches", async () => {
     const { wal } = await newLog();
     const calls: string[] = [];
     wal.append({ hardState: undefined, entries: [entry(1, 1)] }, () => calls.push("entry"));
@@ -130,14 +130,14 @@ describe("The write-ahead log", () => {
     assert.deepEqual(calls, ["entry", "empty"]);
   });
 
-  it("makes a vote durable before done", async () => {
+  it("makes a vote durable before the callback", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { hardState: { term: 7, vote: 3n, commit: 0 } });
     const found = await reopened(fs.reboot("dropped", { seed: 2 }));
     assert.deepEqual(found.hardState, { term: 7, vote: 3n, commit: 0 });
   });
 
-  it("makes a vote durable before done in a term that it knew before", async () => {
+  it("makes a vote durable before the callback even if the term is unchanged", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { hardState: { term: 7, vote: 0n, commit: 0 } });
     let isDone = false;
@@ -152,7 +152,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(found.hardState, { term: 7, vote: 3n, commit: 0 });
   });
 
-  it("goes on in further segments, and each start of a segment keeps the hard state", async () => {
+  it("switches to new segments, and keeps the hard state after old segments are removed", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { hardState: { term: 3, vote: 2n, commit: 0 } });
     for (let i = 1; i <= 100; i++) await appended(wal, { entries: [entry(i, 3, Buffer.alloc(700, i))] });
@@ -171,7 +171,7 @@ describe("The write-ahead log", () => {
     await found.wal.close();
   });
 
-  it("gives a batch that exceeds a segment a larger one of its own", async () => {
+  it("creates a larger segment for a batch that exceeds the segment size", async () => {
     const { wal, fs } = await newLog();
     const large = Buffer.alloc(100_000, 7);
     await appended(wal, { entries: [entry(1, 1)] });
@@ -187,7 +187,7 @@ describe("The write-ahead log", () => {
     assert.ok(fs.contentOf(`${walDirectory}/${second}`).length > large.length);
   });
 
-  it("keeps segments that the newest mark at or below the released index needs", async () => {
+  it("removes only the segments that the newest snapshot at or below the released index makes obsolete", async () => {
     const { wal, fs } = await newLog();
     for (let i = 1; i <= 60; i++) await appended(wal, { entries: [entry(i, 1, Buffer.alloc(700, i))] });
     const before = (await segmentFiles(fs)).length;
@@ -207,7 +207,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual((await reopened(fs)).snapshotRecord, metadata(60));
   });
 
-  it("keeps the segment of a mark when the next segment begins right behind the snapshot", async () => {
+  it("keeps the segment with the snapshot record even if the next segment starts right after the snapshot", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
     await wal.appendSnapshotRecord(metadata(1000, 4));
@@ -221,7 +221,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(plain(found.entries), plain([large]));
   });
 
-  it("starts over behind a snapshot from another member", async () => {
+  it("continues after a snapshot that is ahead of its last entry", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
     await wal.appendSnapshotRecord(metadata(1000, 4));
@@ -232,7 +232,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(found.snapshotRecord, metadata(1000, 4));
   });
 
-  it("drops the log when a snapshot contradicts it, and keeps the rest when it agrees", async () => {
+  it("keeps the entries after a snapshot only if the log has the snapshot's term at its index", async () => {
     const agreeing = await newLog();
     await appended(agreeing.wal, { entries: entries(1, 5) });
     await agreeing.wal.appendSnapshotRecord(metadata(3, 1));
@@ -245,23 +245,26 @@ describe("The write-ahead log", () => {
     assert.deepEqual((await reopened(contradicting.fs)).entries, []);
   });
 
-  it("ends by an assertion when the caller's order is wrong", async () => {
+  it("fails an assertion on gaps, out-of-order entries or snapshots, and use after close", async () => {
     const { wal } = await newLog();
     const add = (batch: Parameters<typeof appended>[1]): void =>
       wal.append({ hardState: undefined, entries: [], ...batch }, () => undefined);
     add({ entries: entries(1, 3) });
     assert.throws(() => add({ entries: [entry(5, 1)] }), /log gap: entry 5 after 3/);
     assert.throws(() => add({ entries: [entry(4, 1), entry(6, 1)] }), /out of order/);
-    assert.throws(() => add({ hardState: { term: 1, vote: 0n, commit: 4 } }), /commit index 4 above entry 3/);
+    assert.throws(
+      () => add({ hardState: { term: 1, vote: 0n, commit: 4 } }),
+      /commit index 4 is above the last entry 3/,
+    );
     await wal.appendSnapshotRecord(metadata(3));
-    assert.throws(() => add({ entries: [entry(3, 1)] }), /behind a snapshot mark/);
-    await assert.rejects(wal.appendSnapshotRecord(metadata(2)), /must not go back/);
+    assert.throws(() => add({ entries: [entry(3, 1)] }), /already covered by a snapshot/);
+    await assert.rejects(wal.appendSnapshotRecord(metadata(2)), /must not have a lower index/);
     await wal.close();
     assert.throws(() => add({ entries: [entry(4, 1)] }), /closed/);
-    await assert.rejects(wal.close(), /closed already/);
+    await assert.rejects(wal.close(), /already closed/);
   });
 
-  it("states after a quiet time that all before is durable, once", async () => {
+  it("writes one sync marker after the idle time", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 1) });
     const { operations } = fs;
@@ -276,7 +279,7 @@ describe("The write-ahead log", () => {
     assert.equal(fs.operations, operations + 1);
   });
 
-  it("waits with that statement while writes go on", async () => {
+  it("postpones the sync marker while writes continue", async () => {
     const { wal, fs, clock } = await newLog();
     for (let i = 1; i <= 5; i++) {
       await appended(wal, { entries: [entry(i, 1)] });
@@ -290,31 +293,31 @@ describe("The write-ahead log", () => {
     assert.equal(fs.operations, operations + 1);
   });
 
-  it("acknowledges nothing after a failed write, and says so once", async () => {
+  it("acknowledges nothing after a failed write, and reports the failure once", async () => {
     const first = await newLog();
-    const world = await newLog(
+    const fixture = await newLog(
       new SimFs({ seed: 3, failAt: { operation: first.fs.operations + 1, code: "EIO" } }),
     );
     const calls: string[] = [];
-    world.wal.append({ hardState: undefined, entries: [entry(1, 1)] }, () => calls.push("done 1"));
-    world.wal.append({ hardState: undefined, entries: [entry(2, 1)] }, () => calls.push("done 2"));
-    const mark = assert.rejects(world.wal.appendSnapshotRecord(metadata(1)), StorageFailure);
+    fixture.wal.append({ hardState: undefined, entries: [entry(1, 1)] }, () => calls.push("done 1"));
+    fixture.wal.append({ hardState: undefined, entries: [entry(2, 1)] }, () => calls.push("done 2"));
+    const recording = assert.rejects(fixture.wal.appendSnapshotRecord(metadata(1)), StorageFailure);
     await settled();
-    await mark;
+    await recording;
     assert.deepEqual(calls, []);
-    assert.equal(world.failures.length, 1);
-    assert.match(world.failures[0]!.message, /cannot be written: EIO/);
+    assert.equal(fixture.failures.length, 1);
+    assert.match(fixture.failures[0]!.message, /cannot write to the write-ahead log in .*: EIO/);
     assert.throws(
-      () => world.wal.append({ hardState: undefined, entries: [] }, () => undefined),
-      (error) => error === world.failures[0],
+      () => fixture.wal.append({ hardState: undefined, entries: [] }, () => undefined),
+      (error) => error === fixture.failures[0],
     );
-    assert.throws(() => world.wal.release(1), StorageFailure);
-    await world.wal.close();
+    assert.throws(() => fixture.wal.release(1), StorageFailure);
+    await fixture.wal.close();
     assert.deepEqual(calls, []);
-    assert.equal(world.failures.length, 1);
+    assert.equal(fixture.failures.length, 1);
   });
 
-  it("acknowledges no write that ends after the log has failed otherwise", async () => {
+  it("does not acknowledge a write that completes after another operation has failed the log", async () => {
     let isHeld = false;
     const write = createDeferred<void>();
     const delay = (operation: string) =>
@@ -336,7 +339,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(acknowledged, []);
   });
 
-  it("fails when the last statement at close cannot be written", async () => {
+  it("rejects close() if the final sync marker cannot be written", async () => {
     const first = await newLog();
     await appended(first.wal, { entries: entries(1, 1) });
     const fs = new SimFs({ seed: 3, failAt: { operation: first.fs.operations + 1, code: "EIO" } });
@@ -347,7 +350,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(plain((await reopened(fs.reboot("torn", { seed: 1 }))).entries), plain(entries(1, 1)));
   });
 
-  it("goes on in no further segment, and removes none, once another has taken its directory", async () => {
+  it("creates and removes no segment once another process has taken the directory", async () => {
     for (const step of ["cut", "release", "check"] as const) {
       let isTaken = false;
       const assertHeld = async (): Promise<void> => {
@@ -366,18 +369,18 @@ describe("The write-ahead log", () => {
       assert.deepEqual(await segmentFiles(fs), before);
       const { operations } = fs;
       await wal.close();
-      assert.equal(fs.operations, operations, "the log is the other's: nothing is written or removed");
+      assert.equal(fs.operations, operations, "nothing may be written or removed in the other process's log");
     }
   });
 
   it("fails when a released segment cannot be removed", async () => {
     const fill = async (fs: SimFs) => {
-      const world = await newLog(fs);
+      const fixture = await newLog(fs);
       for (let i = 1; i <= 30; i++)
-        await appended(world.wal, { entries: [entry(i, 1, Buffer.alloc(900, i))] });
-      await world.wal.appendSnapshotRecord(metadata(30));
+        await appended(fixture.wal, { entries: [entry(i, 1, Buffer.alloc(900, i))] });
+      await fixture.wal.appendSnapshotRecord(metadata(30));
       await settled();
-      return world;
+      return fixture;
     };
     const { fs } = await fill(new SimFs({ seed: 1 }));
     const failing = new SimFs({ seed: 1, failAt: { operation: fs.operations + 2, code: "EIO" } });
@@ -389,7 +392,7 @@ describe("The write-ahead log", () => {
     assert.deepEqual(found.snapshotRecord, metadata(30));
   });
 
-  it("notices that its newest segment is missing, wherever a crash came while that was begun", async () => {
+  it("detects a missing newest segment, even after a crash during that segment's creation", async () => {
     const large = entry(2, 1, Buffer.alloc(20_000, 7));
     const begin = async (fs: SimFs): Promise<void> => {
       const { wal } = await newLog(fs);
@@ -414,7 +417,7 @@ describe("The write-ahead log", () => {
     assert.ok(begun >= 2, `${begun} crashes with two segments`);
   });
 
-  it("keeps what it wrote to a segment whose name a failed sync had left in the cache alone", async () => {
+  it("keeps writes to a segment whose directory entry was left unsynced by a failed sync", async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const { wal, fs, failed } = await newLog(new SimFs({ seed }));
       await appended(wal, { entries: entries(1, 1) });
@@ -434,33 +437,34 @@ describe("The write-ahead log", () => {
     }
   });
 
-  it("states at the start of a segment no hard state that is not durable by then", async function () {
-    // 4 MB for each crash.
+  it("puts only a hard state that is already durable into a new segment's header", async function () {
+    // Each simulated crash writes 4 MB.
     this.timeout(60_000);
-    let markedAt = 0;
+    let operationsBefore = 0;
     const run = async (fs: SimFs): Promise<void> => {
       const { wal } = await newLog(fs);
       await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
-      markedAt ||= fs.operations;
-      // The disk is busy: the mark and the large entry go out as one frame after this one, the hard state after that.
+      operationsBefore ||= fs.operations;
+      // While this write is in flight, the snapshot record and the large entry form the next frame, and the
+      // hard state the one after.
       wal.append({ hardState: undefined, entries: [entry(4, 1)] }, () => undefined);
-      const marked = wal.appendSnapshotRecord(metadata(4));
+      const recorded = wal.appendSnapshotRecord(metadata(4));
       wal.append({ hardState: undefined, entries: [entry(5, 1, large)] }, () => undefined);
       const last = appended(wal, {
         entries: [entry(6, 1, Buffer.alloc(9_000))],
         hardState: { term: 1, vote: 1n, commit: 6 },
       });
-      await marked;
+      await recorded;
       wal.release(4);
       await last;
       await wal.close();
     };
-    // As one frame takes, with the mark; the entry behind it does not fit in any more.
+    // This fills a frame together with the snapshot record, so that the following entry does not fit.
     const large = Buffer.alloc(4 * 1024 * 1024 - 8_192);
     const whole = new SimFs({ seed: 1 });
     await run(whole);
     let released = 0;
-    for (let crashAt = markedAt + 1; crashAt <= whole.operations; crashAt++) {
+    for (let crashAt = operationsBefore + 1; crashAt <= whole.operations; crashAt++) {
       const fs = new SimFs({ seed: 1, crashAt });
       await Promise.race([run(fs), fs.crashed]);
       const survivor = fs.reboot("dropped", { seed: 1 });
@@ -471,40 +475,40 @@ describe("The write-ahead log", () => {
       const { hardState, entries: found } = await reopened(survivor);
       assert.ok(hardState.commit <= (found.at(-1)?.index ?? 0), `crash at ${crashAt}`);
     }
-    assert.ok(released > 0, "a segment was released");
+    assert.ok(released > 0, "at least one crash must occur after a segment was removed");
   });
 
-  it("says that there is no space", async () => {
+  it("reports a full disk with advice to free space", async () => {
     const first = await newLog();
     const fs = new SimFs({ seed: 3, failAt: { operation: first.fs.operations + 1, code: "ENOSPC" } });
     const { wal, failures } = await newLog(fs);
     wal.append({ hardState: undefined, entries: [entry(1, 1)] }, () => assert.fail("acknowledged"));
     await settled();
-    assert.match(failures[0]!.message, /no space left for the log/);
+    assert.match(failures[0]!.message, /no space left for the write-ahead log/);
     assert.match(failures[0]!.hint, /Free space/);
   });
 
-  it("cannot be created where there is no space, nor opened where there is no log", async () => {
+  it("fails to be created on a full disk, and to be opened in a directory without segments", async () => {
     const fs = new SimFs({ seed: 1, failAt: { operation: 4, code: "ENOSPC" } });
     await fs.createDirectory(walDirectory);
-    await assert.rejects(createWal(logWorld(fs).options), /no space left/);
+    await assert.rejects(createWal(logFixture(fs).options), /no space left/);
     assert.deepEqual(await segmentFiles(fs), []);
-    await assert.rejects(reopened(fs), /holds no log segment/);
+    await assert.rejects(reopened(fs), /contains no write-ahead log segment/);
   });
 
-  it("refuses another member's log and names both", async () => {
+  it("rejects the log of another member or cluster, and names both identities", async () => {
     const { wal, fs } = await newLog();
     await wal.close();
-    const { options } = logWorld(fs, { memberId: 0xdefn });
+    const { options } = logFixture(fs, { memberId: 0xdefn });
     await assert.rejects(
       openWal(options),
       /belongs to member abc of cluster c1, not to member def of cluster c1/,
     );
-    const other = logWorld(fs, { ...identity, clusterId: 2n });
+    const other = logFixture(fs, { ...identity, clusterId: 2n });
     await assert.rejects(openWal(other.options), /of cluster c1, not to .* of cluster 2/);
   });
 
-  it("removes drafts and leaves foreign files alone", async () => {
+  it("removes temporary files on open and leaves foreign files alone", async () => {
     const { wal, fs } = await newLog();
     await wal.close();
     fs.place(`${walDirectory}/segment-0.tmp`, Buffer.alloc(10));
@@ -513,7 +517,10 @@ describe("The write-ahead log", () => {
     assert.deepEqual(await segmentFiles(fs), [firstSegment.slice(walDirectory.length + 1), "notes.txt"]);
   });
 
-  it("refuses segment sizes that are no multiple of a sector", async () => {
-    await assert.rejects(createWal(logWorld(new SimFs({ seed: 1 }), { segmentBytes: 5000 }).options), /5000/);
+  it("rejects a segment size that is not a multiple of the sector size", async () => {
+    await assert.rejects(
+      createWal(logFixture(new SimFs({ seed: 1 }), { segmentBytes: 5000 }).options),
+      /5000/,
+    );
   });
 });

@@ -7,12 +7,14 @@ import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { createPrng } from "../../../../../../src/lib/prng.ts";
 import type { DiskDatabase, DiskPair } from "../../../../../../src/server/storage/disk/database.ts";
+import type {
+  Rocks,
+  RocksConstructor,
+  RocksSession,
+  RocksWriteBatch,
+} from "../../../../../../src/server/storage/disk/rocks/rocks-binding.ts";
 import {
   openRocksDatabase,
-  type Rocks,
-  type RocksConstructor,
-  type RocksSession,
-  type RocksWriteBatch,
   rocksPackage,
 } from "../../../../../../src/server/storage/disk/rocks/rocks-database.ts";
 import { rocksSkipReason } from "../../../../../contract/rocks-module.ts";
@@ -32,12 +34,12 @@ describe("RocksDatabase", () => {
   });
   afterEach(() => rm(path, { recursive: true }));
 
-  describe("without the module", () => {
+  describe("without the rocksdb-native module", () => {
     const cannotLoad = async (): Promise<RocksConstructor> => {
       throw new Error("Cannot find package 'rocksdb-native'");
     };
 
-    it("says that it is missing, how to get it, and that memory needs none", async () => {
+    it("explains how to install the module, and that the memory engine does not need it", async () => {
       await assert.rejects(openRocksDatabase({ path, ...sizes }, cannotLoad), (error) => {
         assert.ok(error instanceof UsageError);
         assert.equal(
@@ -50,7 +52,7 @@ describe("RocksDatabase", () => {
       assert.deepEqual(await readdir(path), []);
     });
 
-    it("names the version that package.json pins, as an optional dependency", async () => {
+    it("uses the version that package.json pins as an optional peer dependency", async () => {
       const manifest = JSON.parse(
         await readFile(new URL("../../../../../../package.json", import.meta.url), "utf8"),
       ) as {
@@ -62,7 +64,7 @@ describe("RocksDatabase", () => {
     });
   });
 
-  it("has made its directory's name durable before anything is written", async () => {
+  it("syncs the parent directory before opening the database", async () => {
     const directory = join(path, "db");
     const durable: string[] = [];
     const fs = new (class extends NodeFs {
@@ -82,8 +84,8 @@ describe("RocksDatabase", () => {
     await (await openRocksDatabase({ path: directory, ...sizes }, load, fs)).close();
   });
 
-  describe("over a binding that fails", () => {
-    it("refuses every write after a failed one with the same failure, and asks the disk no more", async () => {
+  describe("with a fake binding", () => {
+    it("rejects every write after a failed write with the same error, without calling the binding", async () => {
       const binding = new FakeBinding();
       const database = await openRocksDatabase({ path, ...sizes }, binding.load);
       await write(database, 1, false);
@@ -93,10 +95,7 @@ describe("RocksDatabase", () => {
       const failure = await failureOf(failed);
       binding.failWrites = false;
       const writes = binding.writes;
-      assert.match(
-        failure.message,
-        /writing to the database in .* failed: IO error: No space left on device/,
-      );
+      assert.match(failure.message, /cannot write to the database in .*: IO error: No space left on device/);
       assert.equal(await failureOf(behind), failure);
       assert.equal(await failureOf(write(database, 4, true)), failure);
       assert.equal(await failureOf(write(database, 5, false)), failure);
@@ -107,7 +106,7 @@ describe("RocksDatabase", () => {
       assert.deepEqual([binding.flushes, binding.isClosed], [0, true]);
     });
 
-    it("refuses every write after a failed flush: what it was to make durable may be lost", async () => {
+    it("rejects every write after a failed flush", async () => {
       const binding = new FakeBinding();
       const database = await openRocksDatabase({ path, ...sizes }, binding.load);
       binding.failFlushes = true;
@@ -148,7 +147,7 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
-    it("makes all durable by one flush that were written while another was under way", async () => {
+    it("shares one flush among all synced writes made during the previous flush", async () => {
       const binding = new FakeBinding();
       const database = await openRocksDatabase({ path, ...sizes }, binding.load);
       const done: number[] = [];
@@ -185,7 +184,7 @@ describe("RocksDatabase", () => {
       await database.close();
     };
 
-    it("refuses a directory that a database is open in, and opens it when that is closed", async () => {
+    it("rejects a directory that is already open, and opens it after it has been closed", async () => {
       const first = await open();
       await assert.rejects(open(), (error) => error instanceof UsageError && error.message.includes(path));
       await write(first, 1, false);
@@ -195,7 +194,7 @@ describe("RocksDatabase", () => {
       await second.close();
     });
 
-    it("refuses a path that is a file or lies below one, and says which", async () => {
+    it("rejects a path that is a file or is below a file, and names the path", async () => {
       const file = join(path, "file");
       await writeFile(file, "");
       for (const bad of [file, join(file, "below")]) {
@@ -206,10 +205,11 @@ describe("RocksDatabase", () => {
       }
     });
 
-    it("has on disk what was synced, as soon as the write is resolved, whatever the log of RocksDB holds", async () => {
+    it("keeps synced writes and drops unsynced ones, whatever the state of RocksDB's own log", async () => {
       const database = await open();
       for (let i = 0; i < 50; i++) await write(database, i, i === 29);
-      // The files as a loss of power leaves them, the log cut, damaged, or gone.
+      // Simulate a power loss by copying the files, with RocksDB's log intact, truncated, overwritten or
+      // missing.
       for (const damage of ["none", "cut", "flipped", "zeroed", "missing"]) {
         const copy = `${path}.${damage}`;
         await cp(path, copy, { recursive: true, filter: (name) => !name.includes("metastore.lock") });
@@ -233,7 +233,7 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
-    it("reports every flipped bit of its files that a read or the start meets, by iterators in both directions too", async () => {
+    it("never returns wrong data after a bit flip in its files, from lookups or from iterators in either direction", async () => {
       await fill(2_000);
       const prng = createPrng(SEED);
       const reported = { start: 0, read: 0 };
@@ -283,7 +283,7 @@ describe("RocksDatabase", () => {
       assert.ok(reported.start > 0 && reported.read > 30, JSON.stringify(reported));
     });
 
-    it("reports a missing and a shortened file at the start", async () => {
+    it("fails to open if a table file is truncated or missing", async () => {
       await fill(100);
       const name = (await readdir(path)).find((each) => each.endsWith(".sst"))!;
       const content = await readFile(join(path, name));
@@ -314,7 +314,7 @@ describe("RocksDatabase", () => {
       assert.deepEqual(seen, { hasBlockCache: false, iteratorLimitMax: 2 });
     });
 
-    it("keeps none of RocksDB's old messages", async () => {
+    it("does not accumulate RocksDB's LOG.old files", async () => {
       for (let i = 0; i < 4; i++) await fill(1);
       assert.ok((await readdir(path)).filter((name) => name.startsWith("LOG.old")).length <= 1);
     });
@@ -377,7 +377,10 @@ async function failureOf(work: Promise<unknown>): Promise<StorageFailure> {
   return error;
 }
 
-/** A binding whose writes and flushes fail when told to; a flush that does not fail takes until it is told to end. */
+/**
+ * A fake binding whose writes and flushes can be made to fail. A successful flush completes only when
+ * endFlush() is called.
+ */
 class FakeBinding {
   writes = 0;
   flushes = 0;

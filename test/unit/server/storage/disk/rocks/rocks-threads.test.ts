@@ -11,7 +11,7 @@ import { skipIf } from "../../../../../support/harness/skip.ts";
 
 const fs = new NodeFs();
 
-describe("The priority of compactions", () => {
+describe("lowerCompactionPriority", () => {
   let tasks: string;
   beforeEach(async () => {
     tasks = await mkdtemp(join(tmpdir(), "metastore-tasks-"));
@@ -23,15 +23,15 @@ describe("The priority of compactions", () => {
     await writeFile(join(tasks, String(id), "comm"), `${name}\n`);
   }
 
-  it("is lowered for the threads that compact, and for no other", async function () {
+  it("lowers the priority of compaction threads only", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
-    // Processes of our own stand for threads: both have a priority by the same call.
+    // Child processes stand in for threads, because the same system call sets the priority of both.
     const processes = [0, 1].map(() => spawn(process.execPath, ["-e", "setInterval(() => {}, 1000)"]));
     try {
       const [compacting = 0, flushing = 0] = processes.map(({ pid }) => pid);
       const before = getPriority(flushing);
       await thread(flushing, "rocksdb:high");
-      assert.equal(await lowerCompactionPriority(fs, tasks), 0, "none compacts yet");
+      assert.equal(await lowerCompactionPriority(fs, tasks), 0, "there is no compaction thread yet");
       await thread(compacting, "rocksdb:low");
       assert.equal(await lowerCompactionPriority(fs, tasks), 1);
       assert.deepEqual([getPriority(compacting), getPriority(flushing)], [10, before]);
@@ -40,7 +40,7 @@ describe("The priority of compactions", () => {
     }
   });
 
-  it("stays as it is where a thread ends while it is looked at, or allows no change", async function () {
+  it("ignores threads that have exited and a missing task directory", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
     await mkdir(join(tasks, "4194305"));
     assert.equal(await lowerCompactionPriority(fs, tasks), 0);
@@ -49,7 +49,7 @@ describe("The priority of compactions", () => {
     assert.equal(await lowerCompactionPriority(fs, join(tasks, "none")), 0);
   });
 
-  it("is lowered in a process that has opened a database", async function () {
+  it("is applied when a real database is opened", async function () {
     skipIf(this, process.platform === "linux" ? rocksSkipReason : "requires Linux");
     const options = { path: join(tasks, "db"), cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 };
     const database = await openRocksDatabase(options);

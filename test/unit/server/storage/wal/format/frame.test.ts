@@ -43,21 +43,21 @@ const header: SegmentHeader = {
 class Collected {
   readonly states: HardState[] = [];
   readonly entries: Entry[] = [];
-  readonly marks: SnapshotMetadata[] = [];
+  readonly snapshots: SnapshotMetadata[] = [];
   hardState(state: HardState): void {
     this.states.push(state);
   }
   entry(found: Entry): void {
     this.entries.push(found);
   }
-  snapshotRecord(mark: SnapshotMetadata): void {
-    this.marks.push(mark);
+  snapshotRecord(snapshot: SnapshotMetadata): void {
+    this.snapshots.push(snapshot);
   }
 }
 
 const safe = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 const term = fc.oneof(fc.integer({ min: 1, max: 3 }), safe);
-/** Bytes of the kinds that a torn write could be confused with. */
+/** Entry data that could be mistaken for a torn write. */
 const data = fc.oneof(
   fc.uint8Array({ maxLength: 700 }),
   fc
@@ -68,7 +68,7 @@ const data = fc.oneof(
     if (at < size) bytes[at] = 1 << bit;
     return bytes;
   }),
-  // The words that masks are made of.
+  // Data that consists of the candidate mask words.
   fc.nat(8).map((count) => {
     const bytes = Buffer.alloc(count * 1024);
     for (let i = 0; i < bytes.length; i += 4) {
@@ -99,7 +99,10 @@ function entriesOf({
   }));
 }
 
-/** A segment that holds the sealed frame at `position`, filled up to there by earlier markers. */
+/**
+ * Returns a segment that contains `markers` sync markers followed by the sealed frame, and the frame's
+ * offsets.
+ */
 function segmentWith(
   builder: FrameBuilder,
   markers: number,
@@ -117,8 +120,8 @@ function segmentWith(
   return { bytes, position, end: position + sealed.bytes.length };
 }
 
-describe("A frame", () => {
-  it("gives back its records, whatever their bytes", () => {
+describe("WAL frame", () => {
+  it("round-trips records with arbitrary data", () => {
     fc.assert(
       fc.property(
         run,
@@ -136,7 +139,7 @@ describe("A frame", () => {
           const scan = scanSegment(bytes, header, "segment", true, found);
           assert.deepEqual(plain(found.entries), plain(written));
           assert.deepEqual(found.states, [hardState]);
-          assert.deepEqual(found.marks, [metadata(state[0], state[2])]);
+          assert.deepEqual(found.snapshots, [metadata(state[0], state[2])]);
           assert.equal(scan.endOffset, end);
           assert.equal(scan.torn, undefined);
           assert.equal(scan.frameSequence, header.frameSequence + 1);
@@ -145,7 +148,7 @@ describe("A frame", () => {
     );
   });
 
-  it("never has an inner sector that a lost bit could make zero, so that it cannot look torn", () => {
+  it("has at least two bits set in every inner sector, so that one bit flip cannot make it look torn", () => {
     fc.assert(
       fc.property(run, fc.nat(20), (from, markers) => {
         const builder = new FrameBuilder(undefined);
@@ -161,7 +164,7 @@ describe("A frame", () => {
     );
   });
 
-  it("is taken for torn when any of its sectors or its end was not written, and for damaged otherwise", () => {
+  it("is classified as torn if a sector or its end is missing, and as corrupt if a bit is flipped", () => {
     fc.assert(
       fc.property(run, fc.nat(20), fc.nat(), (from, markers, choice) => {
         const builder = new FrameBuilder(undefined);
@@ -179,10 +182,10 @@ describe("A frame", () => {
         short.fill(0, position + (choice % (end - position)));
         assert.equal(scanSegment(short, header, "segment", true, new Collected()).endOffset, position);
 
-        const damaged = Buffer.from(bytes);
-        damaged[position + (choice % (end - position))]! ^= 1 << (choice % 8);
+        const corrupt = Buffer.from(bytes);
+        corrupt[position + (choice % (end - position))]! ^= 1 << (choice % 8);
         assert.throws(
-          () => scanSegment(damaged, header, "segment", true, new Collected()),
+          () => scanSegment(corrupt, header, "segment", true, new Collected()),
           (error) =>
             error instanceof StorageFailure && /at byte \d+/.test(error.message) && error.hint.length > 0,
         );
@@ -190,7 +193,7 @@ describe("A frame", () => {
     );
   });
 
-  it("is known by its segment only", () => {
+  it("has a header that is valid only with its own segment's seed", () => {
     const bytes = encodeMarker(frameType.marker, 7, 1234);
     assert.equal(decodeFrameHeader(bytes, 0, 1234)?.sequence, 7);
     assert.equal(decodeFrameHeader(bytes, 0, 1235), undefined);
@@ -198,8 +201,8 @@ describe("A frame", () => {
   });
 });
 
-describe("The decoders of the log", () => {
-  it("throw DecodeError or decode, on any bytes", () => {
+describe("WAL decoders", () => {
+  it("throw nothing but DecodeError on random records", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.integer({ min: 0, max: 4 }), (bytes, kind) => {
         const source = Buffer.concat([Buffer.from([kind, 0, 0, 0]), bytes]);
@@ -213,7 +216,7 @@ describe("The decoders of the log", () => {
     );
   });
 
-  it("refuse forged counts and sizes without reserving memory for them (CVE-2020-15106, GHSA-p4g4-wgrh-qrg2)", () => {
+  it("reject forged counts and sizes without allocating memory for them (CVE-2020-15106, GHSA-p4g4-wgrh-qrg2)", () => {
     const forged = Buffer.alloc(24, 0xff);
     for (const kind of [1, 2, 3]) {
       forged.writeUInt32LE(kind, 0);
@@ -226,8 +229,8 @@ describe("The decoders of the log", () => {
     assert.throws(() => decodeRecords(counts, 0, counts.length, new Collected()), DecodeError);
   });
 
-  it("refuse whole frames with senseless records as damage", () => {
-    let refused = 0;
+  it("report a frame with a valid checksum but malformed records as corrupt", () => {
+    let rejected = 0;
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 5, maxLength: 200 }), (body) => {
         const bytes = Buffer.alloc(header.sizeBytes);
@@ -241,14 +244,14 @@ describe("The decoders of the log", () => {
           scanSegment(bytes, header, "segment", true, new Collected());
         } catch (error) {
           if (!(error instanceof StorageFailure)) throw error;
-          refused++;
+          rejected++;
         }
       }),
     );
-    assert.ok(refused > 90);
+    assert.ok(rejected > 90);
   });
 
-  it("refuse a frame that exceeds its segment, before they read it", () => {
+  it("reject a frame that exceeds its segment before reading it", () => {
     const bytes = Buffer.alloc(header.sizeBytes);
     encodeSegmentHeader(header).copy(bytes);
     const forged = { type: frameType.data, bodyBytes: 0xffff_ff00, sequence: header.frameSequence, mask: 0 };
@@ -256,7 +259,7 @@ describe("The decoders of the log", () => {
     assert.throws(() => scanSegment(bytes, header, "segment", true, new Collected()), /exceeds the segment/);
   });
 
-  it("refuse a frame out of its turn, and bytes behind the end of a segment", () => {
+  it("reject a frame with the wrong sequence number, and data after the end marker", () => {
     const scanOf = (sequence: number, type: 2 | 3): void => {
       const bytes = Buffer.alloc(header.sizeBytes);
       encodeSegmentHeader(header).copy(bytes);
@@ -265,11 +268,14 @@ describe("The decoders of the log", () => {
       scanSegment(bytes, header, "segment", false, new Collected());
     };
     scanOf(header.frameSequence - 1, frameType.marker);
-    assert.throws(() => scanOf(header.frameSequence, frameType.marker), /frame 6 stands where 5 belongs/);
-    assert.throws(() => scanOf(header.frameSequence - 1, frameType.end), /has ended, but more bytes follow/);
+    assert.throws(() => scanOf(header.frameSequence, frameType.marker), /found frame 6, expected frame 5/);
+    assert.throws(
+      () => scanOf(header.frameSequence - 1, frameType.end),
+      /unexpected data after the end marker/,
+    );
   });
 
-  it("read segment headers back, and throw StorageFailure on any other bytes", () => {
+  it("round-trip a segment header, and throw StorageFailure on random bytes", () => {
     assert.deepEqual(decodeSegmentHeader(encodeSegmentHeader(header), "segment"), header);
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 600 }), fc.boolean(), (bytes, hasMagic) => {
@@ -279,7 +285,7 @@ describe("The decoders of the log", () => {
     );
   });
 
-  it("scan random bytes behind a valid header to a StorageFailure or a torn end", () => {
+  it("throw nothing but StorageFailure on random bytes after a valid segment header", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 2000 }), (noise) => {
         const bytes = Buffer.alloc(header.sizeBytes);
@@ -295,7 +301,7 @@ describe("The decoders of the log", () => {
     );
   });
 
-  it("keep numbers exact up to 2^53 and refuse larger ones", () => {
+  it("round-trip numbers below 2^53 and reject larger ones", () => {
     const bytes = Buffer.alloc(8);
     fc.assert(
       fc.property(safe, (value) => {
@@ -307,7 +313,7 @@ describe("The decoders of the log", () => {
     assert.throws(() => readUint64(Buffer.alloc(8, 0xff), 0), DecodeError);
   });
 
-  it("name segments so that names sort as the log runs", () => {
+  it("round-trip segment names with fixed-width hexadecimal fields", () => {
     const name = segmentName(10, 0x1234_5678_9abc);
     assert.equal(name, "000000000000000a-0000123456789abc.wal");
     assert.deepEqual(parseSegmentName(name), { name, sequence: 10, firstIndex: 0x1234_5678_9abc });

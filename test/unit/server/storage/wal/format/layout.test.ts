@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { DecodeError } from "../../../../../../src/lib/errors.ts";
 import { readUint64, writeUint64 } from "../../../../../../src/server/storage/wal/format/layout.ts";
 
-describe("A number of eight bytes", () => {
-  it("comes back as it was, little-endian, for every number a double holds exactly", () => {
+describe("writeUint64 and readUint64", () => {
+  it("round-trip every non-negative safe integer in little-endian order", () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), fc.nat(9), (value, at) => {
         const bytes = Buffer.alloc(20);
@@ -15,7 +15,7 @@ describe("A number of eight bytes", () => {
     );
   });
 
-  it("is refused from 2^53 on", () => {
+  it("reject values of 2^53 and above when reading", () => {
     const bytes = Buffer.alloc(8);
     for (const value of [2n ** 53n, 2n ** 63n, 2n ** 64n - 1n]) {
       bytes.writeBigUInt64LE(value);
