@@ -421,7 +421,7 @@ const coveredElsewhere: Record<string, string> = {
   // Opening, repairing and writing segments are tested through the WAL.
   "src/server/storage/wal/segment-writer.ts": "test/unit/server/storage/wal/wal.test.ts",
   "src/server/storage/wal/open.ts": "test/unit/server/storage/wal/replay.test.ts",
-  "src/server/storage/wal/recovery.ts": "test/unit/server/storage/wal/damage.test.ts",
+  "src/server/storage/wal/recovery.ts": "test/unit/server/storage/wal/corruption.test.ts",
   "src/server/storage/snapshot/file.ts": "test/unit/server/storage/snapshot/store.test.ts",
   // The parts of the gRPC server are tested over real connections.
   "src/server/api/grpc/http2/frames.ts": "test/unit/server/api/grpc/http2/connection.test.ts",
