@@ -4,9 +4,9 @@
  */
 
 import assert from "node:assert/strict";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 import fc from "fast-check";
-import type { Engine, EngineView, PrefetchRequest } from "../../src/server/storage/engine.ts";
+import type { EngineView, PrefetchRequest } from "../../src/server/storage/engine.ts";
 import {
   bytes,
   type CreateEngine,
@@ -342,7 +342,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       await replacement.append([put("x", 2, 0)]);
       assert.deepEqual(await subject.stats(), before);
       assert.equal((await subject.latest(bytes("k2")))?.modRevision, 4);
-      await replacement.prepare(turn);
+      await replacement.prepare(yieldToEventLoop);
       assert.deepEqual(await subject.stats(), before);
       replacement.commit();
       assert.deepEqual(await open.next(1), []);

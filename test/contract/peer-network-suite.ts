@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { RequestError } from "../../src/lib/errors.ts";
-import type { PeerNetwork } from "../../src/server/node/index.ts";
 import { type Message, type MessageType, messageType } from "../../src/server/raft/index.ts";
 import {
   CountedState,

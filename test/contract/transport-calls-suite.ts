@@ -21,7 +21,6 @@ import {
   duplex,
   echo,
   failure,
-  frame,
   grpcHeaders,
   MESSAGE_BYTES_MAX,
   rawCall,

@@ -3,7 +3,7 @@
  * records deliveries.
  */
 
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 import type { WatchCreateRequest } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { EMPTY } from "../../../../src/lib/bytes.ts";
@@ -311,7 +311,7 @@ export class EngineSource extends ModelSource {
     if (revision > next.compactRevision && revision > 0) next.compact(revision);
     const replacement = this.#engine.beginReplacement();
     for (let i = 0; i < next.kept.length; i += 3) await replacement.append(next.kept.slice(i, i + 3));
-    await replacement.prepare(turn);
+    await replacement.prepare(yieldToEventLoop);
     replacement.commit();
     this.#removal = undefined;
     this.take(next);

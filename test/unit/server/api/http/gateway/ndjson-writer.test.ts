@@ -29,7 +29,7 @@ describe("NdjsonWriter", () => {
       onError: () => events.push("error"),
       onStalled: () => events.push("stalled"),
     });
-    return { answer: res, lines, told: events };
+    return { res, lines, events };
   };
 
   it("converts a message to JSON only once for all its recipients", () => {
@@ -39,7 +39,7 @@ describe("NdjsonWriter", () => {
 
   it("queues a large message and those behind it, and charges them to the response budget", async () => {
     const before = responseBudget.bytes;
-    const { answer: res, lines, told: events } = open();
+    const { res, lines, events } = open();
     for (const message of [large(100_000), small, large(100_001)]) assert.equal(lines.send(message), false);
     lines.whenSent(() => events.push("sent"));
     assert.deepEqual([res.written.length, lines.messages], [0, 3]);
@@ -55,12 +55,12 @@ describe("NdjsonWriter", () => {
     const before = responseBudget.bytes;
     const gone = open();
     gone.lines.send(large(100_000));
-    gone.answer.destroy();
+    gone.res.destroy();
     assert.equal(responseBudget.bytes, before);
-    const { answer: res, lines, told: events } = open();
+    const { res, lines, events } = open();
     lines.send(Buffer.alloc(100_000));
     await until(() => events.length > 0);
-    assert.deepEqual([events, res.written, gone.answer.written], [["error"], [], []]);
+    assert.deepEqual([events, res.written, gone.res.written], [["error"], [], []]);
     lines.discard();
   });
 });

@@ -18,14 +18,14 @@ describe("StreamBackpressure", () => {
   const open = () => {
     const res = new FakeResponse();
     return {
-      answer: res,
+      res,
       stream: new StreamBackpressure(res.asResponse, clock, () => stalledResponses.push(res)),
     };
   };
 
   it("charges unread data to the response budget until the client reads it or disconnects", () => {
     const before = responseBudget.bytes;
-    const { answer: res, stream } = open();
+    const { res, stream } = open();
     stream.write(Buffer.alloc(1_000));
     stream.write(Buffer.alloc(500));
     assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [1_500, 2, 1_500]);
@@ -37,13 +37,13 @@ describe("StreamBackpressure", () => {
   });
 
   it("disconnects a client that reads nothing while the response budget is exhausted", () => {
-    const { answer: small, stream } = open();
+    const { res: small, stream } = open();
     stream.write(Buffer.alloc(10));
     clock.advance(60_000);
     assert.equal(small.destroyed, false);
-    const { answer: large, stream: stalled } = open();
+    const { res: large, stream: stalled } = open();
     stalled.write(Buffer.alloc(limits.unreadResponseBytesMax));
-    const { answer: reader, stream: read } = open();
+    const { res: reader, stream: read } = open();
     read.write(Buffer.alloc(10));
     clock.advance(5_000);
     reader.read();
@@ -55,7 +55,7 @@ describe("StreamBackpressure", () => {
   });
 
   it("keeps a slow client connected for as long as it makes progress", () => {
-    const { answer: res, stream } = open();
+    const { res, stream } = open();
     stream.write(Buffer.alloc(limits.unreadResponseBytesMax));
     for (let i = 0; i < 5; i++) {
       res.writableLength *= 0.8;
@@ -67,7 +67,7 @@ describe("StreamBackpressure", () => {
   });
 
   it("disconnects a client that reads less than a tenth of its backlog per interval", () => {
-    const { answer: res, stream } = open();
+    const { res, stream } = open();
     for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
     for (let i = 0; i < 3 && !res.destroyed; i++) {
       res.readOne();
