@@ -10,8 +10,8 @@ import type { DuplexStream, MethodHandler, MethodTable, ServerStream } from "../
 export type FailureSpec =
   | { readonly kind: "status"; readonly code: number; readonly text: string }
   | { readonly kind: "row"; readonly row: keyof typeof errorTable }
-  | { readonly kind: "unforeseen"; readonly text: string }
-  | { readonly kind: "thing"; readonly text: string };
+  | { readonly kind: "unexpected"; readonly text: string }
+  | { readonly kind: "non-error"; readonly text: string };
 
 /** The JSON request of `Pour` (which respects backpressure) and `Flood` (which does not). */
 export interface PourSpec {
@@ -101,9 +101,9 @@ function errorOf(spec: FailureSpec): Error {
       return new StatusError(spec.code as GrpcCode, spec.text);
     case "row":
       return new RequestError(spec.row);
-    case "unforeseen":
+    case "unexpected":
       return new TypeError(spec.text);
-    case "thing":
+    case "non-error":
       // Deliberately not an Error, because some code throws strings.
       return spec.text as unknown as Error;
   }

@@ -12,12 +12,12 @@ export type Step =
   /** Waits until `count` response messages have arrived. */
   | { readonly do: "await messages"; readonly count: number }
   /** Waits until the handler records an event that begins with `starts`. */
-  | { readonly do: "await note"; readonly starts: string }
+  | { readonly do: "await event"; readonly starts: string }
   /**
    * Makes a separate unary call on the same connection. If it succeeds, waits until this call has received
    * `count` messages.
    */
-  | { readonly do: "aside"; readonly path: string; readonly body: Buffer; readonly count: number }
+  | { readonly do: "side call"; readonly path: string; readonly body: Buffer; readonly count: number }
   /** Starts reading the response. A plan without this step reads from the beginning. */
   | { readonly do: "read" };
 

@@ -35,7 +35,7 @@ export class CallRecord {
     this.context = context;
     context.onCancel(() => {
       this.isOver = true;
-      this.note("told of the cancel");
+      this.note("cancelled");
     });
   }
 
@@ -131,12 +131,12 @@ export class CallRecords {
               throw error;
             }
             if (Buffer.isBuffer(result)) {
-              record.finished("answered");
+              record.finished("responded");
               return result;
             }
             return result.then(
               (message) => {
-                record.finished("answered");
+                record.finished("responded");
                 return message;
               },
               (error) => {

@@ -106,7 +106,7 @@ class Http2Call {
     try {
       stream = this.#session.request(all, { endStream });
     } catch (error) {
-      this.#caller["refusedByClient"] = String(error);
+      this.#caller["rejectedByClient"] = String(error);
       return undefined;
     }
     this.#stream = stream;
@@ -167,10 +167,10 @@ class Http2Call {
           `${step.count} messages`,
           () => this.#isResponseEnded || this.#messages.length >= step.count,
         );
-      case "aside":
+      case "side call":
         if ((await this.#callSeparately(step.path, step.body)) !== "0") return;
         return this.#runStep({ do: "await messages", count: step.count }, stream);
-      case "await note": {
+      case "await event": {
         const isNoted = (record: CallRecord | undefined): boolean =>
           record?.events.some((event) => event.startsWith(step.starts)) === true;
         this.#records.onOpen(this.#id, () => {
@@ -191,7 +191,7 @@ class Http2Call {
     if (this.#isClosed) return;
     if (this.#isResponseEnded && !stream.writableEnded && !this.#hasReset) {
       await this.#fence();
-      this.#caller["isLetGo"] = this.#isClosed;
+      this.#caller["isClosedByServer"] = this.#isClosed;
       stream.close(8);
     } else if (!this.#isResponseEnded) stream.close(8);
     await this.#until("the close", () => this.#isClosed);
@@ -204,7 +204,7 @@ class Http2Call {
       ...this.#caller,
       messages: this.#messages,
       ...(this.#unread.length > 0 ? { halfMessage: this.#unread.toString("hex", 0, 32) } : {}),
-      ...(this.#stream === undefined || this.#caller["isLetGo"] === false
+      ...(this.#stream === undefined || this.#caller["isClosedByServer"] === false
         ? {}
         : { resetCode: this.#stream.rstCode }),
       timedOut: this.#timedOut,

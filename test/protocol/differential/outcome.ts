@@ -7,18 +7,18 @@ import { BLOCKED, type CallRecord, type HandlerView } from "./call-records.ts";
 export interface Outcome {
   /** The client's observations by field name. */
   readonly caller: Readonly<Record<string, unknown>>;
-  readonly handler: HandlerView | "not called" | "not called, or told of the cancel";
+  readonly handler: HandlerView | "not called" | "not called, or cancelled";
 }
 
 export function handlerOutcome(plan: CallPlan, record: CallRecord | undefined): Outcome["handler"] {
   if (plan.isRace && (record === undefined || record.context.isCancelled)) {
-    return "not called, or told of the cancel";
+    return "not called, or cancelled";
   }
   if (record === undefined) return "not called";
   const view = record.view();
   const events = view.events.filter((event) => event !== BLOCKED);
   if (!record.isOver) events.push("never ended");
-  if (record.context.isCancelled !== events.includes("told of the cancel")) {
+  if (record.context.isCancelled !== events.includes("cancelled")) {
     events.push(`isCancelled is ${record.context.isCancelled}`);
   }
   // A client sends the remaining time, which varies.

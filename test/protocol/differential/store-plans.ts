@@ -290,14 +290,14 @@ function watchPlan(draw: Random): RawPlan {
   if (isSynced) {
     const put = { key: fromUtf8("key/3"), value: fromUtf8(draw.text(9)), lease: 0n, prevKv: false };
     const body = framed(encodePutRequest({ ...put, ignoreValue: false, ignoreLease: false }));
-    steps.push({ do: "aside", path: "/etcdserverpb.KV/Put", body, count: 2 });
+    steps.push({ do: "side call", path: "/etcdserverpb.KV/Put", body, count: 2 });
     if (draw.oneIn(2)) steps.push(send({ case: "cancel", watchId: 55 }), send({ case: undefined }));
   }
   // A watch continues after a half-close, until the client cancels it.
   if (draw.oneIn(3)) steps.push({ do: "finish" });
   // A separate call returns only after the server has processed all earlier frames, so the reset does not
   // race with them.
-  steps.push({ do: "aside", path: `${SYNTHETIC}/EchoLater`, body: framed(Buffer.alloc(0)), count: 0 });
+  steps.push({ do: "side call", path: `${SYNTHETIC}/EchoLater`, body: framed(Buffer.alloc(0)), count: 0 });
   return plan(draw, "/etcdserverpb.Watch/Watch", [...steps, { do: "reset", code: 8 }]);
 }
 

@@ -71,9 +71,9 @@ export function anyFailure(draw: Random): FailureSpec {
     case 0:
       return { kind: "row", row: draw.pick(Object.keys(errorTable) as (keyof typeof errorTable)[]) };
     case 1:
-      return { kind: "unforeseen", text: draw.pick(texts) };
+      return { kind: "unexpected", text: draw.pick(texts) };
     case 2:
-      return { kind: "thing", text: draw.pick(texts) };
+      return { kind: "non-error", text: draw.pick(texts) };
     default:
       return { kind: "status", code: draw.between(1, 16), text: draw.pick(texts) };
   }
@@ -127,7 +127,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 4,
-    name: "duplex in turns",
+    name: "duplex in lockstep",
     make: (draw) => {
       const steps: Step[] = [];
       const rounds = draw.between(1, 5);
@@ -148,7 +148,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 2,
-    name: "duplex ended by its handler while the caller goes on",
+    name: "duplex ended by its handler while the request is open",
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Brief", "ThrowAtMessage"])}`,
       steps: [{ do: "send", pieces: [framed(draw.bytes(5))] }],
@@ -188,7 +188,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 3,
-    name: "large answer",
+    name: "large response",
     make: (draw) => ({
       path: `${SYNTHETIC}/Grow`,
       steps: wholeBody(draw, framed(Buffer.from(String(draw.pick([0, 16_384, 65_535, 65_536, 300_000]))))),
@@ -202,7 +202,7 @@ const recipes: readonly Recipe[] = [
       needsOwnConnection: true,
       steps: [
         { do: "finish", bytes: framed(json({ count: draw.between(100, 300), bytes: 5_000 })) },
-        { do: "await note", starts: "blocked" },
+        { do: "await event", starts: "blocked" },
         { do: "read" },
       ],
     }),
@@ -278,7 +278,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 8,
-    name: "timeout that is far away or none",
+    name: "distant timeout",
     make: (draw) => ({
       path: unaryPath(draw),
       headers: {
@@ -301,7 +301,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 6,
-    name: "timeout that is none",
+    name: "malformed timeout",
     make: (draw) => ({
       path: unaryPath(draw),
       headers: {
@@ -354,7 +354,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 2,
-    name: "deadline that passes before the request is whole",
+    name: "deadline that passes before the request is complete",
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Echo", "Pour", "Chat"])}`,
       headers: { ...grpcHeaders, "grpc-timeout": "60m" },
@@ -406,7 +406,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 3,
-    name: "compressed and plain messages in turn",
+    name: "compressed and plain messages mixed",
     make: (draw) => {
       const encoding = draw.pick(["gzip", "deflate"]);
       const pack = encoding === "gzip" ? gzipSync : deflateSync;
@@ -423,7 +423,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 2,
-    name: "flag that is neither compressed nor plain",
+    name: "invalid compressed flag",
     make: (draw) => ({
       path: unaryPath(draw),
       steps: wholeBody(draw, framed(anyMessage(draw), draw.pick([2, 3, 0x80, 0xff]))),
@@ -431,7 +431,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 5,
-    name: "more than one message for one",
+    name: "more than one message for a unary call",
     make: (draw) => {
       const messages = Array.from({ length: draw.between(2, 4) }, () => framed(draw.bytes(draw.below(20))));
       // Send one frame, because a second frame could arrive after the call has ended.
@@ -459,7 +459,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 5,
-    name: "half a message at the end",
+    name: "truncated message",
     make: (draw) => {
       const whole = framed(draw.bytes(draw.between(1, 20)));
       const half = whole.subarray(0, draw.between(1, whole.length - 1));
@@ -471,7 +471,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 4,
-    name: "garbage behind the message",
+    name: "garbage after the message",
     make: (draw) => {
       const spec = json({ count: 1, bytes: 3 });
       const body = Buffer.concat([framed(spec), Buffer.alloc(draw.between(1, 4), draw.below(256))]);
@@ -524,14 +524,14 @@ const recipes: readonly Recipe[] = [
         draw.oneIn(2)
           ? { do: "send", pieces: [framed(draw.bytes(5))] }
           : { do: "finish", bytes: framed(draw.bytes(5)) },
-        { do: "await note", starts: "message" },
+        { do: "await event", starts: "message" },
         { do: "reset", code: draw.pick(resetCodes) },
       ],
     }),
   },
   {
     weight: 3,
-    name: "reset at once",
+    name: "immediate reset",
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Never", "Deaf", "Quiet", "Silent"])}`,
       isRace: true,
@@ -543,7 +543,7 @@ const recipes: readonly Recipe[] = [
   },
   {
     weight: 3,
-    name: "reset after an answer of a stream",
+    name: "reset after a stream's first response",
     make: (draw) => ({
       path: `${SYNTHETIC}/${draw.pick(["Chat", "Paced"])}`,
       steps: [
@@ -561,7 +561,7 @@ const recipes: readonly Recipe[] = [
       needsOwnConnection: true,
       steps: [
         { do: "finish", bytes: framed(json({ count: 300, bytes: 5_000 })) },
-        { do: "await note", starts: "blocked" },
+        { do: "await event", starts: "blocked" },
         { do: "reset", code: draw.pick(resetCodes) },
         { do: "read" },
       ],
@@ -617,7 +617,7 @@ export function makeClientPlan(draw: Random): ClientPlan {
     via: "grpc-js" as const,
     kind,
     isRace: false,
-    isOfStore: false,
+    usesStore: false,
     metadata: clientMetadata(draw),
     deadlineMs: draw.oneIn(3) ? 60_000 : undefined,
     cancelAt: undefined,

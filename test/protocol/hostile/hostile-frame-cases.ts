@@ -36,7 +36,7 @@ export interface AttackContext {
   /** Maximum duration of a flood, in milliseconds. */
   readonly floodMs: number;
   open(options?: ConnectOptions): Promise<HostileConnection>;
-  numbers(): Promise<CallCounts>;
+  callCounts(): Promise<CallCounts>;
 }
 
 /** One attack. `run` returns a summary of what it observed, and throws if the server behaved incorrectly. */
@@ -220,7 +220,7 @@ function hpackBomb(): FrameCase {
         context.floodMs,
       );
       await connection.settle(500);
-      const { openedCalls } = await context.numbers();
+      const { openedCalls } = await context.callCounts();
       return `${blocks} blocks of 240 MB sent; ${connection.seen()}; ${openedCalls} calls opened in total`;
     },
   };
@@ -245,7 +245,7 @@ function stalled(
       for (let number = 0; number < calls; number++) connection.send(call(1 + 2 * number, path, request));
       // This is longer than the idle timeout on the server's fast clock.
       await connection.until(() => connection.isClosed, TIMEOUT_MS);
-      const { openCalls } = await context.numbers();
+      const { openCalls } = await context.callCounts();
       return `${openCalls} calls wait after ${TIMEOUT_MS / 1_000} s; ${connection.seen()}`;
     },
   };
@@ -414,7 +414,7 @@ const manyStreams: FrameCase = {
       2 * context.floodMs,
     );
     await connection.settle(1_000);
-    const { openCalls } = await context.numbers();
+    const { openCalls } = await context.callCounts();
     if (openCalls < 10_000 && !connection.isRejected && connection.resets.size === 0) {
       throw new Error(`only ${openCalls} calls are open, although none was rejected`);
     }

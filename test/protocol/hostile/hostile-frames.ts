@@ -120,7 +120,7 @@ class Attack {
       ports: this.#ports,
       isStrict: flags.transport !== "grpc-js",
       floodMs: Number(flags["flood-ms"]),
-      numbers: () => this.#callCounts(),
+      callCounts: () => this.#callCounts(),
       open: async (options = {}) => {
         const port = options.isTls === true ? this.#ports.tls : this.#ports.plain;
         const connection = await HostileConnection.open(port, options);
