@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { inPidNamespace, pidNamespaceSkipReason } from "../../contract/pid-namespace.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Refusal, startFakeServer, stopFakeServers } from "../../unit/client/fake-server.ts";
+import { Rejection, startFakeServer, stopFakeServers } from "../../unit/client/fake-server.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, shell, startTestServer, type TestServer } from "../support/cli-process.ts";
 
@@ -80,18 +80,22 @@ describe("command exit", function () {
 
   it("put --ttl does not revoke its lease if the write may have been applied", async () => {
     const calls: string[] = [];
-    const handler = (name: string, bytes: string, refusal?: Refusal) => () => {
+    const handler = (name: string, bytes: string, refusal?: Rejection) => () => {
       calls.push(name);
       if (refusal !== undefined) throw refusal;
       return Buffer.from(bytes, "hex");
     };
-    const unary = (refusal: Refusal) => ({
+    const unary = (refusal: Rejection) => ({
       "Lease/LeaseGrant": handler("grant", "0a001005181e"),
       "KV/Put": handler("put", "", refusal),
       "Lease/LeaseRevoke": handler("revoke", "0a00"),
     });
-    const unsure = await startFakeServer({ unary: unary(new Refusal(14, "etcdserver: request timed out")) });
-    const refusing = await startFakeServer({ unary: unary(new Refusal(7, "etcdserver: permission denied")) });
+    const unsure = await startFakeServer({
+      unary: unary(new Rejection(14, "etcdserver: request timed out")),
+    });
+    const refusing = await startFakeServer({
+      unary: unary(new Rejection(7, "etcdserver: permission denied")),
+    });
     const put = "metastore put config/x new --ttl 30s --endpoints";
     assert.match((await shell(`${put} ${unsure.endpoint}`)).stderr, /may have been applied/);
     assert.deepEqual(calls.splice(0), ["grant", "put"]);

@@ -17,7 +17,7 @@ import {
   type Member,
 } from "../../../src/codec/index.ts";
 import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
-import { type FakeServer, openClients, Refusal, startFakeServer, unusedPort } from "./fake-server.ts";
+import { type FakeServer, openClients, Rejection, startFakeServer, unusedPort } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
 const member: Member = {
@@ -48,28 +48,28 @@ function statusOf(memberId: bigint, leader: bigint): Buffer {
   });
 }
 
-describe("calls about members", () => {
+describe("ClusterClient and MaintenanceClient", () => {
   const open = openClients();
 
-  it("add, remove, update and promote a member by its 64-bit id", async () => {
-    const asked: unknown[] = [];
+  it("adds, removes, updates and promotes a member by its 64-bit id", async () => {
+    const requests: unknown[] = [];
     const all = encodeMemberListResponse({ header, members: [member] });
     const server = await startFakeServer({
       unary: {
         "Cluster/MemberAdd": (request) => {
-          asked.push(decodeMemberAddRequest(request));
+          requests.push(decodeMemberAddRequest(request));
           return encodeMemberAddResponse({ header, member, members: [member] });
         },
         "Cluster/MemberRemove": (request) => {
-          asked.push(decodeMemberRemoveRequest(request));
+          requests.push(decodeMemberRemoveRequest(request));
           return all;
         },
         "Cluster/MemberUpdate": (request) => {
-          asked.push(decodeMemberUpdateRequest(request));
+          requests.push(decodeMemberUpdateRequest(request));
           return all;
         },
         "Cluster/MemberPromote": (request) => {
-          asked.push(decodeMemberPromoteRequest(request));
+          requests.push(decodeMemberPromoteRequest(request));
           return all;
         },
       },
@@ -82,7 +82,7 @@ describe("calls about members", () => {
     await cluster.memberUpdate(member.id, ["http://b:1"]);
     await cluster.memberPromote(member.id);
     const { id } = member;
-    assert.deepEqual(asked, [
+    assert.deepEqual(requests, [
       { peerUrls: member.peerUrls, isLearner: true },
       { peerUrls: ["http://a:1"], isLearner: false },
       { id },
@@ -91,13 +91,13 @@ describe("calls about members", () => {
     ]);
   });
 
-  it("say that a refused change did not happen, also where the code leaves it open", async () => {
+  it("reports a rejected membership change as not applied, even if its status code is ambiguous", async () => {
     for (const name of ["memberNotEnoughStarted", "unhealthy", "memberNotFound", "peerUrlExists"] as const) {
       const { grpc, text } = errorTable[name];
       const server = await startFakeServer({
         unary: {
           "Cluster/MemberRemove": () => {
-            throw new Refusal(grpc, text);
+            throw new Rejection(grpc, text);
           },
         },
       });
@@ -110,7 +110,7 @@ describe("calls about members", () => {
     }
   });
 
-  it("answer what JSON can write, with ids as decimal text", async () => {
+  it("returns results that JSON.stringify can serialize, with ids as decimal strings", async () => {
     const server = await startFakeServer({
       unary: {
         "Cluster/MemberList": () => encodeMemberListResponse({ header, members: [member] }),
@@ -129,7 +129,7 @@ describe("calls about members", () => {
     assert.equal(JSON.stringify(await maintenance.alarms()), '[{"memberId":"2","type":"noSpace"}]');
   });
 
-  it("move the leader where the leader is, wherever among the endpoints", async () => {
+  it("sends moveLeader to the leader, whichever endpoint it is", async () => {
     const moved: string[] = [];
     const start = (name: string, id: bigint): Promise<FakeServer> =>
       startFakeServer({
@@ -153,7 +153,7 @@ describe("calls about members", () => {
     );
   });
 
-  it("are about the members that they began with, also when setEndpoints() names others meanwhile", async () => {
+  it("keeps calling the original members if setEndpoints() replaces them during the call", async () => {
     const moved: string[] = [];
     const start = (name: string, id: bigint): Promise<FakeServer> =>
       startFakeServer({
@@ -174,10 +174,10 @@ describe("calls about members", () => {
     client.setEndpoints([b, c]);
     await move;
     assert.deepEqual(moved, ["b"]);
-    const healths = client.maintenance.endpointHealth();
+    const results = client.maintenance.endpointHealth();
     client.setEndpoints(b);
     assert.deepEqual(
-      (await healths).map(({ endpoint, isHealthy }) => [endpoint, isHealthy]),
+      (await results).map(({ endpoint, isHealthy }) => [endpoint, isHealthy]),
       [
         [b, true],
         [c, false],
@@ -185,7 +185,7 @@ describe("calls about members", () => {
     );
   });
 
-  it("ask all endpoints for their status at once, and do not wait for one that is down", async () => {
+  it("endpointStatus queries all endpoints in parallel and does not retry one that is down", async () => {
     const server = await startFakeServer({ unary: { "Maintenance/Status": () => statusOf(11n, 11n) } });
     const down = `127.0.0.1:${await unusedPort()}`;
     const startedMs = performance.now();
@@ -205,19 +205,19 @@ describe("calls about members", () => {
     );
   });
 
-  it("tell healthy endpoints from those that are down, without quorum or under an alarm", async () => {
-    const refusing = (grpc: number, text: string) => () => {
-      throw new Refusal(grpc, text);
+  it("endpointHealth distinguishes healthy endpoints from those without quorum or with an active alarm", async () => {
+    const rejecting = (grpc: number, text: string) => () => {
+      throw new Rejection(grpc, text);
     };
     const servers = await Promise.all([
       startFakeServer({ unary: { "KV/Range": () => emptyRange, "Maintenance/Alarm": () => noAlarms } }),
       startFakeServer({
         unary: {
-          "KV/Range": refusing(grpcCode.permissionDenied, "etcdserver: permission denied"),
+          "KV/Range": rejecting(grpcCode.permissionDenied, "etcdserver: permission denied"),
           "Maintenance/Alarm": () => noAlarms,
         },
       }),
-      startFakeServer({ unary: { "KV/Range": refusing(grpcCode.unavailable, errorTable.timeout.text) } }),
+      startFakeServer({ unary: { "KV/Range": rejecting(grpcCode.unavailable, errorTable.timeout.text) } }),
       startFakeServer({
         unary: {
           "KV/Range": () => emptyRange,
@@ -225,11 +225,11 @@ describe("calls about members", () => {
         },
       }),
     ]);
-    const healths = await open({
+    const results = await open({
       endpoints: servers.map(({ endpoint }) => endpoint),
     }).maintenance.endpointHealth();
     assert.deepEqual(
-      healths.map(({ isHealthy, error, alarms }) => [
+      results.map(({ isHealthy, error, alarms }) => [
         isHealthy,
         error?.message,
         alarms.map(({ type }) => type),
@@ -241,26 +241,26 @@ describe("calls about members", () => {
         [false, undefined, ["noSpace"]],
       ],
     );
-    assert.ok(healths.every(({ tookMs }) => tookMs >= 0));
+    assert.ok(results.every(({ tookMs }) => tookMs >= 0));
   });
 
-  it("call a learner healthy while it follows a leader", async () => {
+  it("endpointHealth reports a learner as healthy only if it has a leader", async () => {
     const { grpc, text } = errorTable.learner;
     const start = (leader: bigint) =>
       startFakeServer({
         unary: {
           "Maintenance/Status": () => statusOf(11n, leader),
           "KV/Range": () => {
-            throw new Refusal(grpc, text);
+            throw new Rejection(grpc, text);
           },
         },
       });
     const servers = [await start(12n), await start(0n)];
-    const healths = await open({
+    const results = await open({
       endpoints: servers.map(({ endpoint }) => endpoint),
     }).maintenance.endpointHealth();
     assert.deepEqual(
-      healths.map(({ isHealthy, error }) => [isHealthy, error?.etcdCode]),
+      results.map(({ isHealthy, error }) => [isHealthy, error?.etcdCode]),
       [
         [true, "learner"],
         [false, "learner"],
@@ -268,13 +268,13 @@ describe("calls about members", () => {
     );
   });
 
-  it("leave a member that is cut off, although the write that it failed is not repeated", async () => {
+  it("sends the next call to another member after a write times out, without retrying that write", async () => {
     let writes = 0;
     const cutOff = await startFakeServer({
       unary: {
         "KV/Put": () => {
           writes += 1;
-          throw new Refusal(grpcCode.unavailable, errorTable.timeout.text);
+          throw new Rejection(grpcCode.unavailable, errorTable.timeout.text);
         },
       },
     });

@@ -1,3 +1,5 @@
+/** A scripted gRPC server for the client's unit tests. */
+
 import {
   Server,
   ServerCredentials,
@@ -8,7 +10,7 @@ import {
 } from "@grpc/grpc-js";
 import { type ConnectOptions, connect, type MetaStoreClient } from "../../../src/client/index.ts";
 
-/** connect() whose endpoints are tried in the order given, not in one of chance. */
+/** Like `connect()`, but tries the endpoints in the given order instead of a random one. */
 export function connectInOrder(options: ConnectOptions): MetaStoreClient {
   const { random } = Math;
   Math.random = () => 0;
@@ -19,7 +21,10 @@ export function connectInOrder(options: ConnectOptions): MetaStoreClient {
   }
 }
 
-/** For a suite: makes clients, which are closed after each test, as the fake servers are stopped. */
+/**
+ * Returns a client factory for a suite. After each test, the clients are closed and the fake servers are
+ * stopped.
+ */
 export function openClients(make = connectInOrder): (options: ConnectOptions) => MetaStoreClient {
   const clients: MetaStoreClient[] = [];
   afterEach(() => {
@@ -35,7 +40,7 @@ export function openClients(make = connectInOrder): (options: ConnectOptions) =>
 
 const identity = (bytes: Buffer): Buffer => bytes;
 
-/** Answers a call with bytes, or refuses it by throwing a status. */
+/** Handles a unary call. It returns the encoded response, or throws a `Rejection` to fail the call. */
 export type UnaryScript = (
   request: Buffer,
   call: ServerUnaryCall<Buffer, Buffer>,
@@ -46,13 +51,15 @@ export type ReadScript = (call: ServerWritableStream<Buffer, Buffer>) => void;
 export interface FakeServer {
   readonly endpoint: string;
   readonly port: number;
-  /** Breaks every connection at once. */
+  /** Closes all connections abruptly. */
   kill(): void;
-  /** Lets the calls under way end, and asks clients to make others on another connection. */
+  /**
+   * Shuts down gracefully: calls in flight may finish, and clients must use another connection for new ones.
+   */
   drain(): void;
 }
 
-export class Refusal extends Error {
+export class Rejection extends Error {
   readonly code: number;
 
   constructor(code: number, message: string) {
@@ -63,10 +70,10 @@ export class Refusal extends Error {
 
 const running: Server[] = [];
 
-/** Of etcd's API unless it begins with a slash. */
+/** Expands a method name of etcd's API to its path. A name that begins with a slash is already a path. */
 const pathOf = (name: string): string => (name.startsWith("/") ? name : `/etcdserverpb.${name}`);
 
-/** A gRPC server with scripted answers, on a free port unless one is given. */
+/** Starts a gRPC server with scripted handlers, on a free port unless `port` is given. */
 export async function startFakeServer(
   scripts: {
     readonly unary?: Record<string, UnaryScript>;
@@ -82,7 +89,7 @@ export async function startFakeServer(
         .then(() => script(call.request, call))
         .then(
           (response) => callback(null, response),
-          (error: Refusal) => callback({ code: error.code, details: error.message }),
+          (error: Rejection) => callback({ code: error.code, details: error.message }),
         );
     };
     server.register(pathOf(path), handler, identity, identity, "unary");
@@ -111,7 +118,7 @@ export function stopFakeServers(): void {
   for (const server of running.splice(0)) server.forceShutdown();
 }
 
-/** A port that was free a moment ago: nothing listens there. */
+/** Returns a port that was free a moment ago, so that connections to it are refused. */
 export async function unusedPort(): Promise<number> {
   const server = await startFakeServer({});
   server.kill();

@@ -1,3 +1,5 @@
+/** Helpers for scripting the Watch service of a fake server. */
+
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import {
   decodeWatchRequest,
@@ -10,13 +12,13 @@ import { fromUtf8 } from "../../../src/lib/bytes.ts";
 
 export type WatchCall = ServerDuplexStream<Buffer, Buffer>;
 
-/** A put of `key` with the value "v". */
+/** Returns a put event for `key` with the value "v". */
 export function put(key: string, revision: number): Event {
   const kv = { createRevision: revision, modRevision: revision, version: 1, value: fromUtf8("v"), lease: 0n };
   return { type: 0, kv: { key: fromUtf8(key), ...kv }, prevKv: undefined };
 }
 
-export function answer(call: WatchCall, revision: number, fields: Partial<WatchResponse>): void {
+export function respond(call: WatchCall, revision: number, fields: Partial<WatchResponse>): void {
   call.write(
     encodeWatchResponse({
       header: { clusterId: 1n, memberId: 1n, revision, raftTerm: 1 },
@@ -32,7 +34,10 @@ export function answer(call: WatchCall, revision: number, fields: Partial<WatchR
   );
 }
 
-/** A Watch method that records requests and leaves the answers to `onRequest`. */
+/**
+ * Returns a Watch handler that decodes each request and passes it to `onRequest`, with the number of the call
+ * (from 1).
+ */
 export function scripted(onRequest: (request: WatchRequest, call: WatchCall, callNumber: number) => void) {
   let calls = 0;
   return (call: WatchCall): void => {

@@ -5,8 +5,8 @@ import type { AddressInfo } from "node:net";
 import { gzipSync } from "node:zlib";
 import { connect } from "../../../src/client/index.ts";
 
-describe("A client, with the grpc-js that is installed", () => {
-  it("fails a call whose compressed answer is damaged, and goes on (GHSA-99f4-grh7-6pcq)", async () => {
+describe("The client with the installed version of grpc-js", () => {
+  it("fails a call whose compressed response is corrupt, and stays usable (GHSA-99f4-grh7-6pcq)", async () => {
     const whole = gzipSync(Buffer.alloc(0));
     let message = whole;
     const server = createServer().on("stream", (stream: ServerHttp2Stream) => {

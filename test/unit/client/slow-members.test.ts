@@ -12,7 +12,7 @@ import { encodeLeaseKeepAliveResponse } from "../../../src/codec/index.ts";
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 const never = Number.POSITIVE_INFINITY;
 
-describe("A lease whose three members are slow", () => {
+describe("A lease keep-alive with three slow members", () => {
   let nowMs: number;
   let leases: KeepAliveStream;
   const openCalls = new Set<DuplexCall>();
@@ -30,14 +30,14 @@ describe("A lease whose three members are slow", () => {
     assert.equal(openCalls.size, 0);
   });
 
-  /** @param delayMs how long the answer takes to a renewal that is asked for now */
+  /** @param delayMs - Returns the response time for a renewal that is sent now. */
   function keep(ttl: number, delayMs: () => number): AbortSignal {
-    const answer = encodeLeaseKeepAliveResponse({ header, id: 7n, ttl });
+    const response = encodeLeaseKeepAliveResponse({ header, id: 7n, ttl });
     const duplex = (_path: string, _metadata: Metadata, handlers: { onMessage(message: Buffer): void }) => {
       const call: DuplexCall = {
         send: () => {
           if (delayMs() !== never)
-            setTimeout(() => openCalls.has(call) && handlers.onMessage(answer), delayMs());
+            setTimeout(() => openCalls.has(call) && handlers.onMessage(response), delayMs());
         },
         cancel: () => openCalls.delete(call),
       };
@@ -48,8 +48,8 @@ describe("A lease whose three members are slow", () => {
     const pool = {
       size: 3,
       current: () => connection,
-      settle: () => {},
-      leave: () => {},
+      waitForConnect: () => {},
+      failOver: () => {},
     } as unknown as EndpointPool;
     const tokens = { metadata: () => new Metadata(), forgetIfStale: () => false } as unknown as Authenticator;
     leases = new KeepAliveStream(
@@ -67,7 +67,7 @@ describe("A lease whose three members are slow", () => {
     }
   }
 
-  it("is kept where they swallow all renewals from 19 s to 47 s of its minute", async () => {
+  it("keeps a 60 s lease if all renewals between 19 s and 47 s are dropped", async () => {
     const signal = keep(60, () => (nowMs > 19_000 && nowMs < 47_000 ? never : 0));
     await passUntil(120_000);
     assert.equal(signal.aborted, false);
@@ -79,15 +79,16 @@ describe("A lease whose three members are slow", () => {
     [60, 35],
     [300, 70],
   ] as const) {
-    it(`is kept where each answer takes ${seconds} s of its ${ttl}`, async () => {
+    it(`keeps a ${ttl} s lease if every response takes ${seconds} s`, async () => {
       const signal = keep(ttl, () => seconds * 1_000);
       await passUntil(600_000);
       assert.equal(signal.aborted, false);
     });
   }
 
-  it("is vouched for from the newest renewal on, also where an older one is answered after it", async () => {
-    // Asked at 20 s, 25 s and 30 s: the second is answered at 32 s, the first at 34 s, and none after them.
+  it("counts the TTL from the newest confirmed renewal, even if the response to an older one arrives later", async () => {
+    // Renewals are sent at 20 s, 25 s and 30 s. The second completes at 32 s, the first at 34 s, and no later
+    // one completes.
     const signal = keep(60, () =>
       nowMs < 1_000 ? 0 : nowMs < 22_000 ? 14_000 : nowMs < 27_000 ? 7_000 : never,
     );
@@ -97,7 +98,7 @@ describe("A lease whose three members are slow", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("costs 17 calls at most, however long none is answered", async () => {
+  it("keeps at most 17 calls open, however long no member responds", async () => {
     keep(3_600, () => never);
     let most = 0;
     while (nowMs < 300_000) {

@@ -14,7 +14,7 @@ function message(text: string, remainingBytes: number): Buffer {
   });
 }
 
-/** Sends the pieces and ends with OK. */
+/** Returns a handler that sends the chunks and ends with OK. */
 function sending(...pieces: string[]): ReadScript {
   return (call) => {
     for (const [i, piece] of pieces.entries()) call.write(message(piece, pieces.length - 1 - i));
@@ -22,12 +22,12 @@ function sending(...pieces: string[]): ReadScript {
   };
 }
 
-const refusing =
+const rejecting =
   (code: number, details: string): ReadScript =>
   (call) =>
     void call.emit("error", { code, details });
 
-describe("A snapshot on its way to a client", () => {
+describe("SnapshotDownload", () => {
   const openAt = openClients();
   const open = (endpoints: string, timeoutMs = 5_000): MetaStoreClient =>
     openAt({ endpoints, timeoutMs, connectTimeoutMs: 1_000 });
@@ -50,7 +50,7 @@ describe("A snapshot on its way to a client", () => {
     return error;
   }
 
-  it("comes as bytes, with what is known of it", async () => {
+  it("yields the bytes and reports the endpoint, progress and version", async () => {
     const endpoint = await start(sending("one", "two", "", "three"));
     const download = open(endpoint).maintenance.snapshot();
     assert.deepEqual(
@@ -61,7 +61,7 @@ describe("A snapshot on its way to a client", () => {
     assert.deepEqual([download.receivedBytes, download.remainingBytes, download.version], [11, 0, "3.6.0"]);
   });
 
-  it("comes from the next endpoint when one cannot be reached, and from the one that is named only", async () => {
+  it("fails over from an unreachable endpoint unless endpointIndex selects it", async () => {
     const endpoint = await start(sending("here"));
     const dead = `127.0.0.1:${await unusedPort()}`;
     const client = open(`${dead},${endpoint}`);
@@ -72,19 +72,19 @@ describe("A snapshot on its way to a client", () => {
     assert.deepEqual([error.code, error.endpoint], ["UNAVAILABLE", dead]);
   });
 
-  it("comes from the next endpoint when nothing comes from one for the time-out", async () => {
+  it("fails over if an endpoint sends nothing within the timeout", async () => {
     const endpoints = [await start(() => undefined), await start(sending("here"))];
     const download = open(endpoints.join(","), 300).maintenance.snapshot();
     assert.equal(await read(download), "here");
     assert.equal(download.endpoint, endpoints[1]);
   });
 
-  it("is not begun anew once bytes have come: the reader would get them twice", async () => {
+  it("does not restart after bytes have been delivered, which would duplicate them", async () => {
     let calls = 0;
     const script: ReadScript = (call) => {
       calls++;
       call.write(message("half", 4));
-      setTimeout(() => refusing(grpcCode.unavailable, "going down")(call), 50);
+      setTimeout(() => rejecting(grpcCode.unavailable, "going down")(call), 50);
     };
     const endpoints = [await start(script), await start(script)].join(",");
     const error = await failure(read(open(endpoints).maintenance.snapshot()));
@@ -95,13 +95,13 @@ describe("A snapshot on its way to a client", () => {
     assert.equal(calls, 1);
   });
 
-  it("fails with what the server refused it for", async () => {
-    const endpoint = await start(refusing(grpcCode.permissionDenied, "etcdserver: permission denied"));
+  it("fails with the server's error if the server rejects the call", async () => {
+    const endpoint = await start(rejecting(grpcCode.permissionDenied, "etcdserver: permission denied"));
     const error = await failure(read(open(endpoint).maintenance.snapshot()));
     assert.deepEqual([error.code, error.message], ["PERMISSION_DENIED", "etcdserver: permission denied"]);
   });
 
-  it("fails when nothing comes for the time-out, which a reader that takes its time does not spend", async () => {
+  it("times out if no data arrives, without counting the time that a slow consumer takes", async () => {
     const endpoint = await start((call) => {
       call.write(message("a", 2));
       call.write(message("b", 1));
@@ -114,11 +114,11 @@ describe("A snapshot on its way to a client", () => {
       }
     })();
     const error = await failure(reading);
-    assert.deepEqual([error.code, error.message], ["DEADLINE_EXCEEDED", "nothing came for 300 ms"]);
+    assert.deepEqual([error.code, error.message], ["DEADLINE_EXCEEDED", "no data received for 300 ms"]);
     assert.deepEqual(pieces, ["a", "b"]);
   });
 
-  it("is cancelled by its signal, and when its reader leaves", async () => {
+  it("is cancelled by its signal or by leaving the loop", async () => {
     let cancelled = 0;
     const endpoint = await start((call) => {
       call.on("cancelled", () => cancelled++);
@@ -136,14 +136,14 @@ describe("A snapshot on its way to a client", () => {
     while (cancelled < 2) await new Promise((resolve) => setTimeout(resolve, 5));
     const early = new AbortController();
     const reading = failure(read(open(endpoint).maintenance.snapshot({ signal: early.signal })));
-    // While the connection is made.
+    // Abort while the connection is being established.
     early.abort();
     assert.equal((await reading).code, "CANCELLED");
     const late = await failure(read(client.maintenance.snapshot({ signal: abort.signal })));
     assert.equal(late.code, "CANCELLED");
   });
 
-  it("holds no connection once its reader has left", async function () {
+  it("releases its connection after the consumer has left the loop", async function () {
     this.timeout(5_000);
     const endpoint = await start((call) => {
       call.write(message("a", 2));
@@ -156,7 +156,7 @@ describe("A snapshot on its way to a client", () => {
     while (network.connections > 0) await new Promise((resolve) => setTimeout(resolve, 5));
   });
 
-  it("fails when what comes is no message", async () => {
+  it("fails with INTERNAL if a message cannot be decoded", async () => {
     const endpoint = await start((call) => {
       call.write(Buffer.from([0x1a, 0x05, 0x00]));
       call.end();

@@ -7,7 +7,7 @@ import { openClients, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 
-describe("Beside a member that takes connections and says nothing, as one that starts", () => {
+describe("Failover from a starting member that accepts connections but does not respond", () => {
   const open = openClients();
   const waiting: Socket[] = [];
   let starting: Server;
@@ -33,11 +33,11 @@ describe("Beside a member that takes connections and says nothing, as one that s
     for (const socket of waiting.splice(0)) socket.destroy();
   });
 
-  it("a write goes to another one, also with less time than a connection may take", async () => {
+  it("sends a write to another member even if timeoutMs does not exceed connectTimeoutMs", async () => {
     await open({ endpoints, timeoutMs: 2_000 }).kv.put("a", "b");
   });
 
-  it("no write is given to a connection from before that the network has forgotten: nobody would know its outcome", async () => {
+  it("does not send a write on an idle connection that the network has dropped, which would make its outcome unknown", async () => {
     const network = await startFakeNetwork(Number(endpoints[1]!.split(":")[1]));
     const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 1_500 });
     await client.maintenance.status({ endpointIndex: 1 }).catch(() => undefined);
@@ -45,7 +45,7 @@ describe("Beside a member that takes connections and says nothing, as one that s
     await assert.rejects(client.kv.put("a", "b"), { outcome: "not-applied" });
   });
 
-  it("a lease is renewed by another one long before a connection is given up", async () => {
+  it("renews a lease through another member long before the connect timeout", async () => {
     const { lease } = open({ endpoints, connectTimeoutMs: 60_000 });
     assert.equal(await lease.keepAliveOnce(7n), 9);
   });

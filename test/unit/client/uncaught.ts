@@ -1,4 +1,4 @@
-/** What reaches the process as an uncaught exception while `run` goes on. */
+/** Runs `run` and returns the uncaught exceptions that were raised in the meantime. */
 export async function uncaughtBy(run: () => Promise<void>): Promise<unknown[]> {
   const uncaught: unknown[] = [];
   const others = process.listeners("uncaughtException");

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../src/client/index.ts";
 import { encodeRangeResponse } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
-import { openClients, Refusal, startFakeServer, stopFakeServers } from "./fake-server.ts";
-import { answer, put, scripted, type WatchCall } from "./fake-watch.ts";
+import { openClients, Rejection, startFakeServer, stopFakeServers } from "./fake-server.ts";
+import { put, respond, scripted, type WatchCall } from "./fake-watch.ts";
 
 const user = { name: "alice", password: "secret" };
 
@@ -38,7 +38,7 @@ describe("A watch goes on", () => {
           } else if (isStale) {
             call.emit("error", { code: grpcCode.unauthenticated, details: "etcdserver: invalid auth token" });
           } else if (request.case === "create") {
-            answer(call, 5, { created: true });
+            respond(call, 5, { created: true });
             if (callNumber === 1) call.emit("error", { code: grpcCode.unavailable, details: "going down" });
           }
         }),
@@ -56,10 +56,11 @@ describe("A watch goes on", () => {
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {
           if (request.case !== "create") return;
-          if (callNumber === 1) answer(call, 5, { created: true, canceled: true, watchId: -1, cancelReason });
-          else answer(call, 5, { created: true });
-          if (callNumber === 2) answer(call, 5, { canceled: true, cancelReason });
-          if (callNumber === 3) answer(call, 6, { events: [put("a", 6)] });
+          if (callNumber === 1)
+            respond(call, 5, { created: true, canceled: true, watchId: -1, cancelReason });
+          else respond(call, 5, { created: true });
+          if (callNumber === 2) respond(call, 5, { canceled: true, cancelReason });
+          if (callNumber === 3) respond(call, 6, { events: [put("a", 6)] });
         }),
       },
     });
@@ -78,8 +79,8 @@ describe("A watch goes on", () => {
           if (request.case !== "create") return;
           if (request.request.key === "b" && tokenOf(call) === "t1") {
             const cancelReason = "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
-            answer(call, 5, { watchId: -1, created: true, canceled: true, cancelReason });
-          } else answer(call, 5, { created: true, watchId: request.request.key === "b" ? 1 : 0 });
+            respond(call, 5, { watchId: -1, created: true, canceled: true, cancelReason });
+          } else respond(call, 5, { created: true, watchId: request.request.key === "b" ? 1 : 0 });
         }),
       },
     });
@@ -97,11 +98,11 @@ describe("A watch goes on", () => {
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {
           if (request.case !== "create") return;
-          answer(call, 5, { created: true });
+          respond(call, 5, { created: true });
           const text = ["user name is empty", "revision of auth store is old"][callNumber - 1];
           const cancelReason = `rpc error: code = InvalidArgument desc = etcdserver: ${text}`;
-          if (text !== undefined) answer(call, 5, { canceled: true, cancelReason });
-          else answer(call, 6, { events: [put("a", 6)] });
+          if (text !== undefined) respond(call, 5, { canceled: true, cancelReason });
+          else respond(call, 6, { events: [put("a", 6)] });
         }),
       },
     });
@@ -119,7 +120,7 @@ describe("A watch goes on", () => {
       duplex: {
         "Watch/Watch": scripted((request, call) => {
           const cancelReason = "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
-          if (request.case === "create") answer(call, 5, { created: true, canceled: true, cancelReason });
+          if (request.case === "create") respond(call, 5, { created: true, canceled: true, cancelReason });
         }),
       },
     });
@@ -141,10 +142,10 @@ describe("A watch goes on", () => {
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {
           if (request.case !== "create") return;
-          answer(call, 5, { created: true });
+          respond(call, 5, { created: true });
           const code = codes[callNumber - 1];
           if (code !== undefined) call.emit("error", { code: grpcCode[code], details: "a proxy says no" });
-          else answer(call, 6, { events: [put("a", 6)] });
+          else respond(call, 6, { events: [put("a", 6)] });
         }),
       },
     });
@@ -167,7 +168,7 @@ describe("A watch goes on", () => {
     for (const code of [grpcCode.internal, grpcCode.unknown, grpcCode.canceled]) {
       const server = await startReplaced(
         { clusterId: 1n, revision: 100 },
-        new Refusal(code, "a proxy says no"),
+        new Rejection(code, "a proxy says no"),
       );
       const watcher = open({ endpoints: server.endpoint }).watch("a");
       watcher.on("error", (error) => assert.fail(error));
@@ -181,7 +182,10 @@ describe("A watch goes on", () => {
  * Breaks the first call at revision 100, and takes the watch again at revision 3. Reads are answered with `header`, the first
  * of them with `refusal` if there is one.
  */
-function startReplaced(header: { readonly clusterId: bigint; readonly revision: number }, refusal?: Refusal) {
+function startReplaced(
+  header: { readonly clusterId: bigint; readonly revision: number },
+  refusal?: Rejection,
+) {
   let reads = 0;
   const headerOf = (revision: number, clusterId: bigint) => ({
     clusterId,
@@ -206,10 +210,10 @@ function startReplaced(header: { readonly clusterId: bigint; readonly revision: 
       "Watch/Watch": scripted((request, call, callNumber) => {
         if (request.case !== "create") return;
         if (callNumber > 1) {
-          answer(call, 3, { created: true, header: headerOf(3, header.clusterId) });
+          respond(call, 3, { created: true, header: headerOf(3, header.clusterId) });
           return;
         }
-        answer(call, 100, { created: true });
+        respond(call, 100, { created: true });
         setTimeout(() => call.emit("error", { code: grpcCode.unavailable, details: "going down" }), 20);
       }),
     },
@@ -240,7 +244,7 @@ describe("A watch ends with a word", () => {
   });
 
   it("when the server does not know the token and there is no user to ask another for", async () => {
-    const refusal = new Refusal(grpcCode.invalidArgument, "etcdserver: user name is empty");
+    const refusal = new Rejection(grpcCode.invalidArgument, "etcdserver: user name is empty");
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": (call) => call.emit("error", { code: refusal.code, details: refusal.message }),

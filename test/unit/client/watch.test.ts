@@ -5,7 +5,7 @@ import { CompactedError, type MetaStoreClient, prefix } from "../../../src/clien
 import { decodeWatchRequest, type WatchRequest } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
 import { openClients, startFakeServer, unusedPort } from "./fake-server.ts";
-import { answer, put, scripted } from "./fake-watch.ts";
+import { put, respond, scripted } from "./fake-watch.ts";
 
 describe("watches", () => {
   const openAt = openClients();
@@ -21,8 +21,8 @@ describe("watches", () => {
           if (request.case !== "create") return;
           const id = ids.size;
           ids.set(request.request.key, id);
-          answer(call, 4, { watchId: id, created: true });
-          answer(call, 5 + id, { watchId: id, events: [put(request.request.key, 5 + id)] });
+          respond(call, 4, { watchId: id, created: true });
+          respond(call, 5 + id, { watchId: id, events: [put(request.request.key, 5 + id)] });
         }),
       },
     });
@@ -46,11 +46,11 @@ describe("watches", () => {
         "Watch/Watch": scripted((request, call, callNumber) => {
           if (request.case !== "create") return;
           starts.push(request.request.startRevision);
-          answer(call, 10, { created: true });
+          respond(call, 10, { created: true });
           if (callNumber === 1) {
-            answer(call, 12, { events: [put("a", 11), put("a", 12)] });
+            respond(call, 12, { events: [put("a", 11), put("a", 12)] });
             setTimeout(() => call.emit("error", { code: grpcCode.unavailable, details: "going down" }), 20);
-          } else answer(call, 13, { events: [put("a", 13)] });
+          } else respond(call, 13, { events: [put("a", 13)] });
         }),
       },
     });
@@ -70,7 +70,7 @@ describe("watches", () => {
         "Watch/Watch": scripted((request, call, callNumber) => {
           if (request.case !== "create") return;
           starts.push(request.request.startRevision);
-          answer(call, 10, { created: true });
+          respond(call, 10, { created: true });
           if (callNumber === 1) call.emit("error", { code: grpcCode.unavailable, details: "x" });
         }),
       },
@@ -85,7 +85,7 @@ describe("watches", () => {
     const first = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
-          if (request.case === "create") answer(call, 1, { created: true });
+          if (request.case === "create") respond(call, 1, { created: true });
         }),
       },
     });
@@ -93,8 +93,8 @@ describe("watches", () => {
       duplex: {
         "Watch/Watch": scripted((request, call) => {
           if (request.case !== "create") return;
-          answer(call, 2, { created: true });
-          answer(call, 2, { events: [put("a", 2)] });
+          respond(call, 2, { created: true });
+          respond(call, 2, { events: [put("a", 2)] });
         }),
       },
     });
@@ -110,7 +110,7 @@ describe("watches", () => {
   it("go to another member when theirs is alive and takes none, and say so within 5 s", async () => {
     const stuck = await startFakeServer({ duplex: { "Watch/Watch": scripted(() => undefined) } });
     const well = await startFakeServer({
-      duplex: { "Watch/Watch": scripted((_, call) => answer(call, 5, { created: true })) },
+      duplex: { "Watch/Watch": scripted((_, call) => respond(call, 5, { created: true })) },
     });
     const watcher = open([stuck.endpoint, well.endpoint]).watch("a");
     const startedMs = performance.now();
@@ -128,7 +128,7 @@ describe("watches", () => {
           calls = callNumber;
           // As one does that creates many watches at a time; what is answered comes after the timers that are due.
           if (callNumber === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5_500);
-          answer(call, 5, { created: true });
+          respond(call, 5, { created: true });
         }),
       },
     });
@@ -141,8 +141,8 @@ describe("watches", () => {
       duplex: {
         "Watch/Watch": scripted((request, call) => {
           if (request.case !== "create") return;
-          answer(call, 9, { created: true });
-          answer(call, 9, { canceled: true, compactRevision: 7 });
+          respond(call, 9, { created: true });
+          respond(call, 9, { canceled: true, compactRevision: 7 });
         }),
       },
     });
@@ -160,7 +160,7 @@ describe("watches", () => {
       duplex: {
         "Watch/Watch": scripted((request, call) => {
           if (request.case !== "create") return;
-          answer(call, 9, {
+          respond(call, 9, {
             watchId: -1,
             created: true,
             canceled: true,
@@ -181,9 +181,9 @@ describe("watches", () => {
         "Watch/Watch": scripted((request, call) => {
           if (request.case !== "create") return;
           assert.equal(request.request.fragment, true);
-          answer(call, 3, { created: true });
-          answer(call, 4, { fragment: true, events: [put("a", 4)] });
-          answer(call, 4, { events: [put("b", 4)] });
+          respond(call, 3, { created: true });
+          respond(call, 4, { fragment: true, events: [put("a", 4)] });
+          respond(call, 4, { events: [put("b", 4)] });
         }),
       },
     });
@@ -200,10 +200,10 @@ describe("watches", () => {
       duplex: {
         "Watch/Watch": scripted((request, call) => {
           if (request.case === "create") {
-            answer(call, 3, { created: true });
-            answer(call, 4, { events: [put("a", 4)] });
-            answer(call, 8, {});
-          } else if (request.case === "progress") answer(call, 9, { watchId: -1 });
+            respond(call, 3, { created: true });
+            respond(call, 4, { events: [put("a", 4)] });
+            respond(call, 8, {});
+          } else if (request.case === "progress") respond(call, 9, { watchId: -1 });
         }),
       },
     });
@@ -225,10 +225,10 @@ describe("watches", () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {
-          if (request.case === "create") answer(call, 3, { created: true });
+          if (request.case === "create") respond(call, 3, { created: true });
           else if (callNumber === 1)
             call.emit("error", { code: grpcCode.unavailable, details: "going down" });
-          else answer(call, 9, { watchId: -1 });
+          else respond(call, 9, { watchId: -1 });
         }),
       },
     });
@@ -258,7 +258,7 @@ describe("watches", () => {
           call.on("data", (bytes: Buffer) => {
             const request = decodeWatchRequest(bytes);
             requests.push(request);
-            if (request.case === "create") answer(call, 3, { created: true, watchId: id++ });
+            if (request.case === "create") respond(call, 3, { created: true, watchId: id++ });
           });
         },
       },
@@ -285,7 +285,7 @@ describe("watches", () => {
       {
         duplex: {
           "Watch/Watch": scripted((request, call) => {
-            if (request.case === "create") answer(call, 6, { created: true });
+            if (request.case === "create") respond(call, 6, { created: true });
           }),
         },
       },

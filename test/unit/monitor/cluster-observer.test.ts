@@ -6,7 +6,7 @@ import * as library from "../../../src/client/index.ts";
 import { encodeMemberListResponse, encodeStatusResponse, type Member } from "../../../src/codec/index.ts";
 import { ClusterObserver } from "../../../src/monitor/cluster-observer.ts";
 import { MetricsRequester } from "../../../src/monitor/metrics-request.ts";
-import { type FakeServer, Refusal, startFakeServer, stopFakeServers } from "../client/fake-server.ts";
+import { type FakeServer, Rejection, startFakeServer, stopFakeServers } from "../client/fake-server.ts";
 
 const clusterId = 0x7b89n;
 const unavailable = 14;
@@ -36,7 +36,7 @@ class FakeCluster {
   #scripts(index: number) {
     const header = { clusterId, memberId: BigInt(index + 1), revision: 42, raftTerm: 3 };
     const behave = (reply: () => Buffer): Buffer | Promise<Buffer> => {
-      if (this.behaviour[index] === "fails") throw new Refusal(unavailable, "read ECONNRESET");
+      if (this.behaviour[index] === "fails") throw new Rejection(unavailable, "read ECONNRESET");
       return this.behaviour[index] === "silent" ? new Promise<Buffer>(() => {}) : reply();
     };
     return {
@@ -61,7 +61,7 @@ class FakeCluster {
       "Cluster/MemberList": () => behave(() => encodeMemberListResponse({ header, members: this.members })),
       "Maintenance/MoveLeader": (request: Buffer) =>
         behave(() => {
-          if (this.leader !== BigInt(index + 1)) throw new Refusal(9, "etcdserver: not leader");
+          if (this.leader !== BigInt(index + 1)) throw new Rejection(9, "etcdserver: not leader");
           this.leader = BigInt(request[1]!);
           this.moved.push(this.leader);
           return Buffer.alloc(0);

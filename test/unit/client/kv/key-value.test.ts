@@ -7,8 +7,8 @@ const history = { createRevision: 2, modRevision: 5, version: 3, lease: 7n };
 const pair = (key: string, value: string) =>
   new KeyValue({ key: fromUtf8(key), value: fromUtf8(value), ...history });
 
-describe("A KeyValue", () => {
-  it("shows what it holds in a log: text as text, other bytes as bytes", () => {
+describe("KeyValue", () => {
+  it("prints UTF-8 keys and values as text and other bytes as a Buffer when inspected", () => {
     assert.equal(
       inspect({ found: pair("größe", "1") }, { breakLength: 200 }),
       "{ found: KeyValue { key: 'größe', value: '1', createRevision: 2, modRevision: 5, version: 3, lease: 7n } }",
@@ -17,12 +17,12 @@ describe("A KeyValue", () => {
     assert.match(inspect(bytes), /value: <Buffer ff>/);
   });
 
-  it("is written as JSON", () => {
+  it("serializes to JSON with its lease id as a string", () => {
     const json = '{"key":"a","value":"1","createRevision":2,"modRevision":5,"version":3,"lease":"7"}';
     assert.equal(JSON.stringify(pair("a", "1")), json);
   });
 
-  it("equals another with the same content, and no other", () => {
+  it("is deeply equal to another KeyValue only if their contents match", () => {
     assert.deepStrictEqual(pair("a", "1"), pair("a", "1"));
     assert.notDeepStrictEqual(pair("a", "1"), pair("a", "2"));
   });

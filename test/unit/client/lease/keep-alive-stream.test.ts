@@ -10,12 +10,12 @@ import type { UnaryCaller } from "../../../../src/client/transport/unary-caller.
 import { decodeLeaseKeepAliveRequest, encodeLeaseKeepAliveResponse } from "../../../../src/codec/index.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
 
-/** A call whose server answers in order, when a test says so. */
+/** A fake keep-alive stream whose server responds in order, under the control of the test. */
 class FakeCall {
   isOpen = false;
   readonly isMovable = false;
   readonly endpoint = "127.0.0.1:2379";
-  readonly unanswered: bigint[] = [];
+  readonly pending: bigint[] = [];
   readonly handlers: StreamHandlers;
 
   constructor(handlers: StreamHandlers) {
@@ -28,29 +28,29 @@ class FakeCall {
   }
 
   send(message: Buffer): void {
-    this.unanswered.push(decodeLeaseKeepAliveRequest(message).id);
+    this.pending.push(decodeLeaseKeepAliveRequest(message).id);
   }
 
-  leaveLate(): void {}
+  cancelAbandoned(): void {}
 
   close(): void {}
 
-  /** Ends the call with a refusal, as a server does for one lease that the user may not renew. */
-  refuse(): void {
+  /** Ends the call with a permission error, as a server does if the user may not renew one of the leases. */
+  reject(): void {
     const fields = { grpc: grpcCode.permissionDenied, message: "etcdserver: permission denied" };
     this.handlers.onHalt(new MetaStoreError({ ...fields, endpoint: this.endpoint }));
   }
 
-  /** Answers the oldest request that has no answer yet. */
-  answer(ttl: number): void {
-    const id = this.unanswered.shift();
-    assert.ok(id !== undefined, "the server was asked nothing");
+  /** Responds to the oldest pending request. */
+  respond(ttl: number): void {
+    const id = this.pending.shift();
+    assert.ok(id !== undefined, "no renewal is pending");
     const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
     this.handlers.onMessage(encodeLeaseKeepAliveResponse({ header, id, ttl }));
   }
 }
 
-describe("The call that renews all leases of a client", () => {
+describe("KeepAliveStream", () => {
   let nowMs = 0;
   let calls: FakeCall[];
   let leases: KeepAliveStream;
@@ -72,99 +72,101 @@ describe("The call that renews all leases of a client", () => {
     mock.restoreAll();
   });
 
-  function pass(ms: number): void {
+  function advance(ms: number): void {
     for (const endMs = nowMs + ms; nowMs < endMs; ) {
       nowMs += 1;
       mock.timers.tick(1);
     }
   }
 
-  it("goes on renewing one that was left before its answer came, and is kept again", () => {
+  it("keeps renewing a lease whose keep-alive was stopped with a renewal pending and then restarted", () => {
     leases.granted(8n, 6, nowMs);
     leases.keep(7n);
     const [call] = calls;
     call!.open();
     leases.keep(8n).stop();
-    call!.answer(60);
-    call!.answer(6);
+    call!.respond(60);
+    call!.respond(6);
     const renewed: number[] = [];
-    const keeper = leases.keep(8n).on("renewed", () => renewed.push(nowMs));
+    const keepAlive = leases.keep(8n).on("renewed", () => renewed.push(nowMs));
     const startedMs = nowMs;
-    call!.answer(6);
-    pass(2_000);
-    call!.answer(6);
+    call!.respond(6);
+    advance(2_000);
+    call!.respond(6);
     assert.deepEqual(renewed, [startedMs, startedMs + 2_000]);
-    pass(5_999);
-    assert.equal(keeper.signal.aborted, false);
+    advance(5_999);
+    assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("dates each renewal by its own request, however late the answers are", () => {
+  it("counts the TTL from the request of each renewal, however late its response arrives", () => {
     const { signal } = leases.keep(7n);
     const [call] = calls;
     call!.open();
-    call!.answer(6);
-    // Asked after a third of the time, and again after another one.
-    pass(4_000);
-    const lastAskedMs = nowMs;
-    pass(200);
-    call!.answer(6);
-    pass(2_000);
-    call!.answer(6);
-    assert.deepEqual(call!.unanswered, [7n]);
-    pass(lastAskedMs + 5_999 - nowMs);
+    call!.respond(6);
+    // One renewal is sent after a third of the TTL, and another after two thirds.
+    advance(4_000);
+    const lastSentMs = nowMs;
+    advance(200);
+    call!.respond(6);
+    advance(2_000);
+    call!.respond(6);
+    assert.deepEqual(call!.pending, [7n]);
+    advance(lastSentMs + 5_999 - nowMs);
     assert.equal(signal.aborted, false);
-    pass(1);
+    advance(1);
     assert.equal(signal.aborted, true);
   });
 
-  it("keeps a lease alive whose server takes longer than a third of the TTL for each answer", () => {
+  it("keeps a lease alive if every response takes longer than a third of the TTL", () => {
     const { signal } = leases.keep(7n);
     const [call] = calls;
     call!.open();
-    const answersMs: number[] = [];
-    for (const endMs = nowMs + 25_000; nowMs < endMs; pass(1)) {
-      while (answersMs.length < call!.unanswered.length) answersMs.push(nowMs + 1_800);
-      for (; answersMs[0]! <= nowMs; answersMs.shift()) call!.answer(5);
+    const responsesMs: number[] = [];
+    for (const endMs = nowMs + 25_000; nowMs < endMs; advance(1)) {
+      while (responsesMs.length < call!.pending.length) responsesMs.push(nowMs + 1_800);
+      for (; responsesMs[0]! <= nowMs; responsesMs.shift()) call!.respond(5);
       assert.equal(signal.aborted, false, `lost at ${nowMs}`);
     }
   });
 
-  it("loses the one lease that the user may not renew, and goes on with the others", () => {
+  it("loses only the lease that the user may not renew, and keeps renewing the others", () => {
     const lost: bigint[] = [];
     for (let id = 1n; id <= 50n; id++) leases.keep(id).on("lost", () => lost.push(id));
-    // Each refusal makes another call. The server renews side by side: answers that were ready are lost with the call.
+    // Each rejection opens a new call. The server renews concurrently, so responses that were ready are lost
+    // with the call.
     for (const call of calls) {
       call.open();
-      while (call.unanswered.length > 0 && !call.unanswered.includes(33n)) call.answer(60);
-      if (call.unanswered.length > 0) call.refuse();
+      while (call.pending.length > 0 && !call.pending.includes(33n)) call.respond(60);
+      if (call.pending.length > 0) call.reject();
     }
     assert.deepEqual(lost, [33n]);
     assert.ok(calls.length < 20, `${calls.length} calls`);
-    for (const [call] = calls.slice(-1); nowMs < 60_000; pass(1_000)) {
-      while (call!.unanswered.length > 0) call!.answer(60);
+    for (const [call] = calls.slice(-1); nowMs < 60_000; advance(1_000)) {
+      while (call!.pending.length > 0) call!.respond(60);
     }
     assert.deepEqual(lost, [33n]);
   });
 
-  it("loses all when its user is refused before a renewal was asked for, and does not ask for ever", () => {
+  it("loses all leases and stops retrying if the call is rejected before any renewal was sent", () => {
     const lost: bigint[] = [];
     for (const id of [7n, 8n]) leases.keep(id).on("lost", () => lost.push(id));
     calls[0]!.open();
-    calls[0]!.refuse();
-    // No lease is the reason: no token, or a proxy that lets nobody in.
-    calls[1]!.refuse();
+    calls[0]!.reject();
+    // This rejection cannot be about a lease. It could be a missing token, or a proxy that rejects every
+    // client.
+    calls[1]!.reject();
     assert.deepEqual(lost, [7n, 8n]);
     assert.equal(calls.length, 2);
   });
 
-  it("waits for one renewal as long as it may, and says of one without an answer that it may have been made", async () => {
+  it("keepAliveOnce waits for its full timeout, and reports an unknown outcome if no response arrives", async () => {
     const pool = { size: 1, current: () => ({ endpoint: { name: "" } }) } as unknown as EndpointPool;
     const client = new LeaseClient({} as UnaryCaller, leases, pool, resolveOptions({}));
     const renewal = client.keepAliveOnce(7n, { timeoutMs: 20_000 });
     const [call] = calls;
     call!.open();
-    pass(19_000);
-    call!.answer(600);
+    advance(19_000);
+    call!.respond(600);
     assert.equal(await renewal, 600);
     const late = client.keepAliveOnce(8n, { timeoutMs: 100 });
     calls[1]!.open();
@@ -173,109 +175,112 @@ describe("The call that renews all leases of a client", () => {
       outcome: "unknown",
       message: "the lease was not renewed in time",
     };
-    const refused = assert.rejects(late, expected);
-    pass(100);
-    await refused;
+    const rejected = assert.rejects(late, expected);
+    advance(100);
+    await rejected;
   });
 
-  it("waits for one renewal as long as it may also where the lease may be about to end", async () => {
+  it("keepAliveOnce waits for its full timeout even if the lease is about to expire", async () => {
     const pool = { size: 1, current: () => ({ endpoint: { name: "" } }) } as unknown as EndpointPool;
     const client = new LeaseClient({} as UnaryCaller, leases, pool, resolveOptions({}));
     leases.granted(7n, 3, nowMs);
-    pass(2_900);
+    advance(2_900);
     const renewal = client.keepAliveOnce(7n);
     renewal.catch(() => undefined);
     const [call] = calls;
     call!.open();
-    pass(400);
-    call!.answer(3);
+    advance(400);
+    call!.respond(3);
     assert.equal(await renewal, 3);
   });
 
-  it("takes no answer about a lease that was revoked since for one about the lease that has its id now", () => {
-    for (const oldAnswer of [0, 60]) {
+  it("ignores a late response for a revoked lease after its id has been granted again", () => {
+    for (const oldTtl of [0, 60]) {
       leases.keep(8n);
       leases.keep(7n);
       const call = calls.at(-1)!;
       call.open();
-      call.answer(60);
+      call.respond(60);
       leases.revoked(7n);
       leases.granted(7n, 3, nowMs);
       const { signal } = leases.keep(7n);
-      call.answer(oldAnswer);
+      call.respond(oldTtl);
       assert.equal(signal.aborted, false);
-      pass(3_000);
+      advance(3_000);
       assert.equal(signal.aborted, true);
       leases.close();
     }
   });
 
-  /** Lease 7 is kept for a minute, and a second later another client revokes it unseen. */
+  /**
+   * Keeps lease 7 alive with a TTL of a minute and advances the clock by a second. The tests assume that
+   * another client then revokes it.
+   */
   function keepOld() {
     const old = leases.keep(7n);
     leases.keep(8n);
     const call = calls.at(-1)!;
     call.open();
-    while (call.unanswered.length > 0) call.answer(60);
-    pass(1_000);
+    while (call.pending.length > 0) call.respond(60);
+    advance(1_000);
     return { call, old };
   }
 
-  it("takes a grant for the end of the lease that had its id, and vouches for the new one by its own TTL", () => {
+  it("treats a grant as the end of the previous lease with that id, and tracks the new lease by its own TTL", () => {
     const { old } = keepOld();
     const stopped = leases.keep(7n);
     stopped.stop();
-    pass(1);
+    advance(1);
     leases.granted(7n, 3, nowMs);
     assert.equal(old.signal.reason?.etcdCode, "leaseNotFound");
     assert.equal(stopped.signal.aborted, true);
     const { signal } = leases.keep(7n);
-    pass(2_999);
+    advance(2_999);
     assert.equal(signal.aborted, false);
-    pass(1);
+    advance(1);
     assert.equal(signal.aborted, true);
   });
 
-  it("keeps on what was begun beside a grant, whatever is answered late about the lease before it", () => {
-    for (const oldAnswer of [0, 60]) {
+  it("preserves a keep-alive started during a grant, and ignores late responses about the previous lease with that id", () => {
+    for (const oldTtl of [0, 60]) {
       const { call } = keepOld();
-      const askedMs = nowMs;
-      pass(1);
+      const sentMs = nowMs;
+      advance(1);
       const { signal } = leases.keep(7n);
-      pass(1);
-      leases.granted(7n, 3, askedMs);
-      call.answer(oldAnswer);
-      assert.deepEqual(call.unanswered, [7n]);
-      pass(2_997);
+      advance(1);
+      leases.granted(7n, 3, sentMs);
+      call.respond(oldTtl);
+      assert.deepEqual(call.pending, [7n]);
+      advance(2_997);
       assert.equal(signal.aborted, false);
-      pass(1);
+      advance(1);
       assert.equal(signal.aborted, true);
       leases.close();
     }
   });
 
-  it("keeps on what was begun just before a grant, and renewed before the grant was answered", () => {
+  it("preserves a keep-alive that started just before a grant and was renewed before the grant returned", () => {
     const { signal } = leases.keep(7n);
-    pass(1);
-    const askedMs = nowMs;
+    advance(1);
+    const sentMs = nowMs;
     calls[0]!.open();
-    pass(1);
-    calls[0]!.answer(3);
-    leases.granted(7n, 3, askedMs);
+    advance(1);
+    calls[0]!.respond(3);
+    leases.granted(7n, 3, sentMs);
     assert.equal(signal.aborted, false);
   });
 
-  it("lets no late answer revive a lease that was revoked", () => {
+  it("does not let a late response revive a revoked lease", () => {
     const { call, old } = keepOld();
     leases.keep(7n).stop();
     old.stop();
     leases.revoked(7n);
-    call.answer(60);
+    call.respond(60);
     assert.equal(old.signal.aborted, true);
   });
 
-  /** Lease 8 is left before the server has answered, on a call that lease 7 keeps open. */
-  function leaveBeforeAnswer() {
+  /** Stops the keep-alive of lease 8 before the server has responded. Lease 7 keeps the call open. */
+  function stopBeforeResponse() {
     leases.keep(7n);
     const call = calls[0]!;
     call.open();
@@ -285,18 +290,18 @@ describe("The call that renews all leases of a client", () => {
     return { call, signal };
   }
 
-  it("tells who has left a lease, before anything was known of it, that others keep it", () => {
-    const { call, signal } = leaveBeforeAnswer();
+  it("does not abort the signal of a keep-alive that was stopped before its first response, if another one renews the lease", () => {
+    const { call, signal } = stopBeforeResponse();
     leases.keep(8n);
-    while (call.unanswered.length > 0) call.answer(60);
-    pass(10_000);
+    while (call.pending.length > 0) call.respond(60);
+    advance(10_000);
     assert.equal(signal.aborted, false);
   });
 
-  it("hears of a lease that is gone also where nobody keeps it any more", () => {
-    const { call, signal } = leaveBeforeAnswer();
-    call.answer(60);
-    call.answer(0);
+  it("aborts the signal of a stopped keep-alive when a late response reports that the lease is gone", () => {
+    const { call, signal } = stopBeforeResponse();
+    call.respond(60);
+    call.respond(0);
     assert.equal(signal.aborted, true);
   });
 });

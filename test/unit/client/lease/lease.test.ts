@@ -15,7 +15,10 @@ import { uncaughtBy } from "../uncaught.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 
-/** Renews with what `ttlOf` answers for the n-th request; undefined leaves it without an answer. */
+/**
+ * Returns a handler that responds to the n-th renewal with the TTL from `ttlOf`, or not at all if that is
+ * undefined.
+ */
 function renewing(ttlOf: (request: number, id: bigint) => number | undefined): DuplexScript {
   let requests = 0;
   return (call) => {
@@ -36,11 +39,11 @@ function skipTime(durationMs: number): void {
   performance.now = () => now() + durationMs;
 }
 
-describe("lease keepers", () => {
+describe("LeaseKeepAlive", () => {
   const open = openClients();
   afterEach(() => void Reflect.deleteProperty(performance, "now"));
 
-  it("renew every third of the TTL until they are stopped", async () => {
+  it("renews every third of the TTL until it is stopped", async () => {
     const times: number[] = [];
     const server = await startFakeServer({
       duplex: {
@@ -50,47 +53,47 @@ describe("lease keepers", () => {
         }),
       },
     });
-    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
-    for (let renewal = 0; renewal < 3; renewal++) assert.deepEqual(await once(keeper, "renewed"), [1]);
-    keeper.stop();
+    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    for (let renewal = 0; renewal < 3; renewal++) assert.deepEqual(await once(keepAlive, "renewed"), [1]);
+    keepAlive.stop();
     const gaps = times.slice(1).map((time, index) => time - times[index]!);
     for (const gap of gaps) assert.ok(gap > 250 && gap < 700, `renewed after ${gap} ms`);
-    assert.equal(keeper.signal.aborted, false);
+    assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("abort their signal when the server no longer has the lease", async () => {
+  it("aborts its signal when the server no longer has the lease", async () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : 0)) },
     });
-    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
-    await once(keeper.signal, "abort");
-    assert.ok(keeper.signal.reason instanceof MetaStoreError);
-    assert.equal(keeper.signal.reason.etcdCode, "leaseNotFound");
+    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await once(keepAlive.signal, "abort");
+    assert.ok(keepAlive.signal.reason instanceof MetaStoreError);
+    assert.equal(keepAlive.signal.reason.etcdCode, "leaseNotFound");
   });
 
-  it("abort their signal when the TTL passes without an answer", async () => {
+  it("aborts its signal when the TTL passes without a response", async () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : undefined)) },
     });
-    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
-    await once(keeper, "renewed");
+    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await once(keepAlive, "renewed");
     const renewed = performance.now();
-    await once(keeper.signal, "abort");
+    await once(keepAlive.signal, "abort");
     const waited = performance.now() - renewed;
     assert.ok(waited > 800 && waited < 1_300, `lost after ${waited} ms`);
   });
 
-  it("go on over another endpoint when theirs breaks", async () => {
+  it("continues on another endpoint when its connection breaks", async () => {
     const first = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 2) } });
     const second = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
-    const keeper = open({ endpoints: [first.endpoint, second.endpoint] }).lease.keepAlive(7n);
-    assert.deepEqual(await once(keeper, "renewed"), [2]);
+    const keepAlive = open({ endpoints: [first.endpoint, second.endpoint] }).lease.keepAlive(7n);
+    assert.deepEqual(await once(keepAlive, "renewed"), [2]);
     first.kill();
-    assert.deepEqual(await once(keeper, "renewed"), [3]);
-    assert.equal(keeper.signal.aborted, false);
+    assert.deepEqual(await once(keepAlive, "renewed"), [3]);
+    assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("are lost at once when the server refuses for good", async () => {
+  it("reports the lease as lost immediately if the server denies permission", async () => {
     const server = await startFakeServer({
       duplex: {
         "Lease/LeaseKeepAlive": (call) => {
@@ -98,12 +101,12 @@ describe("lease keepers", () => {
         },
       },
     });
-    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
-    const [error] = await once(keeper, "lost");
+    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const [error] = await once(keepAlive, "lost");
     assert.equal((error as MetaStoreError).code, "PERMISSION_DENIED");
   });
 
-  it("can be kept again at once by who hears that they are lost, beside others", async () => {
+  it('can be restarted from a "lost" listener while other keep-alives on the same call are failing too', async () => {
     let calls = 0;
     const server = await startFakeServer({
       duplex: {
@@ -116,10 +119,10 @@ describe("lease keepers", () => {
     });
     const { lease } = open({ endpoints: server.endpoint });
     const again = [7n, 8n].map(async (id) => {
-      const keeper = lease.keepAlive(id);
-      // Within the event: the other keeper is not lost yet.
+      const keepAlive = lease.keepAlive(id);
+      // Restart inside the listener, before the other keep-alive has been notified.
       const next = await new Promise<LeaseKeepAlive>((resolve) => {
-        keeper.once("lost", () => resolve(lease.keepAlive(id)));
+        keepAlive.once("lost", () => resolve(lease.keepAlive(id)));
       });
       assert.deepEqual(await once(next, "renewed"), [60]);
     });
@@ -127,7 +130,7 @@ describe("lease keepers", () => {
     assert.equal(calls, 2);
   });
 
-  it("renew once: with the TTL, or with leaseNotFound, or with why no server answered", async () => {
+  it("keepAliveOnce returns the TTL, or fails with leaseNotFound or the connection error", async () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((_request, id) => (id === 7n ? 30 : 0)) },
     });
@@ -143,7 +146,7 @@ describe("lease keepers", () => {
     await assert.rejects(lease.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "unknown" });
   });
 
-  it("count a lease that this client granted from its grant on: neither later nor earlier", async () => {
+  it("counts the TTL from the grant if this client granted the lease", async () => {
     const server = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": (request) => {
@@ -164,7 +167,7 @@ describe("lease keepers", () => {
     assert.equal(long.signal.aborted, false);
   });
 
-  it("do not count the time that a grant waited for its connection", async () => {
+  it("does not count the time that a grant waited for its connection", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
@@ -175,7 +178,7 @@ describe("lease keepers", () => {
     assert.equal(lease.keepAlive((await granted).id).signal.aborted, false);
   });
 
-  it("have the remaining TTL of a slow grant, which returns without waiting for a renewal", async () => {
+  it("has only the remaining TTL after a slow grant, which returns without waiting for a renewal", async () => {
     let renewals = 0;
     const server = await startFakeServer({
       unary: {
@@ -195,7 +198,7 @@ describe("lease keepers", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("vouch for a lease whose time was over before they began only once a server has renewed it", async () => {
+  it("treats a lease whose TTL has already passed as expired until a server has renewed it", async () => {
     const server = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": (request) =>
@@ -212,7 +215,7 @@ describe("lease keepers", () => {
     assert.equal(renewedByOthers.signal.aborted, false);
   });
 
-  it("answer by the clock when the event loop was blocked, also who took the signal before", async () => {
+  it("reports an aborted signal after the TTL even while the event loop is blocked", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const client = open({ endpoints: server.endpoint });
     const [asked, thrower] = [client.lease.keepAlive(7n), client.lease.keepAlive(8n)];
@@ -226,7 +229,7 @@ describe("lease keepers", () => {
     await assert.rejects(client.kv.put("a", "1", { signal }), { outcome: "not-applied" });
   });
 
-  it("date a renewal by the request that it answers, not by one that came after", async () => {
+  it("counts the TTL from the request that a response belongs to, not from a later request", async () => {
     let asked = 0;
     const server = await startFakeServer({
       duplex: {
@@ -242,55 +245,55 @@ describe("lease keepers", () => {
       },
     });
     const { lease } = open({ endpoints: server.endpoint });
-    const keeper = lease.keepAlive(7n);
+    const keepAlive = lease.keepAlive(7n);
     const startedMs = performance.now();
     await sleep(900);
     const once7 = lease.keepAliveOnce(7n);
-    await once(keeper.signal, "abort");
+    await once(keepAlive.signal, "abort");
     const tookMs = performance.now() - startedMs;
     assert.ok(tookMs > 1_900 && tookMs < 2_300, `lost after ${tookMs} ms`);
     assert.equal(await once7, 2);
   });
 
-  it("ask again when one renewal is not answered", async () => {
+  it("sends another renewal if one gets no response", async () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 2 ? undefined : 1)) },
     });
-    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
     await sleep(1_500);
-    assert.equal(keeper.signal.aborted, false);
+    assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("are not lost to a server that is back before their lease ends", async function () {
+  it("survives a server restart that completes before the lease expires", async function () {
     this.timeout(15_000);
     const scripts = { duplex: { "Lease/LeaseKeepAlive": renewing(() => 5) } };
     const server = await startFakeServer(scripts);
-    const keeper = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
-    await once(keeper, "renewed");
+    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    await once(keepAlive, "renewed");
     const { random } = Math;
-    // The longest pauses that there are between two attempts.
+    // Force the longest possible delay between attempts.
     Math.random = () => 0.999;
     try {
       server.kill();
       await sleep(3_300);
       await startFakeServer(scripts, server.port);
-      await once(keeper, "renewed", { signal: keeper.signal });
+      await once(keepAlive, "renewed", { signal: keepAlive.signal });
     } finally {
       Math.random = random;
     }
   });
 
-  it("ask another member in time when theirs is silent", async () => {
+  it("renews through another member in time if its own member stops responding", async () => {
     const silent = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 2 : undefined)) },
     });
     const other = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
-    const keeper = open({ endpoints: [silent.endpoint, other.endpoint] }).lease.keepAlive(7n);
-    assert.deepEqual(await once(keeper, "renewed"), [2]);
-    assert.deepEqual(await once(keeper, "renewed"), [3]);
+    const keepAlive = open({ endpoints: [silent.endpoint, other.endpoint] }).lease.keepAlive(7n);
+    assert.deepEqual(await once(keepAlive, "renewed"), [2]);
+    assert.deepEqual(await once(keepAlive, "renewed"), [3]);
   });
 
-  it("keep their lease where each member takes longer than a third of its TTL to answer", async () => {
+  it("keeps the lease if every member takes longer than a third of the TTL to respond", async () => {
     let lateMs = 0;
     const late: DuplexScript = (call) => {
       call.on("error", () => undefined);
@@ -301,32 +304,32 @@ describe("lease keepers", () => {
     };
     const start = () => startFakeServer({ duplex: { "Lease/LeaseKeepAlive": late } });
     const endpoints = [(await start()).endpoint, (await start()).endpoint, (await start()).endpoint];
-    const keeper = open({ endpoints }).lease.keepAlive(7n);
-    await once(keeper, "renewed");
+    const keepAlive = open({ endpoints }).lease.keepAlive(7n);
+    await once(keepAlive, "renewed");
     lateMs = 900;
     await sleep(6_000);
-    assert.equal(keeper.signal.aborted, false);
+    assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("abort their signal with the revocation, and at the end of the TTL after stop() and close()", async () => {
+  it("aborts its signal on revocation, and at the end of the TTL after stop() or close()", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
     });
     const client = open({ endpoints: server.endpoint });
-    const keepers = [7n, 8n, 9n, 7n].map((id) => client.lease.keepAlive(id));
-    const [revoked, stopped, closed, both] = keepers.map(({ signal }) => signal);
-    await once(keepers[2]!, "renewed");
-    keepers[3]!.stop();
+    const keepAlives = [7n, 8n, 9n, 7n].map((id) => client.lease.keepAlive(id));
+    const [revoked, stopped, closed, both] = keepAlives.map(({ signal }) => signal);
+    await once(keepAlives[2]!, "renewed");
+    keepAlives[3]!.stop();
     await client.lease.revoke(7n);
     assert.deepEqual([revoked!.aborted, both!.aborted], [true, true]);
-    keepers[1]!.stop();
+    keepAlives[1]!.stop();
     client.close();
     assert.deepEqual([stopped!.aborted, closed!.aborted], [false, false]);
     await Promise.all([once(stopped!, "abort"), once(closed!, "abort")]);
   });
 
-  it("vouch for a lease that another keeper renews, after they were stopped", async () => {
+  it("does not abort its signal after stop() while another keep-alive renews the lease", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const { lease } = open({ endpoints: server.endpoint });
     const [stopped, other] = [lease.keepAlive(7n), lease.keepAlive(7n)];
@@ -339,7 +342,7 @@ describe("lease keepers", () => {
     await once(signal, "abort");
   });
 
-  it("know how their lease is when their signal is first asked for after they were stopped", async () => {
+  it("has an up-to-date signal even if the signal is first read after stop()", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
@@ -355,7 +358,7 @@ describe("lease keepers", () => {
     assert.deepEqual([first!.signal.aborted, second!.signal.aborted], [true, true]);
   });
 
-  it("go on when a listener of one of them throws", async () => {
+  it("keeps renewing if a listener of another keep-alive throws", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const { lease } = open({ endpoints: server.endpoint });
     const uncaught = await uncaughtBy(async () => {

@@ -4,7 +4,7 @@ import { promises as dns } from "node:dns";
 import { once } from "node:events";
 import { type AddressInfo, createServer, connect as dial } from "node:net";
 import { mock } from "node:test";
-import { setTimeout as sleep, setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { connect } from "../../../../src/client/index.ts";
 import { encodePutResponse, encodeRangeResponse } from "../../../../src/codec/index.ts";
@@ -17,18 +17,18 @@ import {
   stopFakeServers,
   unusedPort,
 } from "../fake-server.ts";
-import { answer, scripted } from "../fake-watch.ts";
+import { respond, scripted } from "../fake-watch.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
 const never = (): Promise<Buffer> => new Promise(() => undefined);
 
-/** Serves reads, writes and quiet watches. */
+/** Starts a server that serves reads, writes and watches without events. */
 function startServer(onRange: () => Buffer | Promise<Buffer> = emptyRange): Promise<FakeServer> {
   return startFakeServer({
     unary: { "KV/Range": onRange, "KV/Put": () => encodePutResponse({ header, prevKv: undefined }) },
     duplex: {
       "Watch/Watch": scripted((request, call) => {
-        if (request.case === "create") answer(call, 7, { created: true });
+        if (request.case === "create") respond(call, 7, { created: true });
       }),
       "Lease/LeaseKeepAlive": (call) => call.on("error", () => undefined),
     },
@@ -39,7 +39,7 @@ function emptyRange(): Buffer {
   return encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
 }
 
-/** A connection that is not made is given up after half a second in place of ten. */
+/** Code that shortens the 10 s limit on a connection attempt to 500 ms. */
 const shortenedWait = `
   const { setTimeout } = globalThis;
   globalThis.setTimeout = (fn, ms, ...args) => setTimeout(fn, ms === 10_000 ? 500 : ms, ...args);`;
@@ -50,14 +50,14 @@ function shortenWait(): void {
   mock.method(globalThis, "setTimeout", sooner as typeof setTimeout);
 }
 
-describe("A connection", () => {
+describe("Connection", () => {
   const open = openClients();
   afterEach(() => {
     mock.restoreAll();
     stopFakeNetworks();
   });
 
-  it("that the network forgot is noticed: the watch on it says so within 5 s and goes on over another", async function () {
+  it("detects a silently dropped connection within 5 s, and resumes its watch on a new one", async function () {
     this.timeout(15_000);
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint });
@@ -68,11 +68,11 @@ describe("A connection", () => {
     const [error] = await once(watcher, "disconnected");
     const tookMs = performance.now() - startedMs;
     assert.ok(tookMs < 5_000, `${tookMs} ms`);
-    assert.match(String(error), /the server is silent/);
+    assert.match(String(error), /the server stopped responding/);
     await once(watcher, "created");
   });
 
-  it("that the network forgot while it was idle costs a read no failure", async function () {
+  it("completes a read after the network has silently dropped the idle connection", async function () {
     this.timeout(15_000);
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint });
@@ -81,7 +81,7 @@ describe("A connection", () => {
     await client.kv.get("a");
   });
 
-  it("that the network forgot is noticed by calls that each wait for a moment only", async function () {
+  it("detects a silently dropped connection even if each call has a short timeout", async function () {
     this.timeout(15_000);
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint, timeoutMs: 700 });
@@ -98,31 +98,31 @@ describe("A connection", () => {
     assert.ok(failures < 10, `${failures} failures`);
   });
 
-  it("that the network forgot while it was made is given up after a while", async () => {
+  it("abandons a connection attempt that the network has silently dropped", async () => {
     shortenWait();
     const network = await startFakeNetwork((await startServer()).port);
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
     const first = assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
-    while (network.connections === 0) await turn();
+    while (network.connections === 0) await nextIteration();
     network.forget();
     await first;
     await kv.get("a", { timeoutMs: 5_000 });
   });
 
-  it("that the network forgot while it was made anew is given up as well: the server had refused one before", async () => {
+  it("abandons a silently dropped reconnection attempt that follows a refused connection", async () => {
     shortenWait();
     const port = await unusedPort();
     const network = await startFakeNetwork(port);
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
     await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
-    while (network.connections === 0) await turn();
+    while (network.connections === 0) await nextIteration();
     network.forget();
     await startFakeServer({ unary: { "KV/Range": emptyRange } }, port);
     await kv.get("a", { timeoutMs: 5_000 });
   });
 
-  it("stays where the server's name has another address, which nobody answers", async function () {
-    // Others have 127.0.0.1 alone.
+  it("keeps its connection when the attempt on another address of the same host times out", async function () {
+    // Other systems have only 127.0.0.1 as a loopback address.
     skipIf(this, process.platform !== "linux" && "requires Linux");
     shortenWait();
     const network = await startFakeNetwork((await startServer()).port);
@@ -138,7 +138,7 @@ describe("A connection", () => {
     assert.equal(network.connections, 1);
   });
 
-  it("may take as long as connectTimeoutMs says", async () => {
+  it("allows a connection attempt to last as long as connectTimeoutMs", async () => {
     shortenWait();
     const { port } = await startServer();
     const busy = createServer({ pauseOnConnect: true }, async (client) => {
@@ -153,7 +153,7 @@ describe("A connection", () => {
     busy.close();
   });
 
-  it("that cannot be made after the server asked to leave the last one costs no certainty: a write under way there was sent", async () => {
+  it("reports an unknown outcome for a write in flight if reconnecting after a GOAWAY times out", async () => {
     shortenWait();
     const server = await startFakeServer({
       unary: { "KV/Range": emptyRange, "KV/Put": never },
@@ -170,7 +170,7 @@ describe("A connection", () => {
     await write;
   });
 
-  it("that cannot be made holds no process that forgot to close its client", async function () {
+  it("does not keep a process with an unclosed client alive by connecting to unreachable hosts", async function () {
     this.timeout(20_000);
     const hosts = [await startDeafHost(), await startDeafHost()];
     const endpoints = [...hosts, await startServer()].map(({ endpoint }) => endpoint);
@@ -185,7 +185,7 @@ describe("A connection", () => {
     for (const host of hosts) await host.end();
   });
 
-  it("to a server that has nothing to say is left alone", async function () {
+  it("keeps a connection to a healthy server that has nothing to send", async function () {
     this.timeout(15_000);
     const watcher = open({ endpoints: (await startServer()).endpoint }).watch("a");
     await watcher.created;
@@ -193,17 +193,17 @@ describe("A connection", () => {
     await sleep(6_500);
   });
 
-  it("to a member that does not answer a read: another is asked in time", async () => {
+  it("sends a read to another member before the deadline if the first does not respond", async () => {
     const silent = await startServer(never);
     const client = open({ endpoints: [silent.endpoint, (await startServer()).endpoint], timeoutMs: 4_000 });
     const startedMs = performance.now();
     await Promise.all(Array.from({ length: 20 }, () => client.kv.get("a")));
-    // After half of the time. The rest is for a busy machine.
+    // The second member is tried after half of the timeout. The margin allows for a busy machine.
     const tookMs = performance.now() - startedMs;
     assert.ok(tookMs < 3_000, `${tookMs} ms`);
   });
 
-  it("to a slow member still counts while another is asked: the first answer wins", async () => {
+  it("uses a slow member's response if it arrives after the read was also sent to another member", async () => {
     const slow = await startServer(async () => {
       await sleep(700);
       return emptyRange();
@@ -212,12 +212,12 @@ describe("A connection", () => {
     await open({ endpoints: [slow.endpoint, silent.endpoint], timeoutMs: 1_000 }).kv.get("a");
   });
 
-  it("is made to members in an order of chance, so that clients are spread", async () => {
-    const asked = [0, 0];
+  it("connects to the endpoints in random order, so that clients spread over the members", async () => {
+    const readCounts = [0, 0];
     const endpoints: string[] = [];
     for (const index of [0, 1]) {
       const server = await startServer(() => {
-        asked[index]! += 1;
+        readCounts[index]! += 1;
         return emptyRange();
       });
       endpoints.push(server.endpoint);
@@ -227,10 +227,10 @@ describe("A connection", () => {
       await client.kv.get("a");
       client.close();
     }
-    assert.ok(Math.min(...asked) > 0, `asked ${asked}`);
+    assert.ok(Math.min(...readCounts) > 0, `asked ${readCounts}`);
   });
 
-  it("goes where setEndpoints() says: calls under way finish, watches move, and the old one is closed", async () => {
+  it("finishes calls in flight, moves watches and closes the old connection after setEndpoints()", async () => {
     let finish = (): void => undefined;
     const before = await startServer(async () => {
       await new Promise<void>((resolve) => {
@@ -249,7 +249,7 @@ describe("A connection", () => {
     assert.deepEqual(client.endpoints, [after.endpoint]);
     await once(watcher, "created");
     await client.kv.put("a", "1");
-    // Long enough for the old one to be asked for a sign of life.
+    // Wait long enough for a liveness probe on the old connection.
     await sleep(2_500);
     finish();
     await read;
@@ -261,7 +261,7 @@ describe("A connection", () => {
 describe("setEndpoints()", () => {
   const open = openClients();
 
-  it("says of a renewal that was sent to a server no longer in use that it may have been made", async () => {
+  it("reports an unknown outcome for a renewal that was pending on a removed endpoint", async () => {
     const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
     await client.kv.get("a");
     const renewal = assert.rejects(client.lease.keepAliveOnce(7n), { outcome: "unknown" });
@@ -277,7 +277,7 @@ describe("close()", () => {
     stopFakeServers();
   });
 
-  it("settles calls under way at once, with what is known of them", async () => {
+  it("rejects calls in flight immediately, each with the correct outcome", async () => {
     const network = await startFakeNetwork((await startServer(never)).port);
     const client = connect(network.endpoint);
     const read = client.kv.get("a");
@@ -302,7 +302,7 @@ describe("close()", () => {
     assert.ok(performance.now() - startedMs < 500);
   });
 
-  it("leaves no socket, whatever the client was about to do, or does afterwards", async () => {
+  it("leaves no socket open, whether calls start just before or after it", async () => {
     const network = await startFakeNetwork((await startServer()).port);
     for (let i = 0; i < 10; i++) {
       const client = connect(network.endpoint);
@@ -317,7 +317,7 @@ describe("close()", () => {
     assert.equal(network.connections, 0);
   });
 
-  it("leaves no socket that dials a host which drops packets: it would hold the process for minutes", async () => {
+  it("closes a socket that is still connecting to a host that drops packets", async () => {
     const sockets = (): number =>
       process.getActiveResourcesInfo().filter((name) => name === "TCPSocketWrap").length;
     const host = await startDeafHost();
@@ -330,12 +330,12 @@ describe("close()", () => {
     const unsent = assert.rejects(early.kv.get("a"), { code: "CANCELLED" });
     early.close();
     await unsent;
-    for (let turns = 0; turns < 100 && sockets() > before; turns++) await turn();
+    for (let iterations = 0; iterations < 100 && sockets() > before; iterations++) await nextIteration();
     assert.equal(sockets(), before);
     await host.end();
   });
 
-  it("lets the process end by itself, also when the server is paused", async function () {
+  it("lets the process exit even if the server is paused", async function () {
     this.timeout(20_000);
     const network = await startFakeNetwork((await startServer()).port);
     const library = new URL("../../../../src/client/index.ts", import.meta.url);

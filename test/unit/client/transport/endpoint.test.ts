@@ -5,8 +5,8 @@ import { isReadOnlyTxn } from "../../../../src/client/kv/txn.ts";
 import { parseEndpoint, parseEndpoints } from "../../../../src/client/transport/endpoint.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
-describe("endpoints", () => {
-  it("are host and port, with or without a scheme", () => {
+describe("parseEndpoint", () => {
+  it("parses a host and port with or without a scheme", () => {
     const dns = (name: string, secure?: boolean) => ({ name, target: `dns:${name}`, secure });
     assert.deepEqual(parseEndpoint("127.0.0.1:2379"), dns("127.0.0.1:2379", undefined));
     assert.deepEqual(parseEndpoint("n1"), dns("n1:2379", undefined));
@@ -19,7 +19,7 @@ describe("endpoints", () => {
     );
   });
 
-  it("are refused when they are no address", () => {
+  it("throws a UsageError for a malformed address or an empty list", () => {
     for (const text of ["ftp://a:1", "a:0", "a:99999", "a:b", "http://", "a b"]) {
       assert.throws(() => parseEndpoint(text), UsageError, text);
     }
@@ -27,8 +27,8 @@ describe("endpoints", () => {
   });
 });
 
-describe("key ranges", () => {
-  it("are intervals in etcd's notation", () => {
+describe("Key range helpers", () => {
+  it("produce the start and end keys that etcd's API expects", () => {
     const interval = ({ start, end }: { start: string; end: string }) => [start, end];
     assert.deepEqual(interval(prefix("a/")), ["a/", "a0"]);
     assert.deepEqual(interval(prefix(Buffer.from([0x61, 0xff]))), ["a\xff", "b"]);
@@ -40,10 +40,10 @@ describe("key ranges", () => {
   });
 });
 
-describe("a transaction builder", () => {
+describe("TxnBuilder", () => {
   const builder = () => new TxnBuilder(() => Promise.reject(new Error("not sent")));
 
-  it("makes the message it describes", () => {
+  it("builds a request from its conditions and operations, including nested transactions", () => {
     const request = builder()
       .if(compare.version("k").equals(0), compare.value(prefix("p")).notEquals("x"))
       .do(op.put("k", "v", { lease: 3n }))
@@ -73,13 +73,13 @@ describe("a transaction builder", () => {
   });
 });
 
-describe("the outcome of a failed write", () => {
-  it("is unknown unless the server surely refused it", () => {
+describe("outcomeOfWrite", () => {
+  it("is unknown unless the error proves that the server rejected the write", () => {
     assert.equal(outcomeOfWrite(14, "etcdserver: request timed out"), "unknown");
     assert.equal(outcomeOfWrite(4, "Deadline exceeded"), "unknown");
     assert.equal(outcomeOfWrite(8, "Bandwidth exhausted or memory limit exceeded"), "unknown");
     assert.equal(outcomeOfWrite(13, "anything"), "unknown");
-    // etcd applies the writes that reach its quota, and answers them with this.
+    // etcd returns this error even for writes that it applied as the quota was reached.
     assert.equal(outcomeOfWrite(8, "etcdserver: mvcc: database space exceeded"), "unknown");
     assert.equal(outcomeOfWrite(8, "grpc: received message larger than max (2 vs. 1)"), "not-applied");
     assert.equal(outcomeOfWrite(2, "etcdserver: too many requests"), "not-applied");

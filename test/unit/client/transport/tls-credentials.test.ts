@@ -10,11 +10,11 @@ import { unusedPort } from "../fake-server.ts";
 const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
 
-describe("A client over TLS", () => {
+describe("The client over TLS", () => {
   const ca = pem("localhost.cert");
-  const told: unknown[] = [];
+  const serverNames: unknown[] = [];
   const server = createServer({ cert: ca, key: pem("localhost.key"), ALPNProtocols: ["h2"] }, (socket) => {
-    told.push((socket as TLSSocket & { readonly servername: unknown }).servername);
+    serverNames.push((socket as TLSSocket & { readonly servername: unknown }).servername);
     socket.destroy();
   });
 
@@ -24,7 +24,7 @@ describe("A client over TLS", () => {
   });
   after(() => server.close());
 
-  it("tells the server the name it was called by, but no address: Node would warn of that", async () => {
+  it("sends a host name as the server name (SNI), but not an IP address", async () => {
     const { port } = server.address() as AddressInfo;
     for (const host of ["localhost", "127.0.0.1"]) {
       const endpoints = `${host}:${port}`;
@@ -32,7 +32,7 @@ describe("A client over TLS", () => {
       await assert.rejects(client.kv.get("a"));
       client.close();
     }
-    assert.deepEqual([...new Set(told)], ["localhost", false]);
+    assert.deepEqual([...new Set(serverNames)], ["localhost", false]);
   });
 
   it("trusts an intermediate CA without its root", async () => {
@@ -51,7 +51,7 @@ describe("A client over TLS", () => {
     }
   });
 
-  it("ends a watch whose servers it does not trust, with what is wrong with their certificate (CVE-2020-15136, GHSA-j86v)", async () => {
+  it("fails a watch with the certificate error if no endpoint is trusted (CVE-2020-15136, GHSA-j86v)", async () => {
     const { port } = server.address() as AddressInfo;
     const untrusted = { code: "UNAVAILABLE", message: "self-signed certificate", outcome: "not-applied" };
     const client = connect({ endpoints: [`localhost:${port}`, `127.0.0.1:${port}`], tls: {} });
@@ -62,11 +62,12 @@ describe("A client over TLS", () => {
     client.close();
   });
 
-  it("goes on with a watch while one server is away and another's certificate is not trusted", async () => {
+  it("keeps retrying a watch if one endpoint is down and the other has an untrusted certificate", async () => {
     const { port } = server.address() as AddressInfo;
     const gone = await unusedPort();
     const endpoints = [`127.0.0.1:${port}`, `127.0.0.1:${gone}`];
-    // Other calls choose endpoints too, so that a watch comes to the same one again: by chance, hence several.
+    // Unary calls also cause failovers, so a watch may or may not retry the same endpoint. Several clients
+    // make that case likely.
     const watches = Array.from({ length: 8 }, async () => {
       const client = connect({ endpoints, tls: {}, timeoutMs: 300 });
       client.watch("a").once("error", assert.fail);
@@ -76,19 +77,19 @@ describe("A client over TLS", () => {
     await Promise.all(watches);
   });
 
-  it("goes on with watches and leases where a certificate that was good is wrong for a while (GHSA-h8g9)", async () => {
+  it("keeps retrying watches and keep-alives if a previously trusted server presents a wrong certificate (GHSA-h8g9)", async () => {
     const { port } = server.address() as AddressInfo;
     const client = connect({ endpoints: `localhost:${port}`, tls: { ca }, timeoutMs: 200 });
     await assert.rejects(client.kv.get("a"));
     server.setSecureContext({ cert: pem("other-name.cert"), key: pem("localhost.key") });
     const watcher = client.watch("a");
     watcher.once("error", assert.fail);
-    const keeper = client.lease.keepAlive(7n);
-    keeper.once("lost", assert.fail);
-    const objected = async (each: EventEmitter): Promise<void> => {
+    const keepAlive = client.lease.keepAlive(7n);
+    keepAlive.once("lost", assert.fail);
+    const sawCertificateError = async (each: EventEmitter): Promise<void> => {
       for await (const [{ message }] of on(each, "disconnected")) if (/certificate/.test(message)) return;
     };
-    await Promise.all([objected(watcher), objected(keeper)]);
+    await Promise.all([sawCertificateError(watcher), sawCertificateError(keepAlive)]);
     client.close();
   });
 });

@@ -9,17 +9,17 @@ import {
 } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
-import { openClients, Refusal, startFakeServer, unusedPort } from "../fake-server.ts";
-import { answer, scripted } from "../fake-watch.ts";
+import { openClients, Rejection, startFakeServer, unusedPort } from "../fake-server.ts";
+import { respond, scripted } from "../fake-watch.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
 const emptyRange = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
 const putDone = encodePutResponse({ header, prevKv: undefined });
 
-describe("unary calls", () => {
+describe("UnaryCaller", () => {
   const open = openClients();
 
-  it("send bytes as they are and give them back as they are", async () => {
+  it("sends binary values unchanged and decodes the returned pair", async () => {
     const key = Buffer.from([0, 0xff, 0x80]);
     let stored = "";
     const server = await startFakeServer({
@@ -56,7 +56,7 @@ describe("unary calls", () => {
     assert.equal(kv?.lease, 5n);
   });
 
-  it("go to the next endpoint when one cannot be reached, writes too: they were not sent", async () => {
+  it("retries reads and unsent writes on the next endpoint if one is unreachable", async () => {
     const server = await startFakeServer({
       unary: { "KV/Put": () => putDone, "KV/Range": () => emptyRange },
     });
@@ -65,13 +65,13 @@ describe("unary calls", () => {
     await client.kv.get("a");
   });
 
-  it("repeat a read that was answered Unavailable", async () => {
+  it("retries a read that failed with UNAVAILABLE", async () => {
     let calls = 0;
     const server = await startFakeServer({
       unary: {
         "KV/Range": () => {
           calls += 1;
-          if (calls < 3) throw new Refusal(grpcCode.unavailable, "etcdserver: leader changed");
+          if (calls < 3) throw new Rejection(grpcCode.unavailable, "etcdserver: leader changed");
           return emptyRange;
         },
       },
@@ -80,54 +80,54 @@ describe("unary calls", () => {
     assert.equal(calls, 3);
   });
 
-  it("go on at the endpoint that setEndpoints() leaves while a read goes around several", async () => {
-    const well = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
+  it("continues a retrying read on the only endpoint that remains after setEndpoints()", async () => {
+    const healthy = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
     let calls = 0;
-    const refuse = (): never => {
+    const reject = (): never => {
       calls += 1;
-      if (calls === 2) client.setEndpoints(well.endpoint);
-      throw new Refusal(grpcCode.unavailable, "etcdserver: no leader");
+      if (calls === 2) client.setEndpoints(healthy.endpoint);
+      throw new Rejection(grpcCode.unavailable, "etcdserver: no leader");
     };
     const endpoints: string[] = [];
     for (let i = 0; i < 2; i++)
-      endpoints.push((await startFakeServer({ unary: { "KV/Range": refuse } })).endpoint);
+      endpoints.push((await startFakeServer({ unary: { "KV/Range": reject } })).endpoint);
     const client = open({ endpoints, timeoutMs: 1_000 });
     await client.kv.get("a");
   });
 
-  it("wait for the member that is about to answer when the last one to be asked fails", async () => {
-    let answerNow = (): void => undefined;
-    let onRefusal = (): void => answerNow();
+  it("waits for a slow member's response to a read after the last attempt has failed", async () => {
+    let respondNow = (): void => undefined;
+    let onRejection = (): void => respondNow();
     const slow = await startFakeServer({
       unary: {
         "KV/Range": () =>
           new Promise<Buffer>((resolve) => {
-            answerNow = () => resolve(emptyRange);
+            respondNow = () => resolve(emptyRange);
           }),
       },
     });
     const down = await startFakeServer({
       unary: {
         "KV/Range": () => {
-          setTimeout(() => onRefusal(), 50);
-          throw new Refusal(grpcCode.unavailable, "going down");
+          setTimeout(() => onRejection(), 50);
+          throw new Rejection(grpcCode.unavailable, "going down");
         },
       },
     });
     const both = { endpoints: [slow.endpoint, down.endpoint], timeoutMs: 1_000, retryRoundsMax: 1 };
     await open(both).kv.get("a");
     const abort = new AbortController();
-    onRefusal = () => abort.abort(new Error("the user has left"));
+    onRejection = () => abort.abort(new Error("the user has left"));
     await assert.rejects(open(both).kv.get("a", { signal: abort.signal }), { code: "CANCELLED" });
   });
 
-  it("never repeat a write that was sent, and call its outcome unknown", async () => {
+  it("never retries a write that was sent, and reports its outcome as unknown", async () => {
     let calls = 0;
-    const refuse = (): Buffer => {
+    const reject = (): Buffer => {
       calls += 1;
-      throw new Refusal(grpcCode.unavailable, "etcdserver: request timed out");
+      throw new Rejection(grpcCode.unavailable, "etcdserver: request timed out");
     };
-    const server = await startFakeServer({ unary: { "KV/Put": refuse, "KV/Txn": refuse } });
+    const server = await startFakeServer({ unary: { "KV/Put": reject, "KV/Txn": reject } });
     const client = open({ endpoints: server.endpoint });
     for (const write of [
       () => client.kv.put("a", "1"),
@@ -147,7 +147,7 @@ describe("unary calls", () => {
     }
   });
 
-  it("call the outcome of a write unknown when the server dies with it", async () => {
+  it("reports an unknown outcome if the server dies during a write", async () => {
     const server = await startFakeServer({
       unary: {
         "KV/Put": async () => {
@@ -163,11 +163,11 @@ describe("unary calls", () => {
     });
   });
 
-  it("call a refused write not applied", async () => {
+  it("reports a rejected write as not applied", async () => {
     const server = await startFakeServer({
       unary: {
         "KV/Put": () => {
-          throw new Refusal(grpcCode.unknown, "etcdserver: too many requests");
+          throw new Rejection(grpcCode.unknown, "etcdserver: too many requests");
         },
       },
     });
@@ -178,7 +178,7 @@ describe("unary calls", () => {
     });
   });
 
-  it("call the outcome of a write unknown when the server says OK and nothing else", async () => {
+  it("reports an unknown outcome if the server ends a write with OK but no response", async () => {
     const server = await startFakeServer({ read: { "KV/Put": (call) => call.end() } });
     await assert.rejects(open({ endpoints: server.endpoint }).kv.put("a", "1"), {
       outcome: "unknown",
@@ -187,13 +187,13 @@ describe("unary calls", () => {
     });
   });
 
-  it("repeat a transaction that only reads", async () => {
+  it("retries a read-only transaction", async () => {
     let calls = 0;
     const server = await startFakeServer({
       unary: {
         "KV/Txn": () => {
           calls += 1;
-          if (calls === 1) throw new Refusal(grpcCode.unavailable, "etcdserver: no leader");
+          if (calls === 1) throw new Rejection(grpcCode.unavailable, "etcdserver: no leader");
           return encodeTxnResponse({ header, succeeded: true, responses: [] });
         },
       },
@@ -203,26 +203,26 @@ describe("unary calls", () => {
     assert.equal(calls, 2);
   });
 
-  it("end at their timeout when a server accepts and stays silent", async () => {
+  it("times out if the server accepts a call and never responds", async () => {
     const server = await startFakeServer({
       unary: { "KV/Range": () => new Promise<Buffer>(() => undefined) },
     });
     const started = performance.now();
     await assert.rejects(open({ endpoints: server.endpoint, timeoutMs: 200 }).kv.get("a"), {
       code: "DEADLINE_EXCEEDED",
-      message: "the server did not answer in time",
+      message: "the server did not respond before the deadline",
       outcome: "not-applied",
     });
     assert.ok(performance.now() - started < 1_000);
   });
 
-  it("end at their timeout also when the computer's clock is set back meanwhile", async () => {
+  it("times out on schedule even if the wall clock is set back", async () => {
     const { now } = Date;
     const server = await startFakeServer({
       unary: {
         "KV/Range": () => {
           Date.now = () => now() - 30_000;
-          throw new Refusal(grpcCode.unavailable, "etcdserver: no leader");
+          throw new Rejection(grpcCode.unavailable, "etcdserver: no leader");
         },
       },
     });
@@ -235,7 +235,7 @@ describe("unary calls", () => {
     }
   });
 
-  it("take every timeout, also one that no timer holds", async () => {
+  it("accepts timeouts that exceed the range of Node's timers", async () => {
     const server = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
     for (const ms of [3e9, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY]) {
       const client = open({ endpoints: server.endpoint, timeoutMs: ms, connectTimeoutMs: ms });
@@ -244,7 +244,7 @@ describe("unary calls", () => {
     }
   });
 
-  it("name the server and the cause when nothing listens, within the timeout", async () => {
+  it("reports the endpoint and ECONNREFUSED within the timeout if nothing is listening", async () => {
     const endpoint = `127.0.0.1:${await unusedPort()}`;
     const started = performance.now();
     await assert.rejects(open({ endpoints: endpoint, timeoutMs: 400 }).kv.put("a", "1"), (error: unknown) => {
@@ -257,7 +257,7 @@ describe("unary calls", () => {
     assert.ok(performance.now() - started < 1_000);
   });
 
-  it("reach a server that comes up while they wait", async () => {
+  it("reaches a server that starts while the call is being retried", async () => {
     const port = await unusedPort();
     const client = open({ endpoints: `127.0.0.1:${port}` });
     const pending = client.kv.put("a", "1");
@@ -266,11 +266,11 @@ describe("unary calls", () => {
     assert.equal((await pending).header.revision, 7);
   });
 
-  it("move away from a learner", async () => {
+  it("fails over if a learner rejects the call", async () => {
     const learner = await startFakeServer({
       unary: {
         "KV/Range": () => {
-          throw new Refusal(grpcCode.failedPrecondition, "etcdserver: rpc not supported for learner");
+          throw new Rejection(grpcCode.failedPrecondition, "etcdserver: rpc not supported for learner");
         },
       },
     });
@@ -278,7 +278,7 @@ describe("unary calls", () => {
     await open({ endpoints: [learner.endpoint, voter.endpoint] }).kv.get("a");
   });
 
-  it("can be aborted", async () => {
+  it("cancels a call when its signal is aborted", async () => {
     const server = await startFakeServer({
       unary: { "KV/Range": () => new Promise<Buffer>(() => undefined) },
     });
@@ -288,7 +288,7 @@ describe("unary calls", () => {
     await assert.rejects(pending, { code: "CANCELLED" });
   });
 
-  it("that are aborted before they are sent are not sent, and say so", async () => {
+  it("does not send a write that was aborted beforehand, and reports it as not applied", async () => {
     let writes = 0;
     const server = await startFakeServer({
       unary: {
@@ -315,14 +315,14 @@ describe("unary calls", () => {
     assert.equal(writes, 1);
   });
 
-  it("that are aborted while nothing can be reached end at once", async () => {
+  it("ends a call immediately if it is aborted while no endpoint is reachable", async () => {
     const { kv } = open({ endpoints: `127.0.0.1:${await unusedPort()}` });
     const startedMs = performance.now();
     await assert.rejects(kv.get("a", { signal: AbortSignal.timeout(300) }), { code: "CANCELLED" });
     assert.ok(performance.now() - startedMs < 450);
   });
 
-  it("share one signal without a warning", async () => {
+  it("lets many calls share one signal without a listener warning", async () => {
     const server = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
     const { kv } = open({ endpoints: server.endpoint });
     const warnings: Error[] = [];
@@ -336,7 +336,7 @@ describe("unary calls", () => {
     assert.deepEqual(warnings, []);
   });
 
-  it("report an answer that does not decode as a failure of its own", async () => {
+  it("reports an undecodable response to a write as INTERNAL with an unknown outcome", async () => {
     const server = await startFakeServer({ unary: { "KV/Put": () => Buffer.from([0x0a, 0xff]) } });
     await assert.rejects(open({ endpoints: server.endpoint }).kv.put("a", "1"), {
       code: "INTERNAL",
@@ -344,7 +344,7 @@ describe("unary calls", () => {
     });
   });
 
-  it("carry a token, and get another when the server has forgotten it", async () => {
+  it("sends a token, and authenticates again when the server rejects it", async () => {
     const tokens: string[] = [];
     let logins = 0;
     const server = await startFakeServer({
@@ -359,7 +359,7 @@ describe("unary calls", () => {
           const token = String(call.metadata.get("token")[0]);
           tokens.push(token);
           if (token === "token-1")
-            throw new Refusal(grpcCode.unauthenticated, "etcdserver: invalid auth token");
+            throw new Rejection(grpcCode.unauthenticated, "etcdserver: invalid auth token");
           return emptyRange;
         },
       },
@@ -370,7 +370,7 @@ describe("unary calls", () => {
     assert.deepEqual(tokens, ["token-1", "token-2", "token-2"]);
   });
 
-  it("ask for one new token when the old one is refused to many at a time", async () => {
+  it("authenticates only once more if many concurrent calls have their token rejected", async () => {
     let logins = 0;
     const server = await startFakeServer({
       unary: {
@@ -381,7 +381,7 @@ describe("unary calls", () => {
         "KV/Range": async (_request, call) => {
           await sleep(Math.random() * 100);
           if (logins > 0 && call.metadata.get("token")[0] !== "t1") return emptyRange;
-          throw new Refusal(grpcCode.unauthenticated, "etcdserver: invalid auth token");
+          throw new Rejection(grpcCode.unauthenticated, "etcdserver: invalid auth token");
         },
       },
     });
@@ -390,20 +390,20 @@ describe("unary calls", () => {
     assert.equal(logins, 2);
   });
 
-  it("carry none where the server has authentication off, and one once it is on", async () => {
+  it("sends no token while authentication is disabled, and obtains one once it is enabled", async () => {
     let isOn = false;
     const tokens: unknown[] = [];
     const server = await startFakeServer({
       unary: {
         "Auth/Authenticate": () => {
           if (isOn) return Buffer.from([0x12, 1, 0x74]);
-          throw new Refusal(grpcCode.failedPrecondition, "etcdserver: authentication is not enabled");
+          throw new Rejection(grpcCode.failedPrecondition, "etcdserver: authentication is not enabled");
         },
         "KV/Range": (_request, call) => {
           const [token] = call.metadata.get("token");
           tokens.push(token);
           if (isOn && token === undefined)
-            throw new Refusal(grpcCode.invalidArgument, "etcdserver: user name is empty");
+            throw new Rejection(grpcCode.invalidArgument, "etcdserver: user name is empty");
           return emptyRange;
         },
       },
@@ -415,14 +415,14 @@ describe("unary calls", () => {
     assert.deepEqual(tokens, [undefined, undefined, "t"]);
   });
 
-  it("ask another member for the token when one is cut off from its cluster, and so do watches", async () => {
-    const watch = scripted((_, call) => answer(call, 1, { created: true }));
+  it("obtains the token for calls and watches from another member if one is partitioned", async () => {
+    const watch = scripted((_, call) => respond(call, 1, { created: true }));
     const duplex = { "Watch/Watch": watch };
     const cutOff = await startFakeServer({
       unary: { "Auth/Authenticate": () => new Promise<never>(() => undefined) },
       duplex,
     });
-    const well = await startFakeServer({
+    const healthy = await startFakeServer({
       unary: {
         "Auth/Authenticate": () => Buffer.from([0x12, 1, 0x74]),
         "KV/Range": () => emptyRange,
@@ -432,22 +432,22 @@ describe("unary calls", () => {
     });
     const user = { name: "alice", password: "secret" };
     const connectToBoth = (timeoutMs: number) =>
-      open({ endpoints: [cutOff.endpoint, well.endpoint], user, timeoutMs });
+      open({ endpoints: [cutOff.endpoint, healthy.endpoint], user, timeoutMs });
     await Promise.all([
       connectToBoth(2_000).kv.get("a"),
       connectToBoth(2_000).kv.put("a", "1"),
       Promise.race([
         connectToBoth(60_000).watch("a").created,
-        sleep(5_000).then(() => assert.fail("the watch waits for the member that is cut off")),
+        sleep(5_000).then(() => assert.fail("the watch is still waiting for the partitioned member")),
       ]),
     ]);
   });
 
-  it("were not applied when the user could not be authenticated", async () => {
+  it("reports a write as not applied if authentication fails", async () => {
     const server = await startFakeServer({
       unary: {
         "Auth/Authenticate": () => {
-          throw new Refusal(grpcCode.unavailable, "etcdserver: request timed out");
+          throw new Rejection(grpcCode.unavailable, "etcdserver: request timed out");
         },
       },
     });

@@ -6,7 +6,7 @@ import { connect, type MetaStoreClient, type Watcher } from "../../../../src/cli
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { startFakeServer, stopFakeServers } from "../fake-server.ts";
-import { answer, put, scripted, type WatchCall } from "../fake-watch.ts";
+import { put, respond, scripted, type WatchCall } from "../fake-watch.ts";
 import { uncaughtBy } from "../uncaught.ts";
 
 /** Sends what a test says, to the watch of the key that it names. */
@@ -37,7 +37,7 @@ async function startFeed(valueBytes = 1): Promise<Feed> {
         if (request.case !== "create") return;
         created.push([request.request.key, request.request.startRevision]);
         ids.set(request.request.key, created.length);
-        answer(on, latest, { created: true, watchId: created.length });
+        respond(on, latest, { created: true, watchId: created.length });
       }),
     },
   });
@@ -55,7 +55,7 @@ async function startFeed(valueBytes = 1): Promise<Feed> {
         event.kv.value = value;
         return event;
       });
-      answer(call!, revisions.at(-1)!, { watchId, events });
+      respond(call!, revisions.at(-1)!, { watchId, events });
     },
   };
 }
@@ -134,8 +134,8 @@ describe("A watcher", () => {
       duplex: {
         "Watch/Watch": scripted((request, call) => {
           if (request.case !== "create") return;
-          answer(call, 9, { created: true });
-          answer(call, 9, { canceled: true, compactRevision: 7 });
+          respond(call, 9, { created: true });
+          respond(call, 9, { canceled: true, compactRevision: 7 });
         }),
       },
     });
@@ -229,13 +229,13 @@ describe("A slow reader", () => {
           if (request.case === "cancel") hasEnough.resolve();
           if (request.case !== "create") return;
           starts.push(request.request.startRevision);
-          answer(call, 100, { created: true, watchId: starts.length });
+          respond(call, 100, { created: true, watchId: starts.length });
           if (starts.length > 1) return;
           // The parts end in the middle of revisions 12, 14, 16, ...
           for (let part = 0; part < 20; part++) {
             const revision = 12 + 2 * part;
             const events = [large(revision - 2), large(revision - 1), large(revision)];
-            answer(call, 100, { watchId: 1, fragment: part < 19, events });
+            respond(call, 100, { watchId: 1, fragment: part < 19, events });
           }
         }),
       },
