@@ -157,7 +157,7 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
 
   it(`handles random JSON on every gateway route without an unexpected error (openapi-fuzz; seed ${seed})`, async () => {
     const prng = createPrng(seed);
-    // Skip Alarm, because an alarm would block the writes of later tests. The request fuzzer covers it.
+    // Skip Alarm, because an alarm would block the writes of later tests.
     const rpcs = Object.keys(routes).filter((rpc) => rpc !== "Maintenance/Alarm");
     const bodies = rpcs.map((rpc) =>
       Array.from({ length: 20 }, () => oddObject(prng, [...fieldsOf(rpc), "other"])),

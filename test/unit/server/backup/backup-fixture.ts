@@ -1,3 +1,5 @@
+/** Helpers that create states and backups in memory for the backup tests. */
+
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -27,7 +29,7 @@ export const note: BackupMetadata = {
   memberName: "n1",
 };
 
-/** The state of a member after random commands, the same for the same seed. */
+/** Returns a state after random commands. The same seed gives the same state. */
 export function busyState(seed: number, commands = 300): StateMachine {
   const state = createState();
   state.applyConfChange({
@@ -39,7 +41,7 @@ export function busyState(seed: number, commands = 300): StateMachine {
   return state;
 }
 
-/** The bytes of a backup, as a server makes them. */
+/** Encodes a state as a backup, as a server would, and checks its announced size. */
 export async function backupOf(state: StateMachine, of: SnapshotHeader = header): Promise<Buffer> {
   const view = state.openView();
   const { sizeBytes, pieces } = encodeBackup({ header: of, state: view, note }, async () => {});
@@ -54,18 +56,18 @@ export async function joined(pieces: AsyncIterable<Uint8Array>): Promise<Buffer>
   return Buffer.concat(found);
 }
 
-/** The bytes as a file that is open. */
+/** Wraps bytes as an open BackupFile. */
 export function fileOf(bytes: Uint8Array, name = "b.snap"): BackupFile {
   const { read } = sourceOf(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   return new BackupFile(name, bytes.length, { read, close: async () => {} }, undefined);
 }
 
-/** The bytes in blocks of at most `blockBytes`. */
+/** Yields the bytes in blocks of at most `blockBytes`. */
 export async function* blocksOf(bytes: Uint8Array, blockBytes = 65_536): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += blockBytes) yield bytes.subarray(at, at + blockBytes);
 }
 
-/** Live keys, counted one by one. */
+/** Returns the number of live keys according to the store. */
 export function liveKeys(state: StateMachine): number {
   return state.store.stats().liveKeys;
 }

@@ -24,17 +24,17 @@ import { ServerFixture } from "../server-fixture.ts";
 import { backupOf, busyState } from "./backup-fixture.ts";
 
 const etcdutl = findProgram("etcdutl");
-// Before 3.6 etcdctl restored by itself.
+// Before etcd 3.6, etcdctl could restore snapshots itself.
 const restorer = etcdutl ?? findProgram("etcdctl");
 const path = "/data";
 const segment = "member/wal/0000000000000000-0000000000000000.wal";
 const database = "member/snap/db";
 
-describe("A data directory that etcdutl has restored", function () {
+describe("importEtcdDirectory", function () {
   this.timeout(120_000);
   const source = busyState(3, 60);
   let folder: string;
-  let world: ServerFixture;
+  let fixture: ServerFixture;
   let restores = 0;
 
   before(function () {
@@ -44,11 +44,11 @@ describe("A data directory that etcdutl has restored", function () {
   });
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), "metastore-take-over-"));
-    world = new ServerFixture();
+    fixture = new ServerFixture();
     writeFileSync(join(folder, "backup.db"), await backupOf(source));
   });
   afterEach(async () => {
-    await world.end();
+    await fixture.end();
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -63,7 +63,9 @@ describe("A data directory that etcdutl has restored", function () {
     return all["data-dir"];
   }
 
-  /** Without most of the zeros at their ends. */
+  /**
+   * Reads the database and the WAL segment of a restored directory, dropping most of their trailing zeros.
+   */
   function filesOf(directory: string): Record<string, Buffer> {
     const read = (name: string): Buffer => readFileSync(join(directory, name));
     const bolt = read(database);
@@ -85,14 +87,14 @@ describe("A data directory that etcdutl has restored", function () {
     return fs.reboot("clean", { seed: 1 });
   }
 
-  /** As a server begins. */
+  /** Imports and opens the directory, as a starting server does. */
   async function open(fs: SimFs) {
     if (await DataDir.holdsEtcd(fs, path))
       await importEtcdDirectory({ fs, log: silentLogger, path, engine: "memory" });
     const state = createState();
     const storage = await openMemberStorage({
       ...{ fs, path, engine: "memory", clock: new SimClock(), log: silentLogger, segmentBytes: 16_384 },
-      identify: () => Promise.reject(new Error("it would begin empty")),
+      identify: () => Promise.reject(new Error("the member would start without data")),
       openState: async () => inMemory(state),
       onSync: () => {},
       onFailure: () => {},
@@ -102,7 +104,7 @@ describe("A data directory that etcdutl has restored", function () {
   }
 
   for (const storage of ["memory", "rocksdb"]) {
-    it(`is one cluster with two others, started with or without --initial-cluster, over a restart too (${storage})`, async function () {
+    it(`forms a three-member cluster with or without --initial-cluster, and survives a restart (${storage})`, async function () {
       skipIf(this, storage === "rocksdb" && rocksSkipReason);
       const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
       const cluster = { "initial-cluster": urls.map((url, i) => `m${i}=${url}`).join(",") };
@@ -111,19 +113,19 @@ describe("A data directory that etcdutl has restored", function () {
         const place = { "data-dir": restore({ ...own, ...cluster }), "listen-peer-urls": url, storage };
         return i === 0 ? { name: own.name, ...place } : { ...own, ...cluster, ...place };
       });
-      const first = await Promise.all(members.map((flags) => world.start(flags)));
+      const first = await Promise.all(members.map((flags) => fixture.start(flags)));
       const revision = source.store.currentRevision;
-      await world.connect(first[0]!).kv.put("later", "1");
+      await fixture.connect(first[0]!).kv.put("later", "1");
       await Promise.all(first.map((server) => server.close()));
-      for (const server of await Promise.all(members.map((flags) => world.start(flags)))) {
-        const { kv, maintenance } = world.connect(server);
+      for (const server of await Promise.all(members.map((flags) => fixture.start(flags)))) {
+        const { kv, maintenance } = fixture.connect(server);
         assert.equal((await kv.get("later"))?.value.toString(), "1");
         assert.equal((await maintenance.hashKv(revision)).hash, (await source.store.hashKv(revision)).hash);
       }
     });
   }
 
-  it("keeps its bump of the revision and its mark of compaction, up to restoredRevisionMax", async function () {
+  it("preserves --bump-revision and --mark-compacted, up to restoredRevisionMax", async function () {
     if (etcdutl === undefined) skip(this, "etcdutl is not on the PATH");
     const bumped = async (by: number) =>
       open(await diskWith(filesOf(restore({ "bump-revision": `${by}`, "mark-compacted": "true" }))));
@@ -132,21 +134,21 @@ describe("A data directory that etcdutl has restored", function () {
     assert.deepEqual([store.currentRevision, store.compactRevision], [revision, revision]);
     await assert.rejects(
       bumped(limits.restoredRevisionMax),
-      usageError(/was restored with revision \d+, beyond/),
+      usageError(/was restored with revision \d+, which exceeds the maximum/),
     );
   });
 
-  it("never has the ids of members that begin empty, that have another token, or another backup", async () => {
+  it("derives ids that differ from those of an empty cluster, another token or another backup", async () => {
     const idOf = async (flags = {}) => (await open(await diskWith(filesOf(restore(flags))))).clusterId;
     const id = await idOf();
     assert.equal(await idOf(), id);
-    assert.notEqual(newClusterOf(world.config().peers).identity.clusterId, id);
+    assert.notEqual(newClusterOf(fixture.config().peers).identity.clusterId, id);
     assert.notEqual(await idOf({ "initial-cluster-token": "other" }), id);
     writeFileSync(join(folder, "backup.db"), await backupOf(busyState(4, 60)));
     assert.notEqual(await idOf(), id);
   });
 
-  it("is taken over whole, with etcd's files kept, wherever a crash comes", async () => {
+  it("completes the import and preserves etcd's files after a crash at any point", async () => {
     const files = filesOf(restore());
     const whole = await diskWith(files);
     await open(whole);
@@ -162,7 +164,7 @@ describe("A data directory that etcdutl has restored", function () {
     }
   });
 
-  it("is taken over if a small disk kept etcdutl from preallocating the next segment", async () => {
+  it("imports a directory in which etcdutl could not preallocate the next WAL segment", async () => {
     const files = filesOf(restore());
     for (const sizeBytes of [0, 8]) {
       const fs = await diskWith({ ...files, "member/wal/0.tmp": Buffer.alloc(sizeBytes) });
@@ -171,53 +173,56 @@ describe("A data directory that etcdutl has restored", function () {
     }
   });
 
-  it("is refused, and stays as it is, when its log or its database is not as the restore left it", async () => {
+  it("rejects the directory, leaving it unchanged, if its WAL or database differs from what a restore writes", async () => {
     const files = filesOf(restore());
     const flipped = Buffer.from(files[segment]!);
     flipped[flipped.indexOf("localhost")]! ^= 1;
     const cases: [Record<string, Buffer>, (error: unknown) => boolean][] = [
-      [{ [database]: files[database]! }, usageError(/its log is not in/)],
-      [{ ...files, [segment]: flipped }, usageError(/its log is not one that a restore has written/)],
+      [{ [database]: files[database]! }, usageError(/no WAL was found in/)],
+      [{ ...files, [segment]: flipped }, usageError(/its WAL was not written by a restore/)],
       [
         { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
-        usageError(/an etcd has run on it/),
+        usageError(/etcd has run on it/),
       ],
       [
         { ...files, "member/wal/0.tmp": Buffer.alloc(files[segment]!.length) },
-        usageError(/an etcd runs on it/),
+        usageError(/etcd is running on it/),
       ],
       [
         { ...files, [database]: await backupOf(source) },
-        usageError(/its database is not where its log ends/),
+        usageError(/its database and its WAL are at different indexes/),
       ],
       [
         { ...files, [database]: files[database]!.subarray(0, 8_192) },
         (error) => error instanceof StorageFailure,
       ],
     ];
-    for (const [changed, isRefusal] of cases) {
+    for (const [changed, isExpectedError] of cases) {
       const fs = await diskWith(changed);
-      await assert.rejects(open(fs), isRefusal);
+      await assert.rejects(open(fs), isExpectedError);
       assert.deepEqual(await fs.readDirectory(path), ["member"]);
       assert.deepEqual(await readWhole(fs, join(path, database)), changed[database]);
     }
   });
 
   for (const isRestored of [true, false]) {
-    it(`is refused with the way to move the data once an etcd has run on it (${isRestored ? "restored" : "begun empty"})`, async () => {
+    it(`rejects a directory that etcd has run on, and explains how to migrate it (${isRestored ? "restored" : "bootstrapped"})`, async () => {
       const dataDir = join(folder, "etcd", "data");
       if (isRestored) restore({ "data-dir": dataDir });
       const etcd = await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd") });
       await etcd.stop();
-      await assert.rejects(world.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
-        assert.match(error.message, /is a data directory of etcd, and (an etcd|its log is not one)/);
+      await assert.rejects(fixture.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
+        assert.match(
+          error.message,
+          /is a data directory of etcd, and (etcd (is running|has run) on it|its WAL was not written)/,
+        );
         return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
       });
       assert.deepEqual(readdirSync(dataDir), ["member"]);
     });
   }
 
-  it("is refused while an etcd waits on it for a quorum, and has written nothing", async () => {
+  it("rejects a directory on which etcd is waiting for a quorum and has written nothing", async () => {
     const [own, other, client] = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     const dataDir = restore({
       name: "a",
@@ -242,7 +247,7 @@ describe("A data directory that etcdutl has restored", function () {
         () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
       );
       const options = { fs: new NodeFs(), log: silentLogger, path: dataDir, engine: "memory" } as const;
-      await assert.rejects(importEtcdDirectory(options), usageError(/an etcd runs on it/));
+      await assert.rejects(importEtcdDirectory(options), usageError(/etcd is running on it/));
     } finally {
       await etcd.kill();
     }

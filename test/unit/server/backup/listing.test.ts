@@ -3,8 +3,8 @@ import { EMPTY } from "../../../../src/lib/bytes.ts";
 import { listBackup } from "../../../../src/server/backup/listing.ts";
 import { backupOf, busyState, fileOf, liveKeys } from "./backup-fixture.ts";
 
-describe("The keys of a backup", () => {
-  it("are those that are there, in order, however far compaction has come", async () => {
+describe("listBackup", () => {
+  it("returns the live keys in order, both during and after a compaction", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const state = busyState(seed, 40 * seed);
       const { store } = state;

@@ -12,34 +12,34 @@ import { skipIf } from "../../../support/harness/skip.ts";
 import { usageError } from "../config/config-fixture.ts";
 import { ServerFixture } from "../server-fixture.ts";
 import { fileOf, joined } from "./backup-fixture.ts";
-import { StoppedWorld } from "./stopped-fixture.ts";
+import { StoppedMemberFixture } from "./stopped-fixture.ts";
 
-async function save(world: StoppedWorld, path = "/data") {
-  const { fs, clock } = world;
+async function save(fixture: StoppedMemberFixture, path = "/data") {
+  const { fs, clock } = fixture;
   const pieces = readStoppedMember({
     fs,
     clock,
     path,
-    openState: () => memberStateOver(world.database?.copy({ seed: 1 }), clock, assert.fail),
+    openState: () => memberStateOver(fixture.database?.copy({ seed: 1 }), clock, assert.fail),
   });
   return await inspectBackup(fileOf(await joined(pieces)));
 }
 
-describe("A backup of a member that does not run", () => {
+describe("Backup of a stopped member", () => {
   for (const isOnDisk of [false, true]) {
     const where = isOnDisk ? "on disk" : "in memory";
-    it(`holds all that its log holds, and leaves the member as it was (records ${where})`, async () => {
-      const world = await new StoppedWorld(isOnDisk).ofThree().put("tail").write(1);
+    it(`includes uncommitted log entries and leaves the member unchanged (records ${where})`, async () => {
+      const fixture = await new StoppedMemberFixture(isOnDisk).ofThree().put("tail").write(1);
       for (let time = 0; time < 2; time++) {
-        const report = await save(world);
+        const report = await save(fixture);
         assert.deepEqual([report.keys, report.revision, report.index], [2, 3, 5]);
         assert.equal(report.members.length, 3);
       }
-      const storage = await world.open();
+      const storage = await fixture.open();
       assert.equal(storage.opened.hardState.commit, 4);
-      assert.ok(storage.state.appliedIndex <= 4, "what may not be committed is not in the database");
+      assert.ok(storage.state.appliedIndex <= 4, "an uncommitted entry must not reach the member's database");
       await replayLog({
-        ...{ state: storage.state, clock: world.clock, log: silentLogger },
+        ...{ state: storage.state, clock: fixture.clock, log: silentLogger },
         entries: storage.opened.entries.slice(0, 4),
       });
       assert.equal(storage.state.store.currentRevision, 2);
@@ -47,36 +47,39 @@ describe("A backup of a member that does not run", () => {
     });
   }
 
-  it("is refused while a server uses the directory, and where there is no member", async () => {
-    const world = await new StoppedWorld().ofThree().write(0);
-    const running = await world.open();
-    await assert.rejects(save(world), usageError(/the data directory \/data is in use by process/));
+  it("fails if a server is using the directory or it contains no member", async () => {
+    const fixture = await new StoppedMemberFixture().ofThree().write(0);
+    const running = await fixture.open();
+    await assert.rejects(save(fixture), usageError(/the data directory \/data is in use by process/));
     await running.close();
-    await assert.rejects(save(world, "/elsewhere"), usageError(/^no member's data is in \/elsewhere$/));
-    assert.equal(await world.fs.stat("/elsewhere"), undefined, "nothing is made there");
-    await assert.rejects(save(await new StoppedWorld().write(0)), usageError(/^no member's data/));
+    await assert.rejects(save(fixture, "/elsewhere"), usageError(/^\/elsewhere contains no member data$/));
+    assert.equal(await fixture.fs.stat("/elsewhere"), undefined, "no directory is created");
+    await assert.rejects(
+      save(await new StoppedMemberFixture().write(0)),
+      usageError(/^\/data contains no member data/),
+    );
   });
 
   it("includes several megabytes of uncommitted entries if the records are on disk", async () => {
-    const world = new StoppedWorld(true).ofThree();
-    for (let i = 0; i < 5; i++) world.put(`k${i}`, "v".repeat(1_000_000));
-    assert.equal((await save(await world.write(5))).keys, 6);
+    const fixture = new StoppedMemberFixture(true).ofThree();
+    for (let i = 0; i < 5; i++) fixture.put(`k${i}`, "v".repeat(1_000_000));
+    assert.equal((await save(await fixture.write(5))).keys, 6);
   });
 
   for (const storage of ["memory", "rocksdb"]) {
     it(`writes nothing to the data directory, so that it can be read-only (${storage})`, async function () {
       skipIf(this, storage === "rocksdb" && rocksSkipReason);
       this.timeout(60_000);
-      const world = new ServerFixture();
-      const [dataDir, scratch] = [join(world.folder, "data"), join(world.folder, "scratch")];
+      const fixture = new ServerFixture();
+      const [dataDir, scratch] = [join(fixture.folder, "data"), join(fixture.folder, "scratch")];
       const changeTimes = () =>
         ["", ...readdirSync(dataDir, { recursive: true, encoding: "utf8" })].map((name) => [
           name,
           lstatSync(join(dataDir, name), { bigint: true }).ctimeNs,
         ]);
       try {
-        const server = await world.start({ storage });
-        await world.connect(server).kv.put("a", "1");
+        const server = await fixture.start({ storage });
+        await fixture.connect(server).kv.put("a", "1");
         await server.close();
         const before = changeTimes();
         mkdirSync(scratch);
@@ -87,7 +90,7 @@ describe("A backup of a member that does not run", () => {
         assert.deepEqual(changeTimes(), before);
         assert.deepEqual(readdirSync(scratch), []);
       } finally {
-        await world.end();
+        await fixture.end();
       }
     });
   }

@@ -12,7 +12,7 @@ import { backupOf, busyState, fileOf, header, joined, liveKeys, note } from "./b
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 
-async function refused(bytes: Uint8Array, pattern: RegExp): Promise<void> {
+async function assertRejected(bytes: Uint8Array, pattern: RegExp): Promise<void> {
   await assert.rejects(inspectBackup(fileOf(bytes)), (error) => {
     assert.ok(error instanceof StorageFailure, String(error));
     assert.match(error.message, pattern);
@@ -45,10 +45,10 @@ async function backupWith(...records: VersionedRecord[]): Promise<Buffer> {
 const recordChunk = (...records: VersionedRecord[]): Buffer =>
   encodeStateChunk({ meta: undefined, leases: [], records });
 
-describe("A backup that is read", function () {
+describe("BackupReader", function () {
   this.timeout(isFull ? 3_600_000 : 20_000);
 
-  it("reports its content and its origin", async () => {
+  it("reports a backup's contents and origin", async () => {
     const state = busyState(1);
     await state.store.compactionFinished();
     const bytes = await backupOf(state);
@@ -69,28 +69,28 @@ describe("A backup that is read", function () {
     assert.deepEqual(report.note, note);
   });
 
-  it("is rejected if it is a member's snapshot file", async () => {
+  it("rejects a member's internal snapshot file", async () => {
     const snapshot = busyState(1).openSnapshot();
     const bytes = await joined(encodeSnapshot(header, snapshot.chunks)).finally(snapshot.close);
-    await refused(bytes, /does not start with the header of an etcd database/);
+    await assertRejected(bytes, /does not start with the header of an etcd database/);
   });
 
-  it("counts the keys that are there, however far compaction has come", async () => {
+  it("counts the live keys correctly during and after a compaction", async () => {
     for (let seed = 1; seed <= 25; seed++) {
       const state = busyState(seed, 40 * seed);
-      // At the moment of the compaction nothing is removed yet, or a part of it.
+      // Immediately after compact(), none or only some of the old records have been removed.
       state.store.compact(
         Math.max(state.store.compactRevision + 1, state.store.currentRevision - (seed % 7)),
       );
       const early = await inspectBackup(fileOf(await backupOf(state)));
-      assert.equal(early.keys, liveKeys(state), `seed ${seed}, compaction begins`);
+      assert.equal(early.keys, liveKeys(state), `seed ${seed}, during compaction`);
       await state.store.compactionFinished();
       const late = await inspectBackup(fileOf(await backupOf(state)));
-      assert.equal(late.keys, liveKeys(state), `seed ${seed}, compaction has ended`);
+      assert.equal(late.keys, liveKeys(state), `seed ${seed}, after compaction`);
     }
   });
 
-  it("has the same hash as another one of the same state, whoever made it", async () => {
+  it("computes the same hash for backups of the same state from different members", async () => {
     const state = busyState(2);
     await state.store.compactionFinished();
     const one = await inspectBackup(fileOf(await backupOf(state)));
@@ -101,7 +101,7 @@ describe("A backup that is read", function () {
     assert.notEqual(one.hash, changed.hash);
   });
 
-  it("yields its records as encoded chunks and hashes them with CRC-32C", async () => {
+  it("yields the records as encoded chunks and hashes them with CRC-32C", async () => {
     const records = [record("a", 2), record("b", 3)];
     const file = fileOf(await backupWith(...records));
     const found: Buffer[] = [];
@@ -110,29 +110,29 @@ describe("A backup that is read", function () {
     assert.equal((await inspectBackup(file)).hash, crc32c(recordChunk(...records)));
   });
 
-  it("is refused when one bit anywhere is flipped, and the message names the file", async () => {
+  it("rejects a backup with any single bit flipped, naming the file", async () => {
     const bytes = await backupOf(busyState(4, 120));
     const prng = createPrng(4);
     const step = isFull ? 1 : 509;
     let flips = 0;
     for (let at = 0; at < bytes.length * 8; at += step) {
       const bit = isFull ? at : Math.min(bytes.length * 8 - 1, at + prng.below(step));
-      const damaged = Buffer.from(bytes);
-      damaged[bit >> 3] = damaged[bit >> 3]! ^ (1 << (bit & 7));
-      await refused(damaged, /b\.snap/);
+      const corrupt = Buffer.from(bytes);
+      corrupt[bit >> 3] = corrupt[bit >> 3]! ^ (1 << (bit & 7));
+      await assertRejected(corrupt, /b\.snap/);
       flips++;
     }
     assert.ok(flips > 400, `${flips} flips`);
     const middle = Buffer.from(bytes);
     middle[bytes.length >> 1] = middle[bytes.length >> 1]! ^ 1;
-    await refused(middle, /^the snapshot is damaged: b\.snap: its SHA-256 does not match$/);
+    await assertRejected(middle, /^the snapshot is corrupt: b\.snap: its SHA-256 does not match$/);
   });
 
-  it("is refused or told of, whatever somebody has put under a SHA-256 that is right", async () => {
+  it("throws only StorageFailure for random corruption under a valid SHA-256", async () => {
     const whole = await backupOf(busyState(4, 200));
     const pages = whole.length / 4_096 - 2;
     const prng = createPrng(8);
-    let refusals = 0;
+    let rejections = 0;
     for (let time = 0; time < (isFull ? 50_000 : 600); time++) {
       const bytes = Buffer.from(whole);
       for (let left = 1 + prng.below(3); left > 0; left--) {
@@ -146,30 +146,33 @@ describe("A backup that is read", function () {
       const outcome: unknown = await inspectBackup(fileOf(bytes)).catch((error: unknown) => error);
       if (!(outcome instanceof Error)) continue;
       assert.ok(outcome instanceof StorageFailure, `${time}: ${outcome.stack}`);
-      refusals++;
+      rejections++;
     }
-    assert.ok(refusals > 50, `${refusals} refusals`);
+    assert.ok(rejections > 50, `only ${rejections} files were rejected`);
   });
 
-  it("is refused when it is cut off anywhere, or goes on behind its end", async () => {
+  it("rejects a truncated backup and one with trailing bytes", async () => {
     const bytes = await backupOf(busyState(5, 60));
     for (let length = 0; length < bytes.length; length += isFull ? 1 : 41) {
-      await refused(
+      await assertRejected(
         bytes.subarray(0, length),
         /no SHA-256 at its end|SHA-256 does not match|header of an etcd database/,
       );
     }
-    await refused(Buffer.concat([bytes, Buffer.alloc(1)]), /no SHA-256 at its end/);
+    await assertRejected(Buffer.concat([bytes, Buffer.alloc(1)]), /no SHA-256 at its end/);
   });
 
-  it("is refused when it is none, or was copied from the directory of an etcd that may be writing to it", async () => {
-    await refused(Buffer.from("a text that is long enough to be looked at"), /header of an etcd database/);
+  it("rejects a file that is not a backup, and a database without a SHA-256", async () => {
+    await assertRejected(
+      Buffer.from("plain text that is not an etcd database"),
+      /header of an etcd database/,
+    );
     const database = (await backupOf(busyState(1, 20))).subarray(0, -32);
-    await refused(database, /no SHA-256 at its end/);
+    await assertRejected(database, /no SHA-256 at its end/);
   });
 
-  it("is rejected if two records have the same revision", async () => {
+  it("rejects two records with the same revision", async () => {
     const bytes = await backupWith(record("a", 3), record("a", 3, { tombstone: true }));
-    await refused(bytes, /record 3\/0 follows 3\/0/);
+    await assertRejected(bytes, /record 3\/0 is out of order: it follows 3\/0/);
   });
 });

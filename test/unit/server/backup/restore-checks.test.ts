@@ -20,29 +20,29 @@ function check(own: number, named: readonly number[], memberId: bigint, hosts: r
   assertRestoredMembers({ self, members, state: "new", token: "t" }, memberId, restored(...hosts));
 }
 
-describe("A restored member that starts for the first time", () => {
-  it("starts with the flags that the restore had, in any order and spelling", () => {
+describe("assertRestoredMembers", () => {
+  it("accepts the restore's members in any order and spelling", () => {
     check(2, [3, 2, 1], 2n, [1, 2, 3]);
     const members = [{ name: "n1", peerUrls: ["HTTP://10.0.0.1:2380"] }];
     members.push({ name: "n2", peerUrls: [url(2)] });
     assertRestoredMembers({ self: members[0]!, members, state: "new", token: "" }, 1n, restored(1, 2));
   });
 
-  it("starts with any flags when it is alone in both", () => {
+  it("accepts any flags for a single member that was restored alone", () => {
     check(9, [9], 1n, [1]);
   });
 
-  it("is told when it is another's data, other members, or the data of a lone one among three", () => {
-    const refused = (error: unknown): boolean => {
+  it("rejects another member's directory and a different member list", () => {
+    const isMismatchError = (error: unknown): boolean => {
       assert.ok(error instanceof UsageError, String(error));
-      assert.match(error.message, /was restored as the member at .* the flags say/);
+      assert.match(error.message, /was restored for the member at .* the flags describe/);
       assert.match(error.hint, /--initial-cluster/);
       return true;
     };
-    assert.throws(() => check(1, [1, 2, 3], 2n, [1, 2, 3]), refused);
-    assert.throws(() => check(2, [2, 3, 4], 2n, [1, 2, 3]), refused);
-    assert.throws(() => check(1, [1, 2, 3], 1n, [1]), refused);
-    assert.throws(() => check(1, [1], 1n, [1, 2, 3]), refused);
-    assert.throws(() => check(1, [1, 2], 7n, [1, 2]), refused);
+    assert.throws(() => check(1, [1, 2, 3], 2n, [1, 2, 3]), isMismatchError);
+    assert.throws(() => check(2, [2, 3, 4], 2n, [1, 2, 3]), isMismatchError);
+    assert.throws(() => check(1, [1, 2, 3], 1n, [1]), isMismatchError);
+    assert.throws(() => check(1, [1], 1n, [1, 2, 3]), isMismatchError);
+    assert.throws(() => check(1, [1, 2], 7n, [1, 2]), isMismatchError);
   });
 });

@@ -57,7 +57,7 @@ async function opened(fs: SimFs) {
   const storage = await openMemberStorage({
     fs,
     path,
-    identify: () => Promise.reject(new Error("a restored member knows who it is")),
+    identify: () => Promise.reject(new Error("a restored directory must already have an identity")),
     engine: "memory",
     openState: async () => inMemory(state),
     clock: new SimClock(),
@@ -80,7 +80,7 @@ const usage = (pattern: RegExp) => (error: unknown) => {
   return true;
 };
 
-describe("A restored member", function () {
+describe("restoreSnapshot", function () {
   this.timeout(isFull ? 3_600_000 : 20_000);
   let source: StateMachine;
   let backup: Buffer;
@@ -89,7 +89,7 @@ describe("A restored member", function () {
     backup = await backupOf(source);
   });
 
-  it("has the keys, the history, the leases and the lease clock of the backup, and new members", async () => {
+  it("preserves keys, history, leases and the lease clock, and replaces the members", async () => {
     const fs = new SimFs({ seed: 1 });
     const restored = await restore(fs, backup);
     const { state, storage } = await opened(fs.reboot("dropped", { seed: 2 }));
@@ -120,7 +120,7 @@ describe("A restored member", function () {
     await storage.close();
   });
 
-  it("has a log that begins behind the snapshot, at the index and term of the backup", async () => {
+  it("creates a log that starts after the snapshot, at the backup's index and term", async () => {
     const fs = new SimFs({ seed: 1 });
     const restored = await restore(fs, backup, {
       flags: { name: "n2", "initial-cluster": cluster, "initial-advertise-peer-urls": urls[1]! },
@@ -135,7 +135,7 @@ describe("A restored member", function () {
     await storage.close();
   });
 
-  it("has ids that all members restored from the backup agree on, and that are not those of its cluster", async () => {
+  it("derives the same cluster id on all members restored from one backup, and another one from a different backup", async () => {
     const members = await Promise.all(
       urls.map((url, i) =>
         restore(new SimFs({ seed: 1 }), backup, {
@@ -160,7 +160,7 @@ describe("A restored member", function () {
     assert.notEqual(other.clusterId, byNumber.clusterId);
   });
 
-  it("has a different cluster id if only the content of the backup differs", async () => {
+  it("derives a different cluster id if only the content of the backup differs", async () => {
     const clusterIdWith = async (value: string): Promise<bigint> => {
       const state = createState();
       state.store.put(putRequest("a", value));
@@ -169,7 +169,7 @@ describe("A restored member", function () {
     assert.notEqual(await clusterIdWith("1"), await clusterIdWith("2"));
   });
 
-  it("is restored from a file with a missing or wrong hash only with --skip-hash-check", async () => {
+  it("accepts a missing or wrong hash only with --skip-hash-check", async () => {
     const { clusterId } = await restore(new SimFs({ seed: 1 }), backup);
     const database = backup.subarray(0, -32);
     await assert.rejects(restore(new SimFs({ seed: 1 }), database), { hint: /--skip-hash-check/ });
@@ -223,7 +223,7 @@ describe("A restored member", function () {
     assert.match(await warningsAt(state.sizeBytes - 1), /exceeds the storage quota.*--quota-backend-bytes/);
   });
 
-  it("warns if the data exceeds the default quota for the available memory, unless it uses RocksDB", async () => {
+  it("warns if the data exceeds the default quota for the available memory, unless RocksDB is used", async () => {
     const state = createState();
     for (let i = 0; i < 5; i++) state.store.put(putRequest(`k${i}`, "v".repeat(1_000_000)));
     const large = await backupOf(state);
@@ -234,7 +234,7 @@ describe("A restored member", function () {
     assert.equal(await warningsWith("rocksdb"), "");
   });
 
-  it("writes its bumped revision as the last key of a backup, where etcdutl reads it", async () => {
+  it("keeps a bumped revision in later backups as the last key, where etcdutl reads it", async () => {
     const fs = new SimFs({ seed: 1 });
     const { revision } = await restore(fs, backup, { bumpRevision: 1_000 });
     const { state, storage } = await opened(fs);
@@ -246,28 +246,28 @@ describe("A restored member", function () {
     assert.deepEqual([again.revision, again.backup.keys], [revision, source.store.stats().liveKeys]);
   });
 
-  it("is of another cluster than one that has left out other revisions: together they would diverge", async () => {
-    const [bumped, asItWas] = await Promise.all(
+  it("derives a different cluster id for a different revision bump, so that such members cannot mix", async () => {
+    const [bumped, unbumped] = await Promise.all(
       [1_000, 0].map((bumpRevision) => restore(new SimFs({ seed: 1 }), backup, { bumpRevision })),
     );
-    assert.notEqual(bumped!.clusterId, asItWas!.clusterId);
+    assert.notEqual(bumped!.clusterId, unbumped!.clusterId);
   });
 
-  it("has other ids than the members that the same flags begin empty, with a token of the operator's too", async () => {
+  it("derives ids that differ from an empty cluster's with the same flags, and that depend on the cluster token", async () => {
     const alone = { name: "default", peerUrls: ["http://localhost:2380"] };
     const initial = { self: alone, members: [alone], state: "new", token: "second" } as const;
     const { identity: empty } = newClusterOf(initial);
     const flags = { "initial-cluster-token": "second" };
     const restored = await restore(new SimFs({ seed: 1 }), backup, { flags });
     const again = await restore(new SimFs({ seed: 1 }), backup, { flags });
-    const untold = await restore(new SimFs({ seed: 1 }), backup);
+    const withoutToken = await restore(new SimFs({ seed: 1 }), backup);
     assert.notEqual(restored.clusterId, empty.clusterId);
     assert.notEqual(restored.memberId, empty.memberId);
     assert.equal(again.clusterId, restored.clusterId);
-    assert.notEqual(untold.clusterId, restored.clusterId);
+    assert.notEqual(withoutToken.clusterId, restored.clusterId);
   });
 
-  it("begins at the cluster version of the backup, which an older build cannot open", async () => {
+  it("preserves the backup's cluster version and sets the matching data directory format", async () => {
     const agreed = busyState(2, 20);
     agreed.apply({ kind: "clusterVersion", version: clusterVersionKnown });
     const fs = new SimFs({ seed: 1 });
@@ -278,7 +278,7 @@ describe("A restored member", function () {
     await storage.close();
   });
 
-  it("is not made of a backup whose cluster version came after this build", async () => {
+  it("rejects a backup whose cluster version is newer than this build supports", async () => {
     const newer = await backupOf(source);
     const current = clusterVersionText(source.clusterVersion);
     newer.write("9.9.9", newer.indexOf(`clusterVersion${current}`) + "clusterVersion".length);
@@ -291,7 +291,7 @@ describe("A restored member", function () {
     assert.equal(await fs.stat(path), undefined);
   });
 
-  it("has none of the alarms, which are told", async () => {
+  it("clears the backup's alarms and reports them", async () => {
     const state = busyState(3);
     state.apply({
       kind: "alarm",
@@ -307,7 +307,7 @@ describe("A restored member", function () {
     await found.storage.close();
   });
 
-  it("has the users of the backup, who have to sign in anew", async () => {
+  it("preserves users but not the token signing key", async () => {
     const state = busyState(1, 10);
     for (const change of [
       authChange("userAdd", { name: "root", passwordHash: "$2a$" }),
@@ -324,7 +324,7 @@ describe("A restored member", function () {
     await found.storage.close();
   });
 
-  it("leaves out the revisions that it is told to, and counts all before as compacted", async () => {
+  it("adds --bump-revision to the revision and marks all earlier revisions as compacted", async () => {
     const fs = new SimFs({ seed: 1 });
     const before = source.store.currentRevision;
     const restored = await restore(fs, backup, { bumpRevision: 1_000 });
@@ -343,24 +343,27 @@ describe("A restored member", function () {
     await storage.close();
   });
 
-  it("is of the engine that is asked for, and of no other", async () => {
+  it("creates the directory for the engine in --storage, which defaults to memory", async () => {
     const fs = new SimFs({ seed: 1 });
     const backup = await backupOf(busyState(3));
     const restored = await restore(fs, backup, { flags: { storage: "rocksdb" } });
     assert.equal(restored.engine, "rocksdb");
-    await assert.rejects(opened(fs), usage(/kept by --storage rocksdb/));
+    await assert.rejects(opened(fs), usage(/created with --storage rocksdb/));
     assert.equal((await restore(new SimFs({ seed: 1 }), backup)).engine, "memory");
   });
 
-  it("is refused a revision beyond restoredRevisionMax", async () => {
-    const room = limits.restoredRevisionMax - source.store.currentRevision;
+  it("rejects a revision beyond restoredRevisionMax", async () => {
+    const bumpMax = limits.restoredRevisionMax - source.store.currentRevision;
     const fs = new SimFs({ seed: 1 });
-    await assert.rejects(restore(fs, backup, { bumpRevision: room + 1 }), usage(/beyond 4503599627370496/));
+    await assert.rejects(
+      restore(fs, backup, { bumpRevision: bumpMax + 1 }),
+      usage(/exceeds the maximum of 4503599627370496/),
+    );
     assert.equal(fs.operations, 0);
-    assert.equal((await restore(fs, backup, { bumpRevision: room })).revision, limits.restoredRevisionMax);
+    assert.equal((await restore(fs, backup, { bumpRevision: bumpMax })).revision, limits.restoredRevisionMax);
   });
 
-  it("is refused a directory that is in use, without a touch", async () => {
+  it("rejects a non-empty or locked directory without modifying it", async () => {
     const content = Buffer.from("mine");
     const full = new SimFs({ seed: 1 });
     await full.createDirectory(path);
@@ -384,10 +387,10 @@ describe("A restored member", function () {
     await directory.close();
   });
 
-  it("is refused flags that contradict each other, before the backup is read", async () => {
+  it("rejects conflicting flags before reading the backup", async () => {
     const fs = new SimFs({ seed: 1 });
     const file = fileOf(backup);
-    file.read = async () => assert.fail("it was read");
+    file.read = async () => assert.fail("the backup must not be read");
     await assert.rejects(
       restore(fs, backup, { flags: { name: "x", "initial-cluster": cluster }, file }),
       usage(/couldn't find local name "x"/),
@@ -395,11 +398,11 @@ describe("A restored member", function () {
     assert.equal(fs.operations, 0);
   });
 
-  it("is not made, and nothing is, of a backup with one wrong bit or cut off anywhere", async () => {
+  it("creates nothing from a truncated backup or one with a flipped bit", async () => {
     const small = await backupOf(busyState(5, 60));
     const prng = createPrng(5);
     const step = isFull ? 1 : 701;
-    const damaged: Buffer[] = [];
+    const corrupt: Buffer[] = [];
     const expectNothing = async (bytes: Buffer): Promise<void> => {
       const fs = new SimFs({ seed: 1 });
       await assert.rejects(restore(fs, bytes), StorageFailure);
@@ -409,15 +412,15 @@ describe("A restored member", function () {
       const bit = isFull ? at : Math.min(small.length * 8 - 1, at + prng.below(step));
       const bytes = Buffer.from(small);
       bytes[bit >> 3] = bytes[bit >> 3]! ^ (1 << (bit & 7));
-      damaged.push(bytes);
+      corrupt.push(bytes);
     }
-    for (const bytes of damaged) await expectNothing(bytes);
+    for (const bytes of corrupt) await expectNothing(bytes);
     for (let length = 0; length < small.length; length += isFull ? 1 : 211) {
       await expectNothing(small.subarray(0, length));
     }
   });
 
-  it("that fails takes nothing along that somebody has put into its directory meanwhile", async () => {
+  it("keeps files that another process put into the directory when it fails", async () => {
     const fs = new SimFs({ seed: 1 });
     const file = fileOf(backup);
     const read = file.read.bind(file);
@@ -430,7 +433,7 @@ describe("A restored member", function () {
     assert.deepEqual(await fs.readDirectory(path), ["peer-key.pem"]);
   });
 
-  it("is not made of a file that changes while it is read", async () => {
+  it("fails and leaves nothing behind if the backup changes during the restore", async () => {
     const [before, after] = [
       fileOf(await backupOf(source)),
       fileOf(await backupOf(source, { ...header, memberId: 0x52n })),
@@ -440,32 +443,32 @@ describe("A restored member", function () {
     const file = fileOf(new Uint8Array(before.sizeBytes));
     let begun = 0;
     file.read = async (target, position) => {
-      // Each reading looks at the first page twice: what it is of, and what it says.
+      // Each pass reads the first meta page twice: to detect the format, and to decode it.
       if (position === 0 && target.length === metaPageBytes) begun++;
       return await (begun > 2 ? after : before).read(target, position);
     };
-    await assert.rejects(restore(fs, backup, { file }), usage(/was changed while it was read/));
+    await assert.rejects(restore(fs, backup, { file }), usage(/changed during the restore/));
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 
-  it("is whole or not there when any operation of the disk fails, and the directory as it was", async () => {
+  it("either completes or leaves the directory as it was when any disk operation fails", async () => {
     for (const existed of [false, true]) {
-      const world = async (failAt?: { operation: number; code: string }) => {
+      const createFs = async (failAt?: { operation: number; code: string }) => {
         const empty = new SimFs({ seed: 1 });
         if (existed) await empty.createDirectory(path);
         await empty.syncDirectory("/");
         return empty.reboot("clean", failAt === undefined ? { seed: 1 } : { seed: 1, failAt });
       };
-      const whole = await world();
+      const whole = await createFs();
       await restore(whole, backup);
       for (let operation = 1; operation <= whole.operations; operation++) {
-        const fs = await world({ operation, code: "ENOSPC" });
+        const fs = await createFs({ operation, code: "ENOSPC" });
         const failure: unknown = await restore(fs, backup).then(
           () => undefined,
           (error: unknown) => error,
         );
         if (failure === undefined) {
-          // What is not needed could not be removed, or made ahead.
+          // The failure hit an optional step, such as cleanup or preallocation.
           const { state, storage } = await opened(fs.reboot("dropped", { seed: 1 }));
           assert.deepEqual(await hashAt(state, 0), await hashAt(source, 0), `operation ${operation}`);
           await storage.close();
@@ -481,10 +484,10 @@ describe("A restored member", function () {
     }
   });
 
-  it("is whole, or nothing that a server starts with its data from, wherever a crash comes; a second try succeeds", async () => {
+  it("leaves a complete directory or no usable data after a crash at any point, and can be retried", async () => {
     const whole = new SimFs({ seed: 1 });
     await restore(whole, backup);
-    let refusals = 0;
+    let rejections = 0;
     for (let crashAt = 1; crashAt <= whole.operations; crashAt++) {
       for (const mode of ["clean", "dropped", "torn"] as const) {
         const fs = new SimFs({ seed: crashAt, crashAt });
@@ -500,7 +503,7 @@ describe("A restored member", function () {
         if (found instanceof DataDir) assert.equal(found.identity, undefined);
         else {
           usage(/a restore into the data directory \/restored did not end/)(found);
-          refusals++;
+          rejections++;
         }
         const next = survivor.reboot("clean", { seed: crashAt });
         await restore(next, backup);
@@ -509,6 +512,6 @@ describe("A restored member", function () {
         await storage.close();
       }
     }
-    assert.ok(refusals > 5);
+    assert.ok(rejections > 5);
   });
 });

@@ -16,7 +16,7 @@ import { backupOf, blocksOf, busyState, fileOf } from "./backup-fixture.ts";
 const path = "/backups/b.snap";
 const old = Buffer.from("an older backup");
 
-async function world(options: Partial<SimFsOptions> = {}): Promise<SimFs> {
+async function createFs(options: Partial<SimFsOptions> = {}): Promise<SimFs> {
   const empty = new SimFs({ seed: 1 });
   await empty.createDirectory("/backups");
   await empty.syncDirectory("/");
@@ -28,14 +28,14 @@ async function inspect(fs: SimFs, path: string): Promise<BackupReport> {
   return await inspectBackup(await BackupFile.open(fs, path));
 }
 
-describe("A backup file", () => {
+describe("saveBackup", () => {
   let bytes: Buffer;
   before(async () => {
     bytes = await backupOf(busyState(1));
   });
 
-  it("is what was sent, durable, and takes the place of an older one", async () => {
-    const fs = await world();
+  it("writes the received bytes durably and replaces an existing file", async () => {
+    const fs = await createFs();
     const report = await saveBackup(fs, path, blocksOf(bytes, 1_000));
     assert.equal(report.sizeBytes, bytes.length);
     const survivor = fs.reboot("dropped", { seed: 2 });
@@ -44,10 +44,10 @@ describe("A backup file", () => {
     assert.deepEqual(await inspect(survivor, path), report);
   });
 
-  it("never leaves more than a mebibyte for the disk to do at once", async () => {
+  it("syncs at least once per MiB", async () => {
     const state = createState();
     for (let i = 0; i < 5; i++) state.store.put(putRequest(`k${i}`, "v".repeat(900_000)));
-    const fs = await world();
+    const fs = await createFs();
     const unsynced = [0];
     const { open } = fs;
     fs.open = async (name, options) => {
@@ -69,32 +69,32 @@ describe("A backup file", () => {
     assert.ok(Math.max(...unsynced) <= 1_048_576, `${Math.max(...unsynced)} bytes between two syncs`);
   });
 
-  it("is not there, and the older one is as it was, when what comes is damaged, cut off or breaks off", async () => {
-    const damaged = Buffer.from(bytes);
-    damaged[bytes.length - 50] = damaged[bytes.length - 50]! ^ 4;
+  it("keeps the existing file if the stream is corrupt, truncated or interrupted", async () => {
+    const corrupt = Buffer.from(bytes);
+    corrupt[bytes.length - 50] = corrupt[bytes.length - 50]! ^ 4;
     async function* breaking(): AsyncGenerator<Uint8Array> {
       yield bytes.subarray(0, 2_000);
       throw new Error("the connection is gone");
     }
     const sources = [
-      [blocksOf(damaged), StorageFailure],
+      [blocksOf(corrupt), StorageFailure],
       [blocksOf(bytes.subarray(0, bytes.length - 1)), StorageFailure],
       [blocksOf(Buffer.alloc(0)), StorageFailure],
       [breaking(), /connection is gone/],
     ] as const;
     for (const [source, expected] of sources) {
-      const fs = await world();
+      const fs = await createFs();
       await assert.rejects(saveBackup(fs, path, source), expected);
       assert.deepEqual(await fs.readDirectory("/backups"), ["b.snap"]);
       assert.deepEqual(fs.contentOf(path), old);
     }
   });
 
-  it("is whole or not there when any operation of the disk fails, with nothing left of the draft", async () => {
-    const whole = await world();
+  it("reports a failure of any disk operation and removes the temporary file", async () => {
+    const whole = await createFs();
     await saveBackup(whole, path, blocksOf(bytes, 1_000));
     for (let operation = 1; operation <= whole.operations; operation++) {
-      const fs = await world({ failAt: { operation, code: "ENOSPC" } });
+      const fs = await createFs({ failAt: { operation, code: "ENOSPC" } });
       await assert.rejects(saveBackup(fs, path, blocksOf(bytes, 1_000)), (error) => {
         assert.ok(error instanceof StorageFailure, String(error));
         assert.match(error.message, /cannot write \/backups\/b\.snap: ENOSPC/);
@@ -102,17 +102,17 @@ describe("A backup file", () => {
         return true;
       });
       assert.deepEqual(await fs.readDirectory("/backups"), ["b.snap"], `operation ${operation}`);
-      // The last one makes the name durable: by then it is that of the new one.
+      // The last operation syncs the directory, after the rename has already replaced the old file.
       if (operation < whole.operations) assert.deepEqual(fs.contentOf(path), old, `operation ${operation}`);
     }
   });
 
-  it("is the old one or the new one wherever a crash comes", async () => {
-    const whole = await world();
+  it("leaves either the old or the new file after a crash at any point", async () => {
+    const whole = await createFs();
     await saveBackup(whole, path, blocksOf(bytes, 5_000));
     for (let crashAt = 1; crashAt <= whole.operations; crashAt++) {
       for (const mode of ["clean", "dropped", "torn"] as const) {
-        const fs = await world({ seed: crashAt, crashAt });
+        const fs = await createFs({ seed: crashAt, crashAt });
         await Promise.race([saveBackup(fs, path, blocksOf(bytes, 5_000)), fs.crashed]);
         const found = fs.reboot(mode, { seed: crashAt }).contentOf(path);
         assert.ok(found.equals(old) || found.equals(bytes), `crash at ${crashAt}, ${mode}`);
@@ -120,18 +120,18 @@ describe("A backup file", () => {
     }
   });
 
-  it("is refused a place where none can be: a directory, a device, a folder that is not there", async () => {
-    const fs = await world();
-    const refused = (error: unknown) => error instanceof UsageError;
-    await assert.rejects(saveBackup(fs, "/backups", blocksOf(bytes)), refused);
-    await assert.rejects(saveBackup(fs, "/none/b.snap", blocksOf(bytes)), refused);
+  it("rejects a path that is a directory, a device or in a missing directory", async () => {
+    const fs = await createFs();
+    const isUsageError = (error: unknown) => error instanceof UsageError;
+    await assert.rejects(saveBackup(fs, "/backups", blocksOf(bytes)), isUsageError);
+    await assert.rejects(saveBackup(fs, "/none/b.snap", blocksOf(bytes)), isUsageError);
     const device = new SimFs({ seed: 1 });
     device.stat = async () => ({ kind: "other", sizeBytes: 0, mode: 0o666, linkCount: 1 });
     await assert.rejects(saveBackup(device, "/dev/null", blocksOf(bytes)), /not a regular file/);
   });
 
-  it("that cannot be read is told apart from one that is damaged", async () => {
-    const fs = await world();
+  it("distinguishes an unreadable path from a corrupt file when a backup is inspected", async () => {
+    const fs = await createFs();
     await assert.rejects(inspect(fs, "/backups/none"), UsageError);
     await assert.rejects(inspect(fs, "/backups"), UsageError);
     await assert.rejects(inspect(fs, path), StorageFailure);
@@ -141,7 +141,7 @@ describe("A backup file", () => {
   });
 });
 
-describe("A backup from a pipe", () => {
+describe("BackupFile.ofPipe", () => {
   async function pipe(blocks: AsyncIterable<Uint8Array>, signal?: AbortSignal) {
     const directory = mkdtempSync(join(tmpdir(), "pipe-"));
     const piped = { name: "stdin", blocks, signal };
@@ -152,7 +152,7 @@ describe("A backup from a pipe", () => {
     return await file;
   }
 
-  it("waits in a file without a name, and is read like any other", async () => {
+  it("buffers the stream in an unlinked file that reads like any other backup", async () => {
     const bytes = await backupOf(busyState(1));
     const file = await pipe(blocksOf(bytes, 777));
     assert.equal(file.sizeBytes, bytes.length);
@@ -160,31 +160,31 @@ describe("A backup from a pipe", () => {
     await file.close();
   });
 
-  it("ends with what ends the pipe, and leaves nothing behind", async () => {
-    const ending = new AbortController();
+  it("stops when the signal is aborted and leaves no file behind", async () => {
+    const controller = new AbortController();
     async function* blocks(): AsyncGenerator<Uint8Array> {
       yield Buffer.alloc(10);
-      ending.abort();
+      controller.abort();
       yield Buffer.alloc(10);
     }
-    await assert.rejects(pipe(blocks(), ending.signal), { name: "AbortError" });
+    await assert.rejects(pipe(blocks(), controller.signal), { name: "AbortError" });
   });
 
-  it("names the directory that has no room, and the way out", async () => {
+  it("names the full temporary directory and suggests TMPDIR", async () => {
     const fs = new SimFs({ seed: 1, failAt: { operation: 3, code: "ENOSPC" } });
     await fs.createDirectory("/tmp");
     const piped = BackupFile.ofPipe(fs, "/tmp", { name: "stdin", blocks: blocksOf(Buffer.alloc(10)) });
     await assert.rejects(piped, (error) => {
       assert.ok(error instanceof StorageFailure, String(error));
-      assert.match(error.message, /^cannot keep the snapshot from stdin in \/tmp: ENOSPC/);
+      assert.match(error.message, /^cannot buffer the snapshot from stdin in \/tmp: ENOSPC/);
       assert.match(error.hint, /TMPDIR/);
       return true;
     });
   });
 });
 
-describe("The bytes of a backup that pass by", () => {
-  it("are whole when the last 32 are the SHA-256 of all before, in blocks of any size", async () => {
+describe("checkDigest", () => {
+  it("accepts only a stream that ends in its SHA-256, for any block size", async () => {
     const bytes = await backupOf(busyState(1));
     for (const blockBytes of [5, 32, 4_096, bytes.length]) {
       const whole = await checkDigest(blocksOf(bytes, blockBytes), "b");

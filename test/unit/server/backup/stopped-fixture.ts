@@ -19,12 +19,12 @@ import { putRequest } from "../node/node-fixture.ts";
 export const self = 0x51n;
 export const others = [0x52n, 0x53n];
 
-/** The disk of a member of three that does not run: `put` last, and not known to be committed, "tail". */
-export class StoppedWorld {
+/** Builds the data directory of a stopped member on a simulated disk. Add log entries, then call write(). */
+export class StoppedMemberFixture {
   fs = new SimFs({ seed: 1 });
   database: SimDiskDatabase | undefined;
   readonly clock = new SystemClock();
-  /** Of its disk. */
+  /** Resolves when the storage reports a disk failure. */
   readonly failure = createDeferred<Error>();
   #entries: Entry[] = [];
 
@@ -32,7 +32,7 @@ export class StoppedWorld {
     this.database = isOnDisk ? new SimDiskDatabase({ seed: 1 }) : undefined;
   }
 
-  /** As the next process finds the database. */
+  /** Opens the state as a restarted process would find it. */
   openState(): Promise<MemberState> {
     this.database = this.database?.reboot("clean", { seed: 1 });
     return memberStateOver(this.database, this.clock, (error) => {
@@ -70,7 +70,7 @@ export class StoppedWorld {
     return this;
   }
 
-  /** Three members, and a write that is known to be committed; what is added after it is not. */
+  /** Adds the entries that create a three-member cluster, followed by one put. */
   ofThree(selfType: 0 | 3 = confChangeType.addNode): this {
     this.change({ type: selfType, nodeId: self }, "http://h:1");
     for (const [i, nodeId] of others.entries())
@@ -78,10 +78,10 @@ export class StoppedWorld {
     return this.put("sure");
   }
 
-  /** Writes all into the log; the last `unsure` entries are beyond the commit index. */
-  async write(unsure: number): Promise<this> {
+  /** Writes all entries to the WAL. The last `uncommitted` entries are beyond the commit index. */
+  async write(uncommitted: number): Promise<this> {
     const storage = await this.open();
-    const hardState = { term: 2, vote: 0x52n, commit: this.#entries.length - unsure };
+    const hardState = { term: 2, vote: 0x52n, commit: this.#entries.length - uncommitted };
     await new Promise<void>((resolve) =>
       storage.opened.wal.append({ hardState, entries: this.#entries, isCommitAwaited: true }, resolve),
     );

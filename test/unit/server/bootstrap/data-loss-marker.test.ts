@@ -4,13 +4,13 @@ import {
   writeDataLossMarker,
 } from "../../../../src/server/bootstrap/data-loss-marker.ts";
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
-import { StoppedWorld, self } from "../backup/stopped-fixture.ts";
+import { StoppedMemberFixture, self } from "../backup/stopped-fixture.ts";
 
 describe("Data-loss marker", () => {
-  let fixture: StoppedWorld;
+  let fixture: StoppedMemberFixture;
   let storage: MemberStorage;
   beforeEach(async () => {
-    fixture = await new StoppedWorld().ofThree().write(1);
+    fixture = await new StoppedMemberFixture().ofThree().write(1);
     storage = await fixture.open();
     await start(false);
     await writeDataLossMarker(fixture.fs, storage.paths);

@@ -6,13 +6,13 @@ import type { MemberStorage } from "../../../../src/server/bootstrap/open-storag
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { confChangeType, encodeConfChange, entryType } from "../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../src/server/state/index.ts";
-import { others, StoppedWorld, self } from "../backup/stopped-fixture.ts";
+import { others, StoppedMemberFixture, self } from "../backup/stopped-fixture.ts";
 import { usageError } from "../config/config-fixture.ts";
 
 const unreachable: FetchMembers = () => Promise.reject(new Error("connection refused"));
 
 function force(
-  fixture: StoppedWorld,
+  fixture: StoppedMemberFixture,
   storage: MemberStorage,
   options: { readonly isForced?: boolean; readonly fetchMembers?: FetchMembers } = {},
 ): Promise<RecoveredLog> {
@@ -27,7 +27,7 @@ const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list(
 describe("forceNewCluster", () => {
   for (const isOnDisk of [false, true]) {
     it(`removes all other members and keeps every log entry (records ${isOnDisk ? "on disk" : "in memory"})`, async () => {
-      const fixture = await new StoppedWorld(isOnDisk).ofThree().put("tail").write(1);
+      const fixture = await new StoppedMemberFixture(isOnDisk).ofThree().put("tail").write(1);
       const storage = await fixture.open();
       const { hardState, entries } = await force(fixture, storage);
       assert.deepEqual(membersOf(storage), [self]);
@@ -48,17 +48,17 @@ describe("forceNewCluster", () => {
   }
 
   it("rejects instead of hanging if the disk fails", async () => {
-    const fixture = await new StoppedWorld().ofThree().put("tail").write(1);
+    const fixture = await new StoppedMemberFixture().ofThree().put("tail").write(1);
     const storage = await fixture.open();
     fixture.fs.failNext("EIO");
     await assert.rejects(force(fixture, storage), /EIO/);
   });
 
   it("leaves either the old or the new membership after a crash at any point", async () => {
-    const clean = await new StoppedWorld().ofThree().put("tail").write(1);
+    const clean = await new StoppedMemberFixture().ofThree().put("tail").write(1);
     const found = new Set<string>();
     for (let crashAt = 1; crashAt <= 40; crashAt++) {
-      const fixture = new StoppedWorld();
+      const fixture = new StoppedMemberFixture();
       fixture.fs = clean.fs.reboot("clean", { seed: crashAt, crashAt });
       const forced = fixture.open().then((storage) => force(fixture, storage));
       await Promise.race([forced.catch(() => undefined), fixture.fs.crashed]);
@@ -74,7 +74,7 @@ describe("forceNewCluster", () => {
   });
 
   it("removes a member that was added after an earlier forced start, with no normal start in between", async () => {
-    const fixture = await new StoppedWorld().ofThree().write(0);
+    const fixture = await new StoppedMemberFixture().ofThree().write(0);
     const first = await fixture.open();
     const { hardState } = await force(fixture, first);
     const index = hardState.commit + 1;
@@ -96,7 +96,7 @@ describe("forceNewCluster", () => {
   });
 
   it("keeps its data if it is forced again while it is the only member", async () => {
-    const fixture = await new StoppedWorld().ofThree().write(0);
+    const fixture = await new StoppedMemberFixture().ofThree().write(0);
     for (let start = 1; start <= 2; start++) {
       const storage = await fixture.open();
       await force(fixture, storage);
@@ -106,7 +106,7 @@ describe("forceNewCluster", () => {
   });
 
   it("promotes the member if it is a learner", async () => {
-    const fixture = await new StoppedWorld().ofThree(confChangeType.addLearnerNode).write(0);
+    const fixture = await new StoppedMemberFixture().ofThree(confChangeType.addLearnerNode).write(0);
     const storage = await fixture.open();
     await force(fixture, storage);
     assert.deepEqual(storage.state.position.confState.voters, [self]);
@@ -114,7 +114,7 @@ describe("forceNewCluster", () => {
   });
 
   it("ignores a member of another cluster at a former peer's URL", async () => {
-    const fixture = await new StoppedWorld().ofThree().write(0);
+    const fixture = await new StoppedMemberFixture().ofThree().write(0);
     const storage = await fixture.open();
     await force(fixture, storage, { fetchMembers: async () => ({ clusterId: 0xc2n, members: [] }) });
     assert.deepEqual(membersOf(storage), [self]);
@@ -122,7 +122,7 @@ describe("forceNewCluster", () => {
   });
 
   it("fails if another member is running or this member has been removed", async () => {
-    const fixture = await new StoppedWorld().ofThree().write(0);
+    const fixture = await new StoppedMemberFixture().ofThree().write(0);
     const storage = await fixture.open();
     const fetchMembers: FetchMembers = async (urls) =>
       urls[0] === "http://h:3" ? { clusterId: 0xc1n, members: [] } : unreachable(urls);
@@ -131,7 +131,7 @@ describe("forceNewCluster", () => {
       usageError(/^cannot use --force-new-cluster: member 53 at http:\/\/h:3 is still running$/),
     );
     await storage.close();
-    const removed = await new StoppedWorld()
+    const removed = await new StoppedMemberFixture()
       .ofThree()
       .change({ type: confChangeType.removeNode, nodeId: self })
       .write(0);

@@ -10,10 +10,10 @@ import { freePorts } from "../../../support/harness/index.ts";
 const open = (config: FailpointConfig) =>
   openFailpoints(config, new SystemClock(), createPrng(1), silentLogger);
 
-describe("The port of failpoints", () => {
-  it("speaks gofail's HTTP: lists, tells, sets and removes", async () => {
+describe("FailpointServer", () => {
+  it("lists, reads, sets and clears failpoints over gofail's HTTP API", async () => {
     const [port] = (await freePorts(1)) as [number];
-    const parts = await open({ address: { host: "127.0.0.1", port }, terms: "raftAfterSave=off" });
+    const hooks = await open({ address: { host: "127.0.0.1", port }, terms: "raftAfterSave=off" });
     const call = async (method: string, path: string, body?: string): Promise<string> => {
       const response = await fetch(`http://127.0.0.1:${port}/${path}`, {
         method,
@@ -25,18 +25,18 @@ describe("The port of failpoints", () => {
       assert.match(await call("GET", ""), /^200 applyAfterOpenSnapshot=\n(.*\n)*raftAfterSave=off\n/);
       assert.equal(await call("PUT", "defragdbFail", 'return("no space")'), "204 ");
       assert.equal(await call("GET", "defragdbFail"), '200 return("no space")\n');
-      await assert.rejects(parts.beforeDefragment(), /^Error: no space$/);
+      await assert.rejects(hooks.beforeDefragment(), /^Error: no space$/);
       assert.equal(await call("PUT", "failpoints", "defragdbFail=off;raftBeforeSave=off"), "204 ");
       assert.equal(await call("DELETE", "defragdbFail"), "204 ");
       assert.equal(await call("GET", "defragdbFail"), "200 \n");
-      assert.match(await call("PUT", "defragdbFail", "explode"), /^400 .*no term/);
+      assert.match(await call("PUT", "defragdbFail", "explode"), /^400 .*not a valid failpoint expression/);
       assert.match(await call("PUT", "defragdbFail", "x".repeat(5_000)), /^400 .*too long/);
-      assert.match(await call("PUT", "nowhere", "off"), /^400 .*no failpoint/);
+      assert.match(await call("PUT", "nowhere", "off"), /^400 .*unknown failpoint/);
       assert.match(await call("GET", "nowhere"), /^404 /);
       assert.equal(await call("POST", "defragdbFail"), "405 ");
       await assert.rejects(open({ address: { host: "127.0.0.1", port }, terms: "" }), UsageError);
     } finally {
-      parts.close();
+      hooks.close();
     }
     await assert.rejects(fetch(`http://127.0.0.1:${port}/`));
   });

@@ -3,7 +3,7 @@ import { failpointNames } from "../../../../src/server/failpoints/failpoints.ts"
 import { createFailpoints } from "./fake-failpoints.ts";
 
 describe("Failpoints", () => {
-  it("are in nobody's way until they are set, and when they are removed", () => {
+  it("has no effect before a failpoint is set or after it is removed", () => {
     const { failpoints } = createFailpoints();
     for (const name of failpointNames) assert.equal(failpoints.trigger(name), undefined);
     failpoints.set("raftBeforeSave", 'return("no")');
@@ -16,7 +16,7 @@ describe("Failpoints", () => {
     assert.equal(failpoints.trigger("raftBeforeSave"), undefined);
   });
 
-  it("hold up who passes, and crash at once", async () => {
+  it("delays the caller for sleep and crashes immediately for panic", async () => {
     const { failpoints, clock, crashes } = createFailpoints();
     failpoints.setAll('raftAfterSave=sleep("3s");defragBeforeCopy=panic;');
     let isThrough = false;
@@ -33,9 +33,9 @@ describe("Failpoints", () => {
     assert.equal(crashes(), 1);
   });
 
-  it("have names that are known", () => {
+  it("rejects unknown failpoint names", () => {
     const { failpoints } = createFailpoints();
-    assert.throws(() => failpoints.set("nowhere", "panic"), /no failpoint "nowhere"/);
+    assert.throws(() => failpoints.set("nowhere", "panic"), /unknown failpoint "nowhere"/);
     assert.throws(() => failpoints.remove("nowhere"), RangeError);
     assert.throws(() => failpoints.setAll("panic"), RangeError);
   });

@@ -2,6 +2,9 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { Failpoints } from "../../../../src/server/failpoints/failpoints.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 
+/**
+ * Creates failpoints with a simulated clock that record crashes and thread blocks instead of causing them.
+ */
 export function createFailpoints(): {
   failpoints: Failpoints;
   clock: SimClock;

@@ -10,29 +10,29 @@ const warnings: unknown[] = [];
 const log = { ...silentLogger, warn: (_message: string, fields?: LogFields) => void warnings.push(fields) };
 const open = (config: FailpointConfig) => openFailpoints(config, new SystemClock(), createPrng(1), log);
 
-describe("Failpoints without a port", () => {
+describe("openFailpoints without an HTTP address", () => {
   beforeEach(() => {
     warnings.length = 0;
   });
 
-  it("are logged as a warning", async () => {
+  it("logs a warning that failpoints are enabled", async () => {
     const terms = 'defragOpenFileError=return("gone")';
     (await open({ address: undefined, terms })).close();
     assert.deepEqual(warnings, [{ address: undefined, terms }]);
   });
 
-  it("are set by their terms alone, and refuse those that are none", async () => {
-    const parts = await open({ address: undefined, terms: 'defragOpenFileError=return("gone")' });
-    await assert.rejects(parts.beforeDefragment(), /^Error: gone$/);
-    parts.close();
+  it("sets the initial failpoints and rejects an invalid expression", async () => {
+    const hooks = await open({ address: undefined, terms: 'defragOpenFileError=return("gone")' });
+    await assert.rejects(hooks.beforeDefragment(), /^Error: gone$/);
+    hooks.close();
     await assert.rejects(open({ address: undefined, terms: "defragdbFail=panics" }), UsageError);
   });
 
-  it("go without those that only etcd has, and say so", async () => {
+  it("ignores failpoints that only etcd has, with a warning", async () => {
     const terms = 'beforeCommit=sleep("200ms");defragOpenFileError=return("gone")';
-    const parts = await open({ address: undefined, terms });
-    await assert.rejects(parts.beforeDefragment(), /^Error: gone$/);
-    parts.close();
+    const hooks = await open({ address: undefined, terms });
+    await assert.rejects(hooks.beforeDefragment(), /^Error: gone$/);
+    hooks.close();
     assert.deepEqual(warnings[0], { missing: ["beforeCommit"] });
   });
 });

@@ -12,7 +12,7 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 function setUp() {
   const { failpoints, clock, crashes, blocks } = createFailpoints();
   const events: string[] = [];
-  const parts = new FailpointHooks(failpoints, undefined);
+  const hooks = new FailpointHooks(failpoints, undefined);
   const log: NodeOptions["wal"] = {
     append: (_, done) => {
       events.push("written");
@@ -32,28 +32,28 @@ function setUp() {
     crashes,
     blocks,
     events,
-    log: parts.log(log),
-    snapshots: parts.snapshots(snapshots),
-    parts,
+    log: hooks.log(log),
+    snapshots: hooks.snapshots(snapshots),
+    parts: hooks,
   };
 }
 
-describe("A part of a member with failpoints", () => {
-  it("does what it did, in the same turn, while none is set", async () => {
-    const { log, snapshots, events, parts } = setUp();
+describe("FailpointHooks", () => {
+  it("passes calls through, with WAL appends completing synchronously, while no failpoint is set", async () => {
+    const { log, snapshots, events, parts: hooks } = setUp();
     log.append(batch, () => events.push("done"));
     assert.deepEqual(events, ["written", "done"]);
-    assert.equal(parts.beforeApply([entry]), undefined);
+    assert.equal(hooks.beforeApply([entry]), undefined);
     await log.appendSnapshotRecord(metadata);
     log.release(1);
     await snapshots.write(metadata, []);
     await snapshots.open(metadata);
     await snapshots.removeBefore(7);
-    await parts.beforeDefragment();
+    await hooks.beforeDefragment();
     assert.deepEqual(events.slice(2), ["marked", "released", "saved", "removed"]);
   });
 
-  it("tells of writes late and in order behind raftAfterSave", async () => {
+  it("delays WAL completions and keeps their order when raftAfterSave sleeps", async () => {
     const { log, events, failpoints, clock } = setUp();
     failpoints.set("raftAfterSave", '1*sleep("30s")');
     log.append(batch, () => events.push("first"));
@@ -66,19 +66,19 @@ describe("A part of a member with failpoints", () => {
     assert.deepEqual(events.slice(2), ["first", "second", "written", "third"]);
   });
 
-  it("holds the loop around raft at raftBeforeSave", async () => {
-    const { parts, events, failpoints, clock } = setUp();
+  it("pauses the Raft loop when raftBeforeSave sleeps", async () => {
+    const { parts: hooks, events, failpoints, clock } = setUp();
     failpoints.set("raftBeforeSave", '1*sleep("30s")');
-    void parts.beforeReady()?.then(() => events.push("on"));
+    void hooks.beforeReady()?.then(() => events.push("on"));
     await settle();
     assert.equal(events.length, 0);
     clock.advance(30_000);
     await settle();
     assert.deepEqual(events, ["on"]);
-    assert.equal(parts.beforeReady(), undefined);
+    assert.equal(hooks.beforeReady(), undefined);
   });
 
-  it("fails to take in another member's snapshot, and saves its own", async () => {
+  it("fails received and local snapshots at separate failpoints", async () => {
     const { snapshots, failpoints } = setUp();
     failpoints.set("snapDBDirSyncError", 'return("no sync")');
     await assert.rejects(snapshots.write(metadata, [], 100), /^Error: no sync$/);
@@ -88,34 +88,34 @@ describe("A part of a member with failpoints", () => {
     await assert.rejects(snapshots.open(metadata), /^Error: gone$/);
   });
 
-  it("has a snapshot open, and nothing of it read, at applyAfterOpenSnapshot", async () => {
+  it("triggers applyAfterOpenSnapshot after opening a snapshot and before reading it", async () => {
     const { snapshots, failpoints } = setUp();
     failpoints.set("applyAfterOpenSnapshot", 'return("unreadable")');
     const { chunks } = await snapshots.open(metadata);
     await assert.rejects(chunks[Symbol.asyncIterator]().next(), /^Error: unreadable$/);
   });
 
-  it("holds the thread where it sleeps within a turn", () => {
-    const { parts, failpoints, blocks } = setUp();
+  it("blocks the thread when a synchronous failpoint sleeps", () => {
+    const { parts: hooks, failpoints, blocks } = setUp();
     failpoints.setAll("compactAfterAcquiredBatchTxLock=sleep(1);compactBeforeSetFinishedCompact=sleep(2)");
-    parts.compactionBatchStarted();
-    parts.compactionFinished();
+    hooks.compactionBatchStarted();
+    hooks.compactionFinished();
     failpoints.set("beforeWritebackBuf", "sleep(3)");
-    parts.revisionWritten();
+    hooks.revisionWritten();
     assert.deepEqual(blocks, [1, 2, 3]);
   });
 
-  it("crashes beside what is applied, compacted and defragmented", async () => {
-    const { parts, failpoints, crashes } = setUp();
+  it("crashes at the apply, compaction and defragmentation failpoints", async () => {
+    const { parts: hooks, failpoints, crashes } = setUp();
     failpoints.setAll(
       "beforeApplyOneEntryNormal=panic;beforeApplyOneConfChange=panic;compactBeforeSetFinishedCompact=panic;defragBeforeCopy=panic",
     );
-    void parts.beforeApply([entry]);
-    void parts.beforeApply([entry, { ...entry, type: entryType.confChange }]);
-    parts.compactionFinished();
-    await parts.beforeDefragment();
+    void hooks.beforeApply([entry]);
+    void hooks.beforeApply([entry, { ...entry, type: entryType.confChange }]);
+    hooks.compactionFinished();
+    await hooks.beforeDefragment();
     assert.equal(crashes(), 4);
-    failpoints.set("compactBeforeSetFinishedCompact", 'return("nobody hears it")');
-    parts.compactionFinished();
+    failpoints.set("compactBeforeSetFinishedCompact", 'return("ignored")');
+    hooks.compactionFinished();
   });
 });

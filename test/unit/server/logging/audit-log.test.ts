@@ -5,15 +5,15 @@ import { skipIf } from "../../../support/harness/skip.ts";
 import { ServerFixture } from "../server-fixture.ts";
 
 describe("--audit-log", () => {
-  let world: ServerFixture;
+  let fixture: ServerFixture;
   beforeEach(() => {
-    world = new ServerFixture();
+    fixture = new ServerFixture();
   });
-  afterEach(() => world.end());
+  afterEach(() => fixture.end());
 
   it("creates a file of mode 0600 and reopens it on SIGHUP", async () => {
-    const path = join(world.folder, "audit.log");
-    const client = world.connect(await world.start({ "audit-log": path }));
+    const path = join(fixture.folder, "audit.log");
+    const client = fixture.connect(await fixture.start({ "audit-log": path }));
     const keysIn = (file: string): unknown[] =>
       readFileSync(file, "utf8")
         .trim()
@@ -27,9 +27,9 @@ describe("--audit-log", () => {
     assert.deepEqual([keysIn(`${path}.1`), keysIn(path)], [["before"], ["after"]]);
   });
 
-  it("does not name the user of a wrong Basic password, and records the real status", async () => {
-    const path = join(world.folder, "audit.log");
-    const { addresses } = await world.start({ "audit-log": path, port: 0, "bcrypt-cost": 4 });
+  it("records no user for a wrong Basic password, and records the actual HTTP status", async () => {
+    const path = join(fixture.folder, "audit.log");
+    const { addresses } = await fixture.start({ "audit-log": path, port: 0, "bcrypt-cost": 4 });
     for (const [method, body] of Object.entries({
       "user/add": { name: "root", password: "right" },
       "user/grant": { user: "root", role: "root" },
@@ -55,21 +55,21 @@ describe("--audit-log", () => {
     );
   });
 
-  it("stops the start if the file cannot be opened", async () => {
-    writeFileSync(join(world.folder, "file"), "");
-    const start = world.start({ "audit-log": join(world.folder, "file", "audit.log") });
+  it("fails the start if the file cannot be opened", async () => {
+    writeFileSync(join(fixture.folder, "file"), "");
+    const start = fixture.start({ "audit-log": join(fixture.folder, "file", "audit.log") });
     await assert.rejects(start, /cannot open the audit log/);
   });
 
-  it("reports a full disk by log and metric, keeps serving, and does not block shutdown", async function () {
+  it("reports a full disk in the log and metrics, keeps serving, and does not block shutdown", async function () {
     skipIf(this, !existsSync("/dev/full") && "this system has no /dev/full");
-    const server = await world.start({ "audit-log": "/dev/full" });
-    await world.connect(server).kv.put("a", "1");
+    const server = await fixture.start({ "audit-log": "/dev/full" });
+    await fixture.connect(server).kv.put("a", "1");
     const metrics = await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
     assert.match(metrics, /^metastore_audit_write_errors_total [1-9]/m);
     await server.close();
     assert.deepEqual(
-      new Set(world.logged().filter((message) => message.includes("audit"))),
+      new Set(fixture.logged().filter((message) => message.includes("audit"))),
       new Set([
         "failed to write the audit log; requests are still served",
         "dropped audit log lines that could not be written",

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { consoleLine } from "../../../../src/server/logging/console-format.ts";
 
-describe("The console format", () => {
+describe("consoleLine", () => {
   it("puts time, level, caller, message and fields in columns", () => {
     assert.equal(
       consoleLine('{"level":"info","ts":"T","caller":"wal","n":1,"msg":"opened"}\n'),
@@ -10,7 +10,7 @@ describe("The console format", () => {
     assert.equal(consoleLine('{"level":"info","ts":"T","caller":"wal","msg":"m"}'), "T\tinfo\twal\tm\n");
   });
 
-  it("shows control characters, which a terminal would obey", () => {
+  it("escapes control characters", () => {
     const line = JSON.stringify({
       level: "info",
       ts: "T",
@@ -21,7 +21,7 @@ describe("The console format", () => {
     assert.equal(consoleLine(line), 'T\tinfo\twal\ta\\x1b[31mb\\x0ac\\x9b\t{"key":"\\u0007"}\n');
   });
 
-  it("passes what is no JSON object unchanged", () => {
+  it("returns a line that is not a JSON object unchanged", () => {
     for (const line of ["", "text\n", "[1]\n", "3\n", "null\n"]) assert.equal(consoleLine(line), line);
   });
 });

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { RequestError, UsageError } from "../../../../src/lib/errors.ts";
 import { loggable } from "../../../../src/server/logging/fields.ts";
 
-describe("Fields of a log line", () => {
-  it("hide secrets by name at any depth (CVE-2021-28235)", () => {
+describe("loggable", () => {
+  it("redacts secrets by field name at any depth (CVE-2021-28235)", () => {
     const logged = JSON.stringify(
       loggable({
         password: "hunter2",
@@ -18,7 +18,7 @@ describe("Fields of a log line", () => {
     assert.equal(logged.match(/\[redacted\]/g)?.length, 8);
   });
 
-  it("keep what only sounds secret", () => {
+  it("keeps fields whose names only resemble secrets", () => {
     assert.deepEqual(loggable({ "initial-cluster-token": "etcd-cluster", keys: 3, tokens: 4 }), {
       "initial-cluster-token": "etcd-cluster",
       keys: 3,
@@ -26,17 +26,17 @@ describe("Fields of a log line", () => {
     });
   });
 
-  it("give errors as their message and their stack with causes", () => {
+  it("logs an error's message, and its stack with causes only if the error is unexpected", () => {
     const logged = loggable({ error: new Error("outer", { cause: new Error("inner") }) });
     assert.equal(logged["error"], "outer");
     assert.match(String(logged["stacktrace"]), /Error: outer[\s\S]*caused by: Error: inner/);
     assert.deepEqual(loggable({ list: [new Error("x")] }), { list: ["x"] });
     assert.deepEqual(loggable({ error: new UsageError("removed", "add it again") }), { error: "removed" });
-    const refusal = new RequestError("noLeader");
-    assert.deepEqual(loggable({ error: refusal }), { error: refusal.message });
+    const requestError = new RequestError("noLeader");
+    assert.deepEqual(loggable({ error: requestError }), { error: requestError.message });
   });
 
-  it("give ids in hexadecimal and bytes by their number", () => {
+  it("formats bigints as hexadecimal and byte arrays as their length", () => {
     assert.deepEqual(loggable({ id: 0xabcn, lease: -1n, data: Buffer.from("abc") }), {
       id: "abc",
       lease: "ffffffffffffffff",
@@ -44,7 +44,7 @@ describe("Fields of a log line", () => {
     });
   });
 
-  it("rename fields that the line itself has", () => {
+  it("prefixes field names that collide with the log line's own keys", () => {
     assert.deepEqual(loggable({ msg: 1, ts: 2, level: 3, caller: 4 }), {
       _msg: 1,
       _ts: 2,
@@ -53,7 +53,7 @@ describe("Fields of a log line", () => {
     });
   });
 
-  it("end structures that contain themselves", () => {
+  it("truncates circular structures", () => {
     const loop: Record<string, unknown> = {};
     loop["self"] = loop;
     assert.match(JSON.stringify(loggable({ loop, fn: () => 1, set: new Set([1]) })), /\[nested\]/);

@@ -23,7 +23,7 @@ function recorded(options: Partial<ServerLogOptions> = {}): { log: ServerLog; li
   return { log, lines };
 }
 
-describe("The server's log", () => {
+describe("createServerLog", () => {
   it("writes JSON lines with etcd's keys", () => {
     const { log, lines } = recorded();
     log.info("ready to serve client requests", { address: "127.0.0.1:2379" });
@@ -37,14 +37,14 @@ describe("The server's log", () => {
     assert.match(String(line["ts"]), /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(?:Z|[+-]\d{4})$/);
   });
 
-  it("names the module as the caller", () => {
+  it("writes the module name in the caller field", () => {
     const { log, lines } = recorded();
     log.forModule("wal").warn("slow fdatasync");
     assert.match(lines[0]!, /"caller":"wal"/);
     assert.match(lines[0]!, /"level":"warn"/);
   });
 
-  it("leaves out what is below its level", () => {
+  it("omits messages below the configured level", () => {
     const { log, lines } = recorded({ level: "warn" });
     log.debug("d");
     log.info("i");
@@ -56,13 +56,13 @@ describe("The server's log", () => {
     assert.equal(all.length, 1);
   });
 
-  it("never takes a percent sign in a message for a format", () => {
+  it("does not treat percent signs in a message as format specifiers", () => {
     const { log, lines } = recorded();
     log.info("100%s of %d", { n: 1 });
     assert.equal((JSON.parse(lines[0]!) as { msg: string }).msg, "100%s of %d");
   });
 
-  it("keeps secrets out and one line per event, whatever the fields", () => {
+  it("redacts secrets and writes one line per event even if values contain newlines", () => {
     const { log, lines } = recorded();
     log.error("failed\nbadly", { error: new Error("a\nb"), password: "hunter2", id: 5n });
     assert.equal(lines[0]!.trimEnd().split("\n").length, 1);
@@ -78,7 +78,7 @@ describe("The server's log", () => {
     assert.match(lines[0]!, /\tinfo\tserver\thello\t\{"n":1\}\n$/);
   });
 
-  it("has written its files when a call returns, and appends to them", () => {
+  it("writes to files synchronously and appends to existing ones", () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-log-"));
     try {
       const path = join(folder, "deep", "server.log");
@@ -95,7 +95,7 @@ describe("The server's log", () => {
     }
   });
 
-  it("closes when the disk is full", function () {
+  it("counts lost lines and can be closed when the disk is full", function () {
     skipIf(this, !existsSync("/dev/full") && "this system has no /dev/full");
     const { log } = fileLog("/dev/full");
     log.info("lost");
@@ -103,7 +103,7 @@ describe("The server's log", () => {
     log.close();
   });
 
-  it("says when a file cannot be opened", () => {
+  it("throws if a file cannot be opened", () => {
     assert.throws(() => fileLog(tmpdir()), /EISDIR|illegal operation/i);
   });
 });

@@ -3,11 +3,11 @@ import { limits } from "../../../../src/lib/limits.ts";
 import type { CounterCell } from "../../../../src/lib/metrics/registry.ts";
 import { ClientVersionCounts } from "../../../../src/server/metrics/client-version-counts.ts";
 
-describe("Calls by client version", () => {
+describe("ClientVersionCounts", () => {
   function setUp(): { counts: ClientVersionCounts; cells: Map<string, CounterCell> } {
     const cells = new Map<string, CounterCell>();
     const counts = new ClientVersionCounts((version) => {
-      assert.ok(!cells.has(version), `${version} is made once`);
+      assert.ok(!cells.has(version), `the counter for ${version} was created twice`);
       const cell = { value: 0 };
       cells.set(version, cell);
       return cell;
@@ -15,7 +15,7 @@ describe("Calls by client version", () => {
     return { counts, cells };
   }
 
-  it("have a cell for each version, and unknown from the start for those that send none", () => {
+  it("counts each version separately, and requests without a version as unknown", () => {
     const { counts, cells } = setUp();
     assert.deepEqual([...cells.keys()], ["unknown"]);
     for (const version of ["3.5", "3.6.1", "3.8.0-alpha.0", undefined, "3.5"]) counts.cell(version).value++;
@@ -25,7 +25,7 @@ describe("Calls by client version", () => {
     );
   });
 
-  it("are other when they name no version", () => {
+  it("counts malformed versions as other", () => {
     const { counts, cells } = setUp();
     for (const odd of ["", "3", "latest", "3.5\n", "3.5".padEnd(10_000, "0"), "1.2.3.4", "\u00e9"]) {
       counts.cell(odd).value++;
@@ -34,7 +34,7 @@ describe("Calls by client version", () => {
     assert.equal(cells.get("other")?.value, 7);
   });
 
-  it("are other beyond clientVersionsMax versions, and the first stay", () => {
+  it("counts new versions beyond clientVersionsMax as other, and keeps the earlier ones", () => {
     const { counts, cells } = setUp();
     for (let round = 0; round < 2; round++) {
       for (let minor = 0; minor < limits.clientVersionsMax + 5; minor++) counts.cell(`3.${minor}`).value++;

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerMemoryMetrics } from "../../../../src/server/metrics/memory.ts";
 
-describe("The memory metrics", () => {
-  it("report heap and memory use as shares of their limits", async () => {
+describe("registerMemoryMetrics", () => {
+  it("reports heap and memory usage as fractions of their limits", async () => {
     const registry = new MetricsRegistry();
     registerMemoryMetrics(registry);
     const text = await registry.render();

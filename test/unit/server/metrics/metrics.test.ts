@@ -4,7 +4,7 @@ import { rpcTable } from "../../../../src/server/api/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
 import { FakeNode } from "../api/fake-node.ts";
 
-/** The names of etcd's dashboards and alerts that mean something on one member (etcd http.md section 5). */
+/** Metrics that must exist on a single member, mostly because etcd's dashboards and alerts use them. */
 const dashboardNames = [
   "grpc_server_handled_total",
   "grpc_server_started_total",
@@ -40,7 +40,7 @@ const dashboardNames = [
   "promhttp_metric_handler_requests_total",
 ];
 
-describe("All metrics of a member", () => {
+describe("ServerMetrics", () => {
   let metrics: ServerMetrics;
   beforeEach(() => {
     metrics = new ServerMetrics({
@@ -68,7 +68,7 @@ describe("All metrics of a member", () => {
     isInstallingSnapshot: false,
   };
 
-  it("have the names that dashboards look for, and no Go runtime that is not there", () => {
+  it("exposes the metrics that etcd dashboards use, and no go_* metrics", () => {
     const node = new FakeNode();
     metrics.attach({ node, counters: () => zeros, watch: () => node.watchHub.metrics() });
     const names = new Set(metrics.names());
@@ -79,7 +79,7 @@ describe("All metrics of a member", () => {
     );
   });
 
-  it("are one well-formed exposition, each line a sample or a comment", async () => {
+  it("renders valid Prometheus text format without duplicate families", async () => {
     const node = new FakeNode();
     metrics.attach({ node, counters: () => zeros, watch: () => node.watchHub.metrics() });
     assert.equal(metrics.contentType, "text/plain; version=0.0.4; charset=utf-8");
@@ -98,7 +98,7 @@ describe("All metrics of a member", () => {
     assert.match(await metrics.render(), /etcd_disk_wal_fsync_duration_seconds_count 0/);
   });
 
-  it("count health answers, checks and scrapes", async () => {
+  it("counts health responses, individual checks and scrapes", async () => {
     metrics.health.healthServed(true);
     metrics.health.healthServed(false);
     metrics.health.healthServed(false);
@@ -121,7 +121,7 @@ describe("All metrics of a member", () => {
     }
   });
 
-  it("refuse a scrape with holes, and count it", async () => {
+  it("fails the scrape and counts the failure if a source throws", async () => {
     const node = new FakeNode();
     let isBroken = true;
     const counters = () => {
@@ -136,7 +136,7 @@ describe("All metrics of a member", () => {
     assert.match(text, /promhttp_metric_handler_requests_in_flight 1\n/);
   });
 
-  it("have the lag of the event loop by quantile", async () => {
+  it("reports event loop lag by quantile", async () => {
     const text = await metrics.render();
     for (const quantile of ["0.5", "0.99", "0.999", "1"]) {
       assert.match(text, new RegExp(`metastore_event_loop_lag_seconds\\{quantile="${quantile}"\\} \\d`));

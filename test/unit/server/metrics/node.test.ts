@@ -7,8 +7,8 @@ import { FakeNode } from "../api/fake-node.ts";
 
 const versions = { server: "3.7.0", product: "0.1.0" };
 
-describe("The metrics of the node", () => {
-  it("are what the node says at the moment of the scrape", async () => {
+describe("registerNodeMetrics", () => {
+  it("reports the node's state at the time of the scrape", async () => {
     const node = new FakeNode();
     const registry = new MetricsRegistry();
     registerNodeMetrics(registry, { node }, versions);
@@ -52,7 +52,7 @@ describe("The metrics of the node", () => {
     assert.ok(!later.includes("etcd_debugging_server_alarms{"));
   });
 
-  it("leave out what nothing counts", () => {
+  it("omits the metrics of sources that are not provided", () => {
     const registry = new MetricsRegistry();
     registerNodeMetrics(registry, { node: new FakeNode() }, versions);
     for (const name of [
@@ -64,7 +64,7 @@ describe("The metrics of the node", () => {
     }
   });
 
-  it("carry the counters of node, watch hub and store", async () => {
+  it("reports the counters of the node, the watch hub and the store", async () => {
     const node = new FakeNode();
     const registry = new MetricsRegistry();
     registerNodeMetrics(

@@ -5,8 +5,8 @@ import { registerPeerMetrics } from "../../../../src/server/metrics/peer.ts";
 const local = 0xabcn;
 const peer = 0x8e9e05c52164694dn;
 
-describe("The metrics of the way to peers", () => {
-  it("bear etcd's names and labels, and begin with 0 for each peer", async () => {
+describe("registerPeerMetrics", () => {
+  it("uses etcd's names and labels, and starts each peer's series at 0", async () => {
     const registry = new MetricsRegistry();
     const observer = registerPeerMetrics(registry, local);
     assert.deepEqual(registry.names(), [
@@ -44,7 +44,7 @@ describe("The metrics of the way to peers", () => {
     }
   });
 
-  it("count what the network tells", async () => {
+  it("counts the events that the peer network reports", async () => {
     const registry = new MetricsRegistry();
     const observer = registerPeerMetrics(registry, local);
     observer.known([1n, 2n]);

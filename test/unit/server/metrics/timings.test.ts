@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerTimings } from "../../../../src/server/metrics/timings.ts";
 
-describe("The timings", () => {
-  it("are exposed in etcd's units under etcd's names", async () => {
+describe("registerTimings", () => {
+  it("exposes timings with etcd's names and units", async () => {
     const registry = new MetricsRegistry();
     const timings = registerTimings(registry, { wallMs: () => 1_700_000_000_900 });
     timings.walSynced({ entries: 32, bytes: 4_096, durationMs: 3 });

@@ -12,8 +12,8 @@ const methods = [
 
 const ofVersion = (version: string) => new Map([["client-api-version", version]]);
 
-describe("The metrics of the transport", () => {
-  it("expose every method and code with 0 from the start", async () => {
+describe("TransportMetrics", () => {
+  it("exposes every method and status code with the value 0 from startup", async () => {
     const registry = new MetricsRegistry();
     new TransportMetrics(registry, methods, false);
     const text = await registry.render();
@@ -22,7 +22,7 @@ describe("The metrics of the transport", () => {
     assert.ok(!text.includes("grpc_server_handling_seconds"));
   });
 
-  it("count as etcd's test expects them, label by label", async () => {
+  it("counts requests, messages and bytes with the labels that etcd's tests expect", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, false);
     for (let i = 0; i < 6; i++) {
@@ -49,15 +49,19 @@ describe("The metrics of the transport", () => {
     }
   });
 
-  it("keep the number of series bounded, whatever versions clients invent", async () => {
+  it("bounds the number of series when clients send arbitrary versions", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, false);
     for (let i = 0; i < 10_000; i++) transport.started("/etcdserverpb.KV/Put", ofVersion(`3.${i}`));
     const series = (await registry.render()).match(/^etcd_server_client_requests_total\{.*$/gm) ?? [];
-    assert.equal(series.length, limits.clientVersionsMax + 3, "with other, and unknown for each type");
+    assert.equal(
+      series.length,
+      limits.clientVersionsMax + 3,
+      "the limit, plus other, plus unknown for both request types",
+    );
   });
 
-  it("keep the number of series fixed, whatever methods clients invent (CVE-2023-47108)", async () => {
+  it("adds no series when clients call arbitrary methods (CVE-2023-47108)", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, true);
     const before = (await registry.render()).split("\n").length;
@@ -73,7 +77,7 @@ describe("The metrics of the transport", () => {
     assert.match(text, /\nmetastore_grpc_unknown_methods_total 10000\n/);
   });
 
-  it("add durations in seconds when they are extensive", async () => {
+  it("records request durations in seconds in extensive mode", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, true);
     transport.handled("/etcdserverpb.KV/Put", grpcCode.ok, 250);

@@ -11,7 +11,9 @@ const exportPath = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 const traceId = "0af7651916cd43dd8448eb211c80319c";
 const sampled = `00-${traceId}-b7ad6b7169203331-01`;
 
-/** What a collector gets of one call with this header. */
+/**
+ * Traces one request with this `traceparent` header, and returns the bytes that a fake collector receives.
+ */
 async function exported(
   samplesPerMillion: number,
   traceparent: string | undefined,
@@ -42,24 +44,24 @@ async function exported(
   return Buffer.concat(requests);
 }
 
-describe("Tracing", () => {
+describe("openTracing", () => {
   after(stopFakeServers);
 
-  it("sends a collector the call with its code, within the trace that its caller names", async () => {
-    const told = await exported(0, sampled, grpcCode.internal);
+  it("exports a span with the status code as part of the caller's trace", async () => {
+    const received = await exported(0, sampled, grpcCode.internal);
     for (const part of ["store", "n1", "etcdserverpb.KV/Put", "rpc.grpc.status_code", "Internal"])
-      assert.ok(told.includes(part), part);
-    assert.ok(told.includes(Buffer.from(traceId, "hex")), "the caller's trace");
+      assert.ok(received.includes(part), part);
+    assert.ok(received.includes(Buffer.from(traceId, "hex")), "the span has the caller's trace id");
   });
 
-  it("begins traces of its own at the rate that is asked for, and none for a header that is none", async () => {
+  it("starts new traces at the sampling rate, and does not sample for an unsampled or malformed traceparent", async () => {
     assert.equal((await exported(0, undefined, grpcCode.ok)).length, 0);
     assert.equal((await exported(0, `00-${traceId}-b7ad6b7169203331-00`, grpcCode.ok)).length, 0);
     assert.equal((await exported(0, "00-none-01", grpcCode.ok)).length, 0);
     assert.ok((await exported(1_000_000, undefined, grpcCode.ok)).includes("etcdserverpb.KV/Put"));
   });
 
-  it("keeps nobody from stopping whose collector is away or silent, and says so once", async function () {
+  it("closes within a timeout and warns once if the collector is unreachable or unresponsive", async function () {
     this.timeout(10_000);
     const sockets: Socket[] = [];
     const silent = createServer((socket) => sockets.push(socket.resume())).listen(0, "127.0.0.1");
@@ -67,7 +69,7 @@ describe("Tracing", () => {
     const { port } = silent.address() as AddressInfo;
     const reasons = {
       "127.0.0.1:1": /^[^\n{]*ECONNREFUSED[^\n]*$/,
-      [`127.0.0.1:${port}`]: /^it does not answer$/,
+      [`127.0.0.1:${port}`]: /^the collector did not respond$/,
     };
     for (const [address, expected] of Object.entries(reasons)) {
       const config = { address, serviceName: "store", instanceId: "", samplesPerMillion: 1_000_000 };
@@ -82,14 +84,14 @@ describe("Tracing", () => {
       await tracing.close();
       assert.ok(performance.now() - startMs < 4_000);
       assert.equal(warnings.length, 1);
-      assert.match(String(warnings[0]!.message), /^traces are lost/);
+      assert.match(String(warnings[0]!.message), /^failed to export traces/);
       assert.match(String(warnings[0]!.reason), expected);
     }
     silent.close();
     for (const socket of sockets) socket.destroy();
   });
 
-  it("needs the modules that package.json names as optional", async () => {
+  it("requires the package versions that package.json lists as peer dependencies", async () => {
     const { default: manifest } = (await import("../../../../package.json", { with: { type: "json" } })) as {
       readonly default: { readonly peerDependencies: Readonly<Record<string, string>> };
     };

@@ -1,7 +1,9 @@
+/** Helpers for reading bbolt files from memory in tests. */
+
 import type { FsFile } from "../../../../../src/lib/fs/fs.ts";
 import type { BoltReader } from "../../../../../src/server/backup-format/bolt/index.ts";
 
-/** The bytes as a file. */
+/** Wraps bytes as a readable file. */
 export function sourceOf(bytes: Buffer): Pick<FsFile, "read"> {
   return { read: async (target, position) => bytes.copy(target, 0, Math.min(position, bytes.length)) };
 }

@@ -17,7 +17,7 @@ const isFull = process.env["METASTORE_FULL"] === "1";
 const RUN_BYTES_MAX = 1 << 18;
 const names = ["alarm", "key"];
 
-/** Two levels of branches above the leaves of "key". */
+/** Returns a file whose "key" bucket has two levels of branches above its leaves. */
 async function fileOfThreeLevels(): Promise<Buffer> {
   const entries = Array.from({ length: 400 }, (_, i) =>
     bytesEntry(Buffer.from(`k${String(i).padStart(4, "0")}`), Buffer.alloc(i % 90, "v")),
@@ -37,7 +37,7 @@ async function readAll(bytes: Buffer): Promise<number> {
   return count;
 }
 
-/** A file whose pages from 2 on are these; the first of them is the root. */
+/** Returns a file with `pages` after the two meta pages. The first of them is the root. */
 function fileWith(...pages: Buffer[]): Buffer {
   const meta = { pageBytes: PAGE_BYTES, rootId: 2, pageCount: 2 + pages.length, transaction: 1 };
   return Buffer.concat([encodeMetaPage(0, meta), encodeMetaPage(1, meta), ...pages]);
@@ -55,10 +55,10 @@ function leaf(id: number, ...keys: string[]): Buffer {
   return Buffer.concat(run.encode(id).pieces);
 }
 
-describe("A database file of bbolt that is read", function () {
+describe("BoltReader", function () {
   this.timeout(isFull ? 3_600_000 : 30_000);
 
-  it("may have a bucket within the page that names it", async () => {
+  it("reads an inline bucket", async () => {
     const inner = leaf(0, "a", "b").subarray(0, 100);
     const run = new PageRun(pageKind.leaf, PAGE_BYTES);
     run.add(bytesEntry(Buffer.from("key"), Buffer.concat([Buffer.alloc(bucketHeaderBytes), inner])), 1);
@@ -73,7 +73,7 @@ describe("A database file of bbolt that is read", function () {
     assert.equal((await reader.last("key"))?.key.toString(), "b");
   });
 
-  it("is that of the later transaction, and of the other one where a crash has torn that", async () => {
+  it("uses the meta page with the later transaction, or the other one if that is torn", async () => {
     const pages = [leaf(2, "old"), leaf(3, "new")];
     const metaOf = (rootId: number, transaction: number) => ({
       ...{ pageBytes: PAGE_BYTES, pageCount: 4 },
@@ -86,23 +86,23 @@ describe("A database file of bbolt that is read", function () {
       [torn, "old"],
     ] as const) {
       const bytes = Buffer.concat([encodeMetaPage(0, metaOf(2, 8)), second, ...pages]);
-      // No bucket: opening reads the root, and only a root that is there can be out of place.
+      // Corrupt the expected root page, so that the error shows which root the reader chose.
       bytes.writeUInt16LE(0xff, (root === "new" ? 3 : 2) * PAGE_BYTES + 8);
-      await assert.rejects(readAll(bytes), new RegExp(`page ${root === "new" ? 3 : 2} is of kind 255`));
+      await assert.rejects(readAll(bytes), new RegExp(`page ${root === "new" ? 3 : 2} has kind 255`));
     }
   });
 
-  it("is refused where pages name each other in a circle, twice, or lie too deep", async () => {
+  it("rejects cyclic, duplicate, too deep and invalid page references, and unordered keys", async () => {
     const deep = Array.from({ length: 40 }, (_, i) => branch(i + 2, i + 3));
     const cases: [Buffer, RegExp][] = [
-      [fileWith(branch(2, 2)), /page 2 is named twice/],
-      [fileWith(branch(2, 3), branch(3, 2)), /page 2 is named twice/],
-      [fileWith(branch(2, 3, 3), leaf(3, "a")), /page 3 is named twice/],
-      [fileWith(...deep, leaf(42, "a")), /too deep/],
-      [fileWith(branch(2, 9)), /names page 9 of 3/],
-      [fileWith(branch(2, 1)), /names page 1 of 3/],
-      [fileWith(branch(2, 2 ** 60)), /names page 1152921504606847000 of 3/],
-      [fileWith(branch(2, 3), leaf(7, "a")), /page 7 is in the place of page 3/],
+      [fileWith(branch(2, 2)), /page 2 is referenced twice/],
+      [fileWith(branch(2, 3), branch(3, 2)), /page 2 is referenced twice/],
+      [fileWith(branch(2, 3, 3), leaf(3, "a")), /page 3 is referenced twice/],
+      [fileWith(...deep, leaf(42, "a")), /exceeds the maximum tree depth/],
+      [fileWith(branch(2, 9)), /reference to page 9 in a file of 3 pages/],
+      [fileWith(branch(2, 1)), /reference to page 1 in a file of 3 pages/],
+      [fileWith(branch(2, 2 ** 60)), /reference to page 1152921504606847000 in a file of 3 pages/],
+      [fileWith(branch(2, 3), leaf(7, "a")), /expected page 3 but found page 7/],
       [fileWith(leaf(2, "b", "a")), /not in order/],
       [fileWith(branch(2, 3, 4), leaf(3, "a", "b"), leaf(4, "b")), /not in order/],
     ];
@@ -115,27 +115,28 @@ describe("A database file of bbolt that is read", function () {
     }
   });
 
-  it("is refused a page that claims more than the file has, or than anybody may keep in memory", async () => {
-    const claiming = (furtherPages: number): Buffer => {
+  it("rejects a page whose overflow exceeds the file or the memory limit", async () => {
+    const withOverflow = (overflowPages: number): Buffer => {
       const page = leaf(2, "a");
-      writePageHeader(page, { id: 2, kind: pageKind.leaf, count: 1, overflowPages: furtherPages });
+      writePageHeader(page, { id: 2, kind: pageKind.leaf, count: 1, overflowPages: overflowPages });
       return fileWith(page, ...Array.from({ length: 100 }, () => Buffer.alloc(PAGE_BYTES)));
     };
-    await assert.rejects(readAll(claiming(2 ** 32 - 1)), /claims 17592186044416 bytes/);
-    await assert.rejects(readAll(claiming(RUN_BYTES_MAX / PAGE_BYTES)), /claims 266240 bytes/);
-    await readAll(claiming(RUN_BYTES_MAX / PAGE_BYTES - 1));
+    await assert.rejects(readAll(withOverflow(2 ** 32 - 1)), /invalid size of 17592186044416 bytes/);
+    await assert.rejects(readAll(withOverflow(RUN_BYTES_MAX / PAGE_BYTES)), /invalid size of 266240 bytes/);
+    await readAll(withOverflow(RUN_BYTES_MAX / PAGE_BYTES - 1));
   });
 
-  it("gives what is there or a DecodeError, whatever bytes are wrong: no other error, no hang", async () => {
+  it("either succeeds or throws DecodeError for randomly corrupted files", async () => {
     const whole = await fileOfThreeLevels();
     assert.equal(await readAll(whole), 400);
     const prng = createPrng(11);
-    let refused = 0;
+    let rejected = 0;
     const tries = isFull ? 200_000 : 3_000;
     for (let time = 0; time < tries; time++) {
       const bytes = Buffer.from(whole);
       for (let left = 1 + prng.below(4); left > 0; left--) {
-        // Headers and elements, at the beginning of pages, say where to go; the meta pages have a checksum.
+        // Favour the start of pages, where headers and elements direct the reader. Skip the meta pages, which
+        // have a checksum.
         const page = 2 + prng.below(bytes.length / PAGE_BYTES - 2);
         const at = page * PAGE_BYTES + prng.below(prng.below(2) === 0 ? 80 : PAGE_BYTES);
         bytes[at] = prng.below(2) === 0 ? prng.below(256) : bytes[at]! ^ (1 << prng.below(8));
@@ -146,9 +147,9 @@ describe("A database file of bbolt that is read", function () {
       if (typeof outcome === "number") assert.ok(outcome <= 70_000);
       else {
         assert.ok(outcome instanceof DecodeError, String(outcome));
-        refused++;
+        rejected++;
       }
     }
-    assert.ok(refused > tries / 20, `${refused} of ${tries} refused`);
+    assert.ok(rejected > tries / 20, `only ${rejected} of ${tries} files were rejected`);
   });
 });

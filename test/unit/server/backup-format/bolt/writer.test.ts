@@ -12,7 +12,7 @@ import { pairsIn, sourceOf } from "./bolt-fixture.ts";
 
 type Pairs = readonly (readonly [key: string, value: string])[];
 
-/** Says exactly what it takes, or `spare` bytes more. */
+/** Returns a bucket that declares its exact size plus `spare` bytes. */
 function bucketOf(name: string, pairs: Pairs, spare = 0, pageLength = 7): BoltBucket {
   const bytes = pairs.reduce((sum, [key, value]) => sum + key.length + value.length, spare);
   const pages = Array.from({ length: Math.ceil(pairs.length / pageLength) }, (_, i) =>
@@ -27,8 +27,8 @@ function bucketOf(name: string, pairs: Pairs, spare = 0, pageLength = 7): BoltBu
 const numbered = (count: number, valueBytes: number): Pairs =>
   Array.from({ length: count }, (_, i) => [`key ${String(i).padStart(6, "0")}`, "v".repeat(valueBytes)]);
 
-describe("A database file of bbolt that is written", () => {
-  it("has the size that was told before its first byte, however little of it is used", async () => {
+describe("encodeBolt", () => {
+  it("produces exactly the announced size, however much of it is used", async () => {
     for (const [count, valueBytes, spare] of [
       [0, 0, 0],
       [1, 0, 0],
@@ -43,7 +43,7 @@ describe("A database file of bbolt that is written", () => {
     }
   });
 
-  it("holds every bucket with all its entries in order, whatever their sizes and the depth of the trees", async () => {
+  it("round-trips every bucket's entries in order, for any entry size and tree depth", async () => {
     const text = fc.string({ unit: fc.constantFrom("a", "b", "\0", "~"), minLength: 1, maxLength: 40 });
     const entries = fc.uniqueArray(fc.tuple(text, fc.string({ maxLength: 3_000 })), {
       selector: ([key]) => key,
@@ -77,11 +77,11 @@ describe("A database file of bbolt that is written", () => {
     );
   });
 
-  it("keeps no more in memory than a run of pages, and begins before the entries end", async () => {
-    let asked = 0;
+  it("streams its output, buffering at most one run of pages", async () => {
+    let consumed = 0;
     function* pages(): Generator<ReturnType<typeof bytesEntry>[]> {
       for (const [key, value] of numbered(2_000, 1_000)) {
-        asked++;
+        consumed++;
         yield [bytesEntry(Buffer.from(key), Buffer.from(value))];
       }
     }
@@ -90,14 +90,17 @@ describe("A database file of bbolt that is written", () => {
     let written = 0;
     for await (const piece of pieces) {
       written += piece.length;
-      assert.ok(asked * 1_000 < written + 300_000, `${asked} entries are held at ${written} bytes`);
+      assert.ok(
+        consumed * 1_000 < written + 300_000,
+        `${consumed} entries were consumed, but only ${written} bytes written`,
+      );
     }
-    assert.equal(asked, 2_000);
+    assert.equal(consumed, 2_000);
   });
 
-  it("ends with an error when a bucket is larger than it said", async () => {
+  it("fails if a bucket exceeds its declared size", async () => {
     const bucket = bucketOf("key", numbered(100, 1_000));
     const { pieces } = encodeBolt([{ ...bucket, sizeMax: { entries: 1, bytes: 10, keyBytes: 10 } }]);
-    await assert.rejects(joined(pieces), /no larger than they said/);
+    await assert.rejects(joined(pieces), /exceeded its declared maximum size/);
   });
 });

@@ -42,8 +42,8 @@ async function recordsOf(reader: EtcdReader): Promise<number[]> {
   return found;
 }
 
-describe("A backup of etcd that is read", () => {
-  it("may be of a cluster that has nothing yet", async () => {
+describe("EtcdReader", () => {
+  it("reads an empty database", async () => {
     const { metadata } = await open({});
     assert.deepEqual([metadata.meta.currentRevision, metadata.meta.compactRevision], [1, -1]);
     assert.deepEqual([metadata.header.metadata.index, metadata.header.metadata.term], [1, 1]);
@@ -53,7 +53,7 @@ describe("A backup of etcd that is read", () => {
     );
   });
 
-  it("has the revision that --bump-revision has left, and no record of it", async () => {
+  it("takes the revision from the entry that --bump-revision writes, without yielding it as a record", async () => {
     const reader = await open({
       key: [record(5), [encodeRevision(1_005), ""]],
       meta: [["scheduledCompactRev", encodeRevision(1_005)]],
@@ -63,7 +63,7 @@ describe("A backup of etcd that is read", () => {
     assert.deepEqual([currentRevision, compactRevision, finishedCompactRevision], [1_005, 1_005, -1]);
   });
 
-  it("believes what we had said in it until etcd has gone on from there", async () => {
+  it("uses MetaStore's metadata only while the index and revision are unchanged", async () => {
     const origin = {
       ...{ clusterId: 0xc1n, memberId: 0x51n, memberName: "n1", productVersion: "0.1.0" },
       ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },
@@ -79,11 +79,11 @@ describe("A backup of etcd that is read", () => {
         })
       ).metadata;
     assert.deepEqual((await of(7n, 8)).origin, origin);
-    for (const facts of [await of(9n, 8), await of(7n, 9)])
-      assert.deepEqual([facts.origin, facts.header.clusterId, facts.meta.leaseTimeMs], [undefined, 0n, 0]);
+    for (const stale of [await of(9n, 8), await of(7n, 9)])
+      assert.deepEqual([stale.origin, stale.header.clusterId, stale.meta.leaseTimeMs], [undefined, 0n, 0]);
   });
 
-  it("is of a cluster version that we know, of one before, or of one that we refuse", async () => {
+  it("maps older cluster versions to the baseline and newer ones to an unsupported version", async () => {
     const versionOf = async (text: string) =>
       (await open({ cluster: [["clusterVersion", text]] })).metadata.meta.clusterVersion;
     assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [
@@ -96,7 +96,7 @@ describe("A backup of etcd that is read", () => {
     ]);
   });
 
-  it("is refused records that contradict themselves", async () => {
+  it("rejects inconsistent records, malformed revisions and invalid numbers", async () => {
     for (const changed of [
       { modRevision: 6 },
       { createRevision: 6 },
@@ -104,15 +104,18 @@ describe("A backup of etcd that is read", () => {
       { version: 0 },
       { version: 9 },
     ])
-      await assert.rejects(recordsOf(await open({ key: [record(5, changed)] })), /record 5\/0 says/);
-    await assert.rejects(open({ key: [["short", "x"]] }), /a revision is none/);
-    await assert.rejects(open({ meta: [["term", "short"]] }), /a number is cut off/);
+      await assert.rejects(
+        recordsOf(await open({ key: [record(5, changed)] })),
+        /record 5\/0 has inconsistent/,
+      );
+    await assert.rejects(open({ key: [["short", "x"]] }), /a revision key is malformed/);
+    await assert.rejects(open({ meta: [["term", "short"]] }), /a 64-bit number is truncated/);
     await assert.rejects(open({ meta: [["term", Buffer.alloc(8, 0xff)]] }), /out of range/);
   });
 
-  it("is refused two leases of one id", async () => {
+  it("rejects a lease stored under another lease's id", async () => {
     const lease = encodeLease({ id: 1n, ttlSeconds: 5, leftMs: undefined });
     const leases = (await open({ lease: [1n, 2n].map((id) => [encodeUint64(id), lease]) })).leases();
-    await assert.rejects(leases.next(), /a lease stands under another one's id/);
+    await assert.rejects(leases.next(), /a lease is stored under the id of another lease/);
   });
 });

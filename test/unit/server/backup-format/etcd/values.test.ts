@@ -22,8 +22,8 @@ const member = {
   isLearner: false,
 };
 
-describe("What etcd's buckets hold", () => {
-  it("is JSON as etcd 3.7.4 writes it for members and who votes, ids beyond 2^53 included", () => {
+describe("Values in etcd's buckets", () => {
+  it("encodes members and the Raft configuration as etcd 3.7.4's JSON, including ids above 2^53", () => {
     assert.equal(
       encodeMember(member).toString(),
       '{"id":13703646208778057879,"peerURLs":["http://127.0.0.1:22001"],"name":"e1","clientURLs":["http://127.0.0.1:22000"]}',
@@ -39,22 +39,26 @@ describe("What etcd's buckets hold", () => {
     assert.deepEqual(decodeMember(id, encodeMember(member)), member);
   });
 
-  it("is a lease as etcd writes it, with what is left of it where etcd does not look", () => {
+  it("encodes a lease as etcd does, with the remaining time in a field that etcd ignores", () => {
     const stored = { id: 0x3897a29a7b3a0606n, ttlSeconds: 1_000, leftMs: undefined };
     assert.equal(encodeLease(stored).toString("latin1"), "\b\x86\x8c\xe8\xd9\xa7\xd3\xe8\xcb8\x10\xe8\x07");
     const running = { ...stored, leftMs: 0 };
     assert.deepEqual(decodeLease(encodeLease(running), true), running);
-    assert.deepEqual(decodeLease(encodeLease(running), false), stored, "etcd has renewed it since");
+    assert.deepEqual(
+      decodeLease(encodeLease(running), false),
+      stored,
+      "the remaining time is ignored once etcd has used the database",
+    );
     const longest = { id: -1n, ttlSeconds: 9_000_000_000, leftMs: 9_000_000_000_000 };
     assert.ok(encodeLease(longest).length <= leaseBytesMax);
   });
 
-  it("has the time that is left from an etcd that writes checkpoints", () => {
+  it("reads the remaining time from etcd's lease checkpoint", () => {
     const bytes = Buffer.from([0x08, 5, 0x10, 60, 0x18, 7]);
     assert.deepEqual(decodeLease(bytes, false), { id: 5n, ttlSeconds: 60, leftMs: 7_000 });
   });
 
-  it("is refused when it is something else", () => {
+  it("rejects malformed origins, members and ids", () => {
     const origin = {
       ...{ clusterId: id, memberId: 1n, memberName: "n1", productVersion: "0.1.0" },
       ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },

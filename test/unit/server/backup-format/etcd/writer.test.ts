@@ -22,8 +22,8 @@ async function bucketsOf(state: StateMachine): Promise<(name: string) => Promise
 
 const number = (value: number): string => Buffer.from([0, 0, 0, 0, 0, 0, 0, value]).toString("latin1");
 
-describe("A backup in the form of etcd 3.7", () => {
-  it("has etcd's buckets, their keys and values as etcd 3.7.4 writes them", async () => {
+describe("encodeBackup", () => {
+  it("writes the same buckets, keys and values as etcd 3.7.4", async () => {
     const state = createState();
     state.store.put(putRequest("a", "1"));
     state.store.put(putRequest("b", "2"));
@@ -49,7 +49,7 @@ describe("A backup in the form of etcd 3.7", () => {
     assert.deepEqual(await bucket("auth"), []);
   });
 
-  it("has users and roles as etcd 3.7.4 writes them, and gives them back", async () => {
+  it("writes users and roles as etcd 3.7.4 does, and reads them back", async () => {
     const state = createState();
     const permission = { permType: 2, key: fromUtf8("a"), rangeEnd: fromUtf8("b") };
     for (const change of [
@@ -80,7 +80,7 @@ describe("A backup in the form of etcd 3.7", () => {
     assert.equal(authRecordsOf(authBuckets(EMPTY)), EMPTY);
   });
 
-  it("has leases in the order of their ids, ids beyond 2^63 last, however many turns that takes", async () => {
+  it("sorts leases by unsigned id across several batches", async () => {
     const state = createState();
     const prng = createPrng(3);
     const ids = Array.from({ length: 5_000 }, (_, i) =>
@@ -93,7 +93,7 @@ describe("A backup in the form of etcd 3.7", () => {
     assert.deepEqual(keys, keys.toSorted());
   });
 
-  it("is never larger than it said at first, for states of any kind and in any stage of a compaction", async () => {
+  it("never exceeds its announced size, for random states and during compaction", async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const state = busyState(seed, 30 * seed);
       await backupOf(state);
