@@ -1,18 +1,29 @@
+/** Runs the commands of the operations guides, which all work on the TLS cluster that deployment.md creates. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
 
-const page = readCommandBlocks("operations/deployment.md");
-const isForServices = (block: string): boolean => block.includes("systemctl");
-const blocksOf = (section: string): readonly string[] => page.get(section) ?? assert.fail(section);
+/** The command blocks of all guides by section heading, in the order in which they run. */
+const sections = ["deployment", "monitoring", "upgrading", "tls", "backup-restore"]
+  .flatMap((name) => [...readCommandBlocks(`docs/operations/${name}.md`)])
+  .filter(([, blocks]) => blocks.length > 0);
+const blocksOf = (heading: string): readonly string[] =>
+  new Map(sections).get(heading) ?? assert.fail(`no section with commands is named "${heading}"`);
+const usesSystemd = (block: string): boolean => block.includes("systemctl");
+
+const expectedOutput: Record<string, RegExp> = {
+  "Replace a member": /promoted in cluster/,
+  "Test a backup": /^hello/m,
+  "Restore a cluster": /^hello/m,
+};
 
 /**
- * Takes the place of what a test does not have: root, systemd, which here runs a service once when it is enabled, and Prometheus.
- * test/e2e/docs/alert-rules.test.ts judges the rules.
+ * Replaces what a test cannot use: root privileges, Prometheus and systemd. The `systemctl` stub runs a service once when it
+ * is enabled. alert-rules.test.ts evaluates the alert rules.
  */
-const standIns = `
+const stubs = `
 useradd() { :; }
 chown() { :; }
 prometheus() { :; }
@@ -27,47 +38,60 @@ systemctl() {
 }
 `;
 
-describe("What docs/operations/deployment.md says", () => {
+describe("Operations guides", () => {
   let terminal: Terminal;
   beforeEach(() => {
-    terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-production-")));
+    terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-operations-")));
   });
   afterEach(async () => {
     await terminal.close();
     rmSync(terminal.folder, { recursive: true, force: true });
   });
 
-  it("makes a cluster with TLS, a backup, a trial of it, a new member and a restored cluster, line by line", async function () {
-    this.timeout(180_000);
-    await terminal.type(standIns);
-    for (const [title, blocks] of page) {
-      const printed: string[] = [];
-      for (const block of blocks) if (!isForServices(block)) printed.push(await terminal.type(block));
-      if (title === "Three members") await refuseStrangers(terminal);
-      if (title === "Replace a dead member") assert.match(printed.join(""), /promoted in cluster/);
-      if (/^(Try the restore|Disaster)$/.test(title)) assert.match(printed.join(""), /^hello/m);
+  it("deploy a TLS cluster, change its members, restart them, rotate its certificates and restore it from a backup", async function () {
+    this.timeout(240_000);
+    // Fails if a heading in `expectedOutput` has been renamed.
+    Object.keys(expectedOutput).forEach(blocksOf);
+    await terminal.type(stubs);
+    for (const [heading, blocks] of sections) {
+      // A reader is never fast enough to change the membership within five seconds of a member's start.
+      if (/^(Replace|Add) a member$/.test(heading)) await terminal.type("sleep 6");
+      let output = "";
+      for (const block of blocks) if (!usesSystemd(block)) output += await terminal.type(block);
+      assert.match(output, expectedOutput[heading] ?? /^/);
+      if (heading === "Connect to the cluster") await assertCertificatesRequired(terminal);
     }
   });
 
-  it("runs a member and the backup as services", async function () {
+  it("run a member and the backup job as systemd services", async function () {
     this.timeout(60_000);
-    /** One member alone: what is tried is how it is started. */
-    const onHost = (block = ""): string =>
+    /** Redirects system paths to the test folder, and reduces the cluster to n1, which is enough to test the units. */
+    const localize = (block = ""): string =>
       block
         .replaceAll("/etc/systemd/system", "units")
         .replaceAll("/var/lib", join(terminal.folder, "var"))
         .replace(/^(initial-cluster: n1|METASTORE_ENDPOINTS)(=[^,]+),.*$/gm, "$1$2");
-    const [settings, , admin] = blocksOf("Three members");
-    const [backup, timer] = blocksOf("Backups");
-    const blocks = [...blocksOf("Certificates"), settings, "mkdir units", ...blocksOf("As services"), admin];
-    for (const block of [standIns, ...blocks, backup, timer]) await terminal.type(onHost(block));
-    await terminal.type(onHost("until ls /var/lib/metastore/backups/*.snap; do sleep 0.1; done"));
+    const blocks = [
+      stubs,
+      ...blocksOf("Create the certificates"),
+      ...blocksOf("Write the config files"),
+      "mkdir units",
+      ...[
+        "Start the members with systemd",
+        "Connect to the cluster",
+        "Save a backup",
+        "Schedule backups",
+      ].flatMap(blocksOf),
+      "until ls /var/lib/metastore/backups/*.snap; do sleep 0.1; done",
+    ];
+    for (const block of blocks) await terminal.type(localize(block));
   });
 });
 
-async function refuseStrangers(terminal: Terminal): Promise<void> {
-  const stranger = "METASTORE_CERT= METASTORE_KEY= metastore get greeting";
-  assert.match(await terminal.type(`${stranger} || echo "exit code $?"`), /exit code 4/);
+/** Asserts that the client port rejects a client without a certificate, and that the peer port rejects a client's certificate. */
+async function assertCertificatesRequired(terminal: Terminal): Promise<void> {
+  const withoutCertificate = "METASTORE_CERT= METASTORE_KEY= metastore get greeting";
+  assert.match(await terminal.type(`${withoutCertificate} || echo "exit code $?"`), /exit code 4/);
   const statusAtPeerPort = (name: string): Promise<string> =>
     terminal.type(`node -e '
       const [ca, cert, key] = ["peer-ca.pem", "${name}.pem", "${name}.key"].map((file) => fs.readFileSync(file));

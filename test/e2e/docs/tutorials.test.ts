@@ -1,35 +1,63 @@
+/** Runs the commands of the README and of each self-contained guide from top to bottom, each page in a new shell. */
+import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { repositoryRoot } from "../../support/harness/index.ts";
 import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
 
-/** metastore is on the path already, other clients may be missing, and a busy computer takes longer. */
-const standIns = `
+/** For each page, the output that its text promises. */
+const expectedOutput: Record<string, readonly RegExp[]> = {
+  "README.md": [/^config\/color\tblue$/m, /^put config\/color green$/m],
+  "docs/getting-started.md": [
+    /^config\/size\tlarge$/m,
+    /^PUT\tconfig\/color\tgreen$/m,
+    /^config\/color is green$/m,
+    /^put config\/color red$/m,
+    /^still available/m,
+  ],
+  "docs/guides/scripting.md": [/^blue$/m, /"code":"NOT_FOUND"/, /^using the default$/m, /^already claimed$/m],
+  "docs/guides/http-api.md": [/^ETag: "2"/m, /^HTTP\/1.1 412/m, /"more":true/, /"value":"YmFy"/],
+  "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
+};
+
+/**
+ * Replaces npm, because the package is already built, and programs that may be missing. Lengthens each `sleep` for busy
+ * machines. The variables point the clients to the port that `Terminal` substitutes for 2379.
+ */
+const stubs = `
 export METASTORE_ENDPOINTS=127.0.0.1:2379 ETCDCTL_ENDPOINTS=127.0.0.1:2379
+mkdir node_modules && ln -s "${repositoryRoot}" node_modules/metastore-kv
 npm() { :; }
 sleep() { command sleep $(($1 * 2 - 1)); }
-for each in etcdctl jq; do command -v $each || eval "$each() { cat /dev/stdin; }"; done
+command -v etcdctl || etcdctl() { :; }
+command -v jq || jq() { cat >/dev/null; echo blue; }
 `;
 
-/** Says which ports a server takes that is not told any: others may be using them here. */
-const withPorts = (block: string): string =>
+/** Spells out the default ports of a member, so that `Terminal` can replace them with free ones. */
+const withExplicitPorts = (block: string): string =>
   block.replace(
-    /^metastore serve(?=( --port \d+)? &$)/gm,
+    /^metastore serve(?= 2>\S+ &$)/gm,
     "$& --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380",
   );
 
-describe("README.md", () => {
-  it("has commands that run in the order in which they stand", async function () {
-    this.timeout(120_000);
-    const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-readme-")));
-    try {
-      await terminal.type(standIns);
-      const blocks = [...readCommandBlocks("../README.md").values()].flat();
-      // The live screen is for a terminal: test/integration/commands/terminal.test.ts has one.
-      for (const block of blocks) if (!block.includes("--tui")) await terminal.type(withPorts(block));
-    } finally {
-      await terminal.close();
-      rmSync(terminal.folder, { recursive: true, force: true });
-    }
-  });
+describe("README and guides", () => {
+  for (const [path, patterns] of Object.entries(expectedOutput)) {
+    it(`${path} has commands that succeed in order and print the documented output`, async function () {
+      this.timeout(120_000);
+      const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-guide-")));
+      try {
+        await terminal.type(stubs);
+        let output = "";
+        for (const block of [...readCommandBlocks(path).values()].flat()) {
+          // The dashboard needs a real terminal. test/integration/commands/terminal.test.ts covers it.
+          if (!block.includes("--tui")) output += await terminal.type(withExplicitPorts(block));
+        }
+        for (const pattern of patterns) assert.match(output, pattern);
+      } finally {
+        await terminal.close();
+        rmSync(terminal.folder, { recursive: true, force: true });
+      }
+    });
+  }
 });

@@ -26,14 +26,13 @@ const commandFiles = matching(/^test\/integration\//);
 const toolFiles = matching(
   /^test\/(simulation\/model-check|tooling\/(bench|checkers|cluster|crash|etcd-suites|simulation|protocol))\//,
 );
-const guideFiles = matching(/^test\/e2e\/cluster\/(readme|in-production|alerts)\.test/);
+const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
+const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
 const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
-const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
-  (file) => ![...guideFiles, ...operatorFiles].includes(file),
-);
+const clusterFiles = matching(/^test\/e2e\/cluster\//).filter((file) => !operatorFiles.includes(file));
 
 /** Every test file that no other group claims, so that a new file cannot be left out by accident. */
-const unitFiles = matching(/^test\/(?!e2e\/cluster|compatibility)/).filter(
+const unitFiles = matching(/^test\/(?!e2e\/(cluster|docs)|compatibility)/).filter(
   (file) => ![...commandFiles, ...toolFiles].includes(file),
 );
 
@@ -55,7 +54,11 @@ export const defaultSuites: readonly Suite[] = [
   { name: "Formatting, lint, layers and types", command: script("check"), isOneTest: true },
   { name: "Unit and property tests", command: inParallel(3, unitFiles) },
   { name: "Commands and the installed package", command: inParallel(2, commandFiles) },
-  { name: "README and production guide", command: mocha(...guideFiles), requires: ["bash", "curl"] },
+  {
+    name: "Commands in the README and the guides",
+    command: mocha(...guideFiles),
+    requires: ["bash", "curl"],
+  },
   {
     name: "Simulator, mixed engines",
     command: script("test:simulation", "--seeds 10 --time 30s --storage mixed --jobs 2"),
@@ -99,7 +102,7 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
   { name: "Simulator finds past defects again", command: script("test:simulation", "--mended --sample") },
   {
     name: "Clusters under faults, and the runbook",
-    command: mocha(...clusterFiles),
+    command: mocha(...clusterFiles, ...runbookFiles),
     requires: ["bash", "curl"],
   },
   { name: "Operator scenarios", command: mocha(...operatorFiles) },

@@ -1,11 +1,22 @@
+/** Extracts the commands from the documentation, so that tests can run them exactly as a reader would. */
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { repositoryRoot } from "../../../support/harness/programs.ts";
 
-/** The blocks of commands of a page in docs/, by section; those before the first section have the title "". */
-export function readCommandBlocks(name: string): ReadonlyMap<string, readonly string[]> {
-  const text = readFileSync(new URL(`../../../../docs/${name}`, import.meta.url), "utf8");
+/**
+ * Returns the `sh` code blocks of a Markdown file, grouped by the `##` or `###` heading above them. Blocks before the first
+ * heading have the key "". A `js` block that starts with `// NAME.mjs` becomes a command that writes that file.
+ *
+ * @param path - Path of the file, relative to the repository root.
+ */
+export function readCommandBlocks(path: string): ReadonlyMap<string, readonly string[]> {
+  const text = readFileSync(join(repositoryRoot, path), "utf8").replace(
+    /^```js\n\/\/ (\S+\.mjs)\n(.*?)^```$/gms,
+    (_, file, source) => `\`\`\`sh\ncat > ${file} <<'END'\n${source}END\n\`\`\``,
+  );
   return new Map(
     text
-      .split(/^## /m)
+      .split(/^###? /m)
       .map((section): [string, string[]] => [
         section.startsWith("# ") ? "" : section.slice(0, section.indexOf("\n")),
         [...section.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => block as string),
@@ -13,5 +24,5 @@ export function readCommandBlocks(name: string): ReadonlyMap<string, readonly st
   );
 }
 
-/** The page for operators in trouble; what stands before its first section starts the cluster. */
-export const runbook = readCommandBlocks("operations/troubleshooting.md");
+/** The command blocks of the troubleshooting guide. The section "Example cluster" starts the cluster that the others use. */
+export const runbook = readCommandBlocks("docs/operations/troubleshooting.md");
