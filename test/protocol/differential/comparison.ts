@@ -3,11 +3,12 @@
 import type { TransportFactory } from "../../../src/server/api/index.ts";
 import { Random } from "../random.ts";
 import type { CallPlan } from "./call-plan.ts";
+import { makeClientPlan } from "./client-plans.ts";
 import { TransportFixture } from "./fixture.ts";
 import { findKnownDifference, type KnownDifference } from "./known-differences.ts";
 import { type Difference, differencesOf, type Outcome } from "./outcome.ts";
 import { makeStorePlan } from "./store-plans.ts";
-import { makeClientPlan, makeSyntheticPlan } from "./synthetic-plans.ts";
+import { makeSyntheticPlan } from "./synthetic-plans.ts";
 
 /** Number of concurrent calls. */
 const CONCURRENCY = 48;

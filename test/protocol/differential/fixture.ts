@@ -13,7 +13,7 @@ import { CallRecords } from "./call-records.ts";
 import { GrpcCaller } from "./grpc-caller.ts";
 import { Http2Caller } from "./http2-caller.ts";
 import type { Outcome } from "./outcome.ts";
-import { sizeLimits } from "./synthetic-plans.ts";
+import { sizeLimits } from "./plan-parts.ts";
 
 /** A node whose responses do not depend on time: a live lease always reports its full TTL. */
 class TimelessNode extends FakeNode {

@@ -10,7 +10,7 @@ import { HANDLER_TIMEOUT_MS, TIMEOUT_MS, waitForEvent } from "../timeout.ts";
 import type { RawPlan, Step } from "./call-plan.ts";
 import { CALL_ID, type CallRecord, type CallRecords, describeMessage } from "./call-records.ts";
 import { decodedText, handlerOutcome, type Outcome } from "./outcome.ts";
-import { grpcHeaders } from "./synthetic-plans.ts";
+import { grpcHeaders } from "./plan-parts.ts";
 
 const emptyMessage = Buffer.alloc(5);
 const SHARED_SESSIONS = 3;

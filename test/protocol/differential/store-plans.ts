@@ -30,7 +30,7 @@ import { type ByteString, EMPTY, fromUtf8, OPEN_END } from "../../../src/lib/byt
 import type { Random } from "../random.ts";
 import { SYNTHETIC } from "../synthetic-methods.ts";
 import type { RawPlan, Step } from "./call-plan.ts";
-import { framed, grpcHeaders, pieces } from "./synthetic-plans.ts";
+import { framed, grpcHeaders, pieces } from "./plan-parts.ts";
 
 const KEYS = 12;
 /** A snapshot contains the remaining time of each lease, so its bytes depend on the time. */

@@ -1,16 +1,20 @@
+/** Random calls to the synthetic methods with a plain HTTP/2 client, including malformed calls. */
+
 import { deflateSync, gzipSync } from "node:zlib";
-import { errorTable } from "../../../src/lib/errors.ts";
 import type { Random } from "../random.ts";
-import { type FailureSpec, type PourSpec, SYNTHETIC } from "../synthetic-methods.ts";
-import type { ClientPlan, RawPlan, Step } from "./call-plan.ts";
-
-/** The size limits of both transports. Some plans test values around them. */
-export const sizeLimits = { messageBytesMax: 65_536, headerBytesMax: 16_384 } as const;
-
-const CANCEL = 8;
-const resetCodes = [0, 1, 2, 5, 7, CANCEL, 11] as const;
-
-export const grpcHeaders = { "content-type": "application/grpc", te: "trailers" } as const;
+import { SYNTHETIC } from "../synthetic-methods.ts";
+import type { RawPlan, Step } from "./call-plan.ts";
+import {
+  anyFailure,
+  anyMessage,
+  anyPour,
+  framed,
+  grpcHeaders,
+  json,
+  pieces,
+  sizeLimits,
+  wholeBody,
+} from "./plan-parts.ts";
 
 interface Recipe {
   readonly weight: number;
@@ -18,71 +22,8 @@ interface Recipe {
   make(draw: Random): Partial<Omit<RawPlan, "name" | "via">> & { readonly steps: readonly Step[] };
 }
 
-/** Returns a gRPC message with its length prefix. */
-export function framed(message: Buffer, flag = 0, claimedLength = message.length): Buffer {
-  const head = Buffer.alloc(5);
-  head[0] = flag;
-  head.writeUInt32BE(claimedLength, 1);
-  return Buffer.concat([head, message]);
-}
-
-/** Splits `bytes` at random offsets. */
-export function pieces(draw: Random, bytes: Buffer): Buffer[] {
-  const cuts = Array.from({ length: draw.below(4) }, () => draw.below(bytes.length + 1)).sort(
-    (a, b) => a - b,
-  );
-  const ends = [...cuts, bytes.length];
-  return ends
-    .map((end, at) => bytes.subarray(at === 0 ? 0 : ends[at - 1], end))
-    .filter((piece) => piece.length > 0);
-}
-
-function anyMessage(draw: Random): Buffer {
-  if (draw.oneIn(12)) return Buffer.alloc(draw.between(1_000, 40_000), draw.below(256));
-  return draw.bytes(draw.below(40));
-}
-
-/**
- * Returns steps that send a complete request body, either with END_STREAM or followed by an empty DATA frame
- * that has it.
- */
-function wholeBody(draw: Random, body: Buffer): Step[] {
-  if (draw.oneIn(3)) return [{ do: "finish", bytes: body }];
-  return [{ do: "send", pieces: pieces(draw, body) }, { do: "finish" }];
-}
-
-const json = (spec: PourSpec | FailureSpec): Buffer => Buffer.from(JSON.stringify(spec));
-
-const texts = [
-  "",
-  "plain",
-  "100% sure, ü",
-  "tab\tand\nline",
-  "%41 %zz %",
-  "# & ? = + ; ' \" < >",
-  "日本語 😀",
-  " spaces at both ends ",
-  "\u007f\u0001 control",
-  "x".repeat(3_000),
-];
-
-export function anyFailure(draw: Random): FailureSpec {
-  switch (draw.below(4)) {
-    case 0:
-      return { kind: "row", row: draw.pick(Object.keys(errorTable) as (keyof typeof errorTable)[]) };
-    case 1:
-      return { kind: "unexpected", text: draw.pick(texts) };
-    case 2:
-      return { kind: "non-error", text: draw.pick(texts) };
-    default:
-      return { kind: "status", code: draw.between(1, 16), text: draw.pick(texts) };
-  }
-}
-
-function anyPour(draw: Random): PourSpec {
-  const spec = { count: draw.below(30), bytes: draw.pick([0, 1, 100, 3_000]) };
-  return draw.oneIn(4) ? { ...spec, failure: anyFailure(draw) } : spec;
-}
+const CANCEL = 8;
+const resetCodes = [0, 1, 2, 5, 7, CANCEL, 11] as const;
 
 const unaryPath = (draw: Random): string => `${SYNTHETIC}/${draw.pick(["Echo", "EchoLater"])}`;
 
@@ -608,64 +549,4 @@ export function makeSyntheticPlan(draw: Random): RawPlan {
     usesStore: false,
     ...made,
   };
-}
-
-/** Returns a random call for the `@grpc/grpc-js` client. */
-export function makeClientPlan(draw: Random): ClientPlan {
-  const kind = draw.pick(["unary", "serverStream", "duplex"] as const);
-  const base = {
-    via: "grpc-js" as const,
-    kind,
-    isRace: false,
-    usesStore: false,
-    metadata: clientMetadata(draw),
-    deadlineMs: draw.oneIn(3) ? 60_000 : undefined,
-    cancelAt: undefined,
-  };
-  const at = (method: string): string => `${SYNTHETIC}/${method}`;
-  if (draw.oneIn(8)) {
-    const method = { unary: "Never", serverStream: "Silent", duplex: "Quiet" }[kind];
-    const isCancelled = draw.oneIn(2);
-    return {
-      ...base,
-      name: isCancelled ? "client that cancels" : "client whose deadline passes",
-      path: at(method),
-      messages: [draw.bytes(3)],
-      deadlineMs: isCancelled ? undefined : 60,
-      cancelAt: isCancelled ? "message" : undefined,
-      // The client's own timer may reset the stream before the server's deadline passes. The handler sees a
-      // cancellation either way.
-      isRace: !isCancelled,
-    };
-  }
-  if (draw.oneIn(8))
-    return { ...base, name: "client and unknown method", path: at("Nothing"), messages: [draw.bytes(3)] };
-  if (kind === "unary") {
-    if (draw.oneIn(3)) {
-      const path = at(draw.pick(["Fail", "FailLater"]));
-      return { ...base, name: "client and failure", path, messages: [json(anyFailure(draw))] };
-    }
-    return {
-      ...base,
-      name: "client and echo",
-      path: at(draw.pick(["Echo", "EchoLater"])),
-      messages: [anyMessage(draw)],
-    };
-  }
-  if (kind === "serverStream") {
-    return { ...base, name: "client and server stream", path: at("Pour"), messages: [json(anyPour(draw))] };
-  }
-  const messages = Array.from({ length: draw.below(20) }, () => anyMessage(draw));
-  return { ...base, name: "client and duplex", path: at(draw.pick(["Chat", "Paced"])), messages };
-}
-
-function clientMetadata(draw: Random): [string, string][] {
-  return Array.from({ length: draw.below(4) }, (): [string, string] =>
-    draw.pick([
-      ["x-text", draw.text(20)],
-      ["x-bytes-bin", draw.bytes(draw.below(12)).toString("latin1")],
-      ["hasleader", "true"],
-      ["X-Upper", "Case"],
-    ]),
-  );
 }

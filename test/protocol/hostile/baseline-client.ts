@@ -4,11 +4,11 @@
  * message with the measurements since the previous one.
  */
 
-/** The measurements that this process reports. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { SYNTHETIC } from "../synthetic-methods.ts";
 import { BaselineCaller } from "./baseline-caller.ts";
 
+/** The measurements that this process reports. */
 export interface BaselineLap {
   readonly failures: readonly string[];
   /** The latency of each call, in milliseconds. */

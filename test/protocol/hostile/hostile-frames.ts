@@ -25,9 +25,10 @@ import { stolenMs } from "../../bench/harness/machine.ts";
 import { medianOf, quantile } from "../../bench/harness/statistics.ts";
 import { TIMEOUT_MS } from "../timeout.ts";
 import { transports } from "../transports.ts";
+import type { AttackContext, FrameCase } from "./attacks.ts";
 import type { BaselineLap } from "./baseline-client.ts";
 import { HostileConnection } from "./hostile-connection.ts";
-import { type AttackContext, type FrameCase, frameCases } from "./hostile-frame-cases.ts";
+import { frameCases } from "./hostile-frame-cases.ts";
 import type { CallCounts, ServerPorts, ServerRequest } from "./hostile-server.ts";
 
 const { values: flags } = parseArgs({

@@ -1,7 +1,74 @@
 import assert from "node:assert/strict";
 import { readSettings } from "../../../../../../src/server/api/grpc/http2/control-frames.ts";
 import { ConnectionError, http2Error, setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
-import { settingsFrame } from "../frame-peer.ts";
+import { callOf, contentOf, pingFrame, settingsFrame, uint32, windowUpdate } from "../frame-peer.ts";
+import { assertServes, echoed, nothing, opened, timesOf } from "./connection-fixture.ts";
+
+describe("ControlFrames", () => {
+  describe("SETTINGS", () => {
+    it("is acknowledged before any DATA that it allows is sent", () => {
+      const peer = opened({}, [[initialWindowSize, 0]]);
+      assert.deepEqual(peer.send(callOf(1, "Echo", contentOf(10))), ["HEADERS 1"]);
+      assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 100]])), [
+        "SETTINGS ACK",
+        "DATA 1 15",
+        "HEADERS 1 END",
+      ]);
+    });
+
+    it("can make a stream's window negative, which blocks the stream until the window is positive", () => {
+      const peer = opened({}, [[initialWindowSize, 200_000]]);
+      assert.deepEqual(peer.send(callOf(1, "Pour", uint32(100_000))), [
+        "HEADERS 1",
+        ...["DATA 1 16384", "DATA 1 16384", "DATA 1 16384", "DATA 1 16383"],
+      ]);
+      assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 1_000]])), ["SETTINGS ACK"]);
+      assert.deepEqual(peer.send(windowUpdate(0, 1_000_000)), []);
+      assert.deepEqual(peer.send(windowUpdate(1, 64_535)), []);
+      assert.deepEqual(peer.send(windowUpdate(1, 1)), ["DATA 1 1"]);
+      assertServes(peer, 3);
+      assert.deepEqual(peer.send(windowUpdate(1, 100_000)), [
+        ...["DATA 1 16384", "DATA 1 16384", "DATA 1 1701"],
+        "HEADERS 1 END",
+      ]);
+    });
+
+    it("closes the connection if it overflows a stream's window (CVE-2026-21714)", () => {
+      const peer = opened();
+      peer.send(callOf(1, "Never", nothing), windowUpdate(1, 2_147_483_647 - 65_535));
+      assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 65_536]])), [
+        "GOAWAY 1 FLOW_CONTROL_ERROR",
+      ]);
+    });
+  });
+
+  describe("PING acknowledgement", () => {
+    it("is sent within a millisecond, with or without an open call", () => {
+      const peer = opened();
+      assert.deepEqual(peer.send(pingFrame()), []);
+      peer.clock.advance(1);
+      assert.deepEqual(peer.read(), ["PING ACK"]);
+      assert.deepEqual(peer.send(callOf(1, "Never", nothing), pingFrame()), []);
+      peer.clock.advance(1);
+      assert.deepEqual(peer.read(), ["PING ACK"]);
+    });
+
+    it("is sent once, together with a response that is ready earlier", () => {
+      const peer = opened();
+      assert.deepEqual(peer.send(pingFrame()), []);
+      assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["PING ACK", ...echoed(1)]);
+      peer.clock.advance(5);
+      assert.deepEqual(peer.read(), []);
+    });
+
+    it("is not delayed if many acknowledgements are queued", () => {
+      const peer = opened();
+      const [first, ...rest] = peer.send(callOf(1, "Never", nothing), timesOf(100, pingFrame()));
+      assert.equal(first, "PING ACK");
+      assert.ok(rest.length > 0);
+    });
+  });
+});
 
 type Setting = readonly [id: number, value: number];
 
