@@ -38,7 +38,7 @@ describe("Discovery through another cluster", () => {
     const service = await fixture.start();
     const endpoint = service.addresses.client[0] ?? "";
     const client = fixture.connect(service);
-    await assert.rejects(start("early", endpoint), /_config\/size does not say/);
+    await assert.rejects(start("early", endpoint), /_config\/size does not contain a valid cluster size/);
     await client.kv.put(`${registry}/_config/size`, "2");
     const [a, b] = await Promise.all([start("a", endpoint), start("b", endpoint)]);
     assert.equal(a.clusterId, b.clusterId);
@@ -46,7 +46,7 @@ describe("Discovery through another cluster", () => {
     assert.equal((await fixture.connect(b).kv.get("k"))?.value.toString(), "v");
     await assert.rejects(start("late", endpoint), (error) => {
       assert.ok(error instanceof UsageError);
-      return /has all of its 2 members without this one/.test(error.message);
+      return /is full: 2 other members have already registered/.test(error.message);
     });
   });
 
@@ -54,7 +54,11 @@ describe("Discovery through another cluster", () => {
     const service = await fixture.start();
     for (const size of ["-1", "0", "1.5", "NaN", "1e99", ""]) {
       await fixture.connect(service).kv.put(`${registry}/_config/size`, size);
-      await assert.rejects(start("a", service.addresses.client[0] ?? ""), /_config\/size does not say/, size);
+      await assert.rejects(
+        start("a", service.addresses.client[0] ?? ""),
+        /_config\/size does not contain a valid cluster size/,
+        size,
+      );
     }
   });
 
