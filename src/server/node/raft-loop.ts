@@ -119,7 +119,9 @@ export class RaftLoop {
     readonly clock: Clock;
     readonly sink: RaftLoopSink;
     readonly memberId: bigint;
-    /** The commit index recovered from disk. */ readonly durableCommit: number /** Index of the last membership change in the recovered log, or 0. */;
+    /** The commit index recovered from disk. */
+    readonly durableCommit: number;
+    /** Index of the last membership change in the recovered log, or 0. */
     readonly changeIndex: number;
     /** Returns the number of applied entries to keep in memory for followers that lag slightly. */
     readonly entriesKept: () => number;
