@@ -49,7 +49,7 @@ function setUp() {
       leaseGranted: (ttl) => seen.push(`granted ${ttl}`),
       leaseRevoked: (id) => seen.push(`revoked ${id}`),
       outdated: () => seen.push("outdated"),
-      applied: () => assert.fail("this state loads nothing"),
+      applied: () => assert.fail("the memory engine applies no prefetch batches"),
     },
   });
   let index = 0;
@@ -72,7 +72,7 @@ function setUp() {
 }
 
 describe("Applier", () => {
-  it("answers the commands of its own run, and nobody for those of others", () => {
+  it("resolves only the proposals of its own incarnation, but applies all commands", () => {
     const { answers, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
     command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, incarnationId: 8 });
@@ -83,19 +83,19 @@ describe("Applier", () => {
     assert.deepEqual([index, term], [3, 3]);
   });
 
-  it("applies a command of its own run as it is at hand, and decodes that of any other", async () => {
+  it("uses the cached command for its own incarnation's entries and decodes all others", async () => {
     const { atHand, command, state } = setUp();
     const valueNow = async (): Promise<string | undefined> =>
       (await state.store.range(rangeRequest("a"))).kvs[0]?.value;
-    const asProposed: Command = { kind: "put", request: putRequest("a", "at hand") };
+    const asProposed: Command = { kind: "put", request: putRequest("a", "cached") };
     for (const sequence of [1, 2]) atHand.set(sequence, { id: { ...run, sequence }, command: asProposed });
     command({ kind: "put", request: putRequest("a", "in the log") });
-    assert.equal(await valueNow(), "at hand");
+    assert.equal(await valueNow(), "cached");
     command({ kind: "put", request: putRequest("a", "in the log") }, { proposer: 1n, incarnationId: 8 });
     assert.equal(await valueNow(), "in the log");
   });
 
-  it("answers a refusal by the state as an answer, and throws whatever else goes wrong", () => {
+  it("reports a state machine rejection to the caller and rethrows any other error", () => {
     const { answers, command, state } = setUp();
     command({ kind: "leaseRevoke", request: { id: 5n } });
     assert.deepEqual(answers, [[1, "etcdserver: requested lease not found"]]);
@@ -105,7 +105,7 @@ describe("Applier", () => {
     assert.throws(() => command({ kind: "leaseRevoke", request: { id: 5n } }), /a bug/);
   });
 
-  it("goes on behind entries that no version can have written, and stops at those of a newer one", async () => {
+  it("skips malformed entries and throws on entries written by a newer version", async () => {
     const { state, seen, installed, command, apply } = setUp();
     const digest = await digestOf(state);
     const context = Buffer.from([1, 2, 3]);
@@ -126,7 +126,7 @@ describe("Applier", () => {
     assert.throws(() => apply(entryType.confChange, newerChange), /newer version/);
   });
 
-  it("answers a refusal that comes after many turns as one, and goes on", async () => {
+  it("reports a rejection from a time-sliced transaction and continues with the next entry", async () => {
     const { applier, answers, command } = setUp();
     for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
     answers.length = 0;
@@ -151,7 +151,7 @@ describe("Applier", () => {
     ]);
   });
 
-  it("applies what is behind a command that takes many turns when that has ended, unless it is stopped", async () => {
+  it("applies later entries only after a time-sliced command finishes, and not if stopped meanwhile", async () => {
     for (const isStopped of [false, true]) {
       const { applier, answers, command, state } = setUp();
       for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
@@ -178,7 +178,7 @@ describe("Applier", () => {
     }
   });
 
-  it("installs a membership change that the state takes, and none in place of one that it refuses", () => {
+  it("passes an accepted membership change to Raft, and a rejected one with node id 0", () => {
     const { answers, installed, change, seen } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"]);
     change(confChangeType.addNode, 6n, ["http://a:1"]);
@@ -190,7 +190,7 @@ describe("Applier", () => {
     assert.deepEqual(answers[1], [2, "etcdserver: Peer URLs already exists"]);
   });
 
-  it("answers nobody for membership changes of other runs", () => {
+  it("resolves no proposal for a membership change from another incarnation or member", () => {
     const { answers, installed, change } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"], { proposer: 1n, incarnationId: 6 });
     change(confChangeType.addNode, 6n, ["http://b:1"], { proposer: 2n, incarnationId: 7 });
@@ -198,7 +198,7 @@ describe("Applier", () => {
     assert.deepEqual(answers, []);
   });
 
-  it("applies a command once, however often it is in the log, and none of a run that is over", () => {
+  it("applies a duplicated command once and skips commands of an outdated incarnation", () => {
     const { answers, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
     const again = (sequence: number, incarnationId = run.incarnationId): void => {
@@ -220,7 +220,7 @@ describe("Applier", () => {
     assert.deepEqual([state.store.currentRevision, seen], [before + 6, ["outdated"]]);
   });
 
-  it("tells of empty entries, and of leases granted and revoked", () => {
+  it("reports empty entries, lease grants and lease revocations to its sink", () => {
     const { seen, apply, command } = setUp();
     apply(entryType.normal, Buffer.alloc(0));
     command({ kind: "leaseGrant", id: 9n, ttl: 20, leaseTimeMs: 0 });

@@ -12,19 +12,19 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { createState, startMember } from "../../../simulation/members/state-member.ts";
 import { randomCommands } from "../../../simulation/workload/commands.ts";
-import { NodeWorld, SlowClock } from "./node-fixture.ts";
+import { NodeFixture, SlowClock } from "./node-fixture.ts";
 
-/** Two members that get the same commands: one has its records in memory, the other on disk. */
-async function twins(seed: number): Promise<{ readonly memory: NodeWorld; readonly disk: NodeWorld }> {
-  const memory = new NodeWorld(new SimFs({ seed }));
-  const disk = new NodeWorld(new SimFs({ seed }), new SimDiskDatabase({ seed }));
+/** Starts two independent members, one with the memory engine and one with the disk engine. */
+async function twins(seed: number): Promise<{ readonly memory: NodeFixture; readonly disk: NodeFixture }> {
+  const memory = new NodeFixture(new SimFs({ seed }));
+  const disk = new NodeFixture(new SimFs({ seed }), new SimDiskDatabase({ seed }));
   await memory.start();
   await disk.start();
   return { memory, disk };
 }
 
 /** Adds a second voter that never starts, bypassing the rule that it joins as a learner first. */
-async function addAbsentVoter(node: NodeWorld["node"]): Promise<void> {
+async function addAbsentVoter(node: NodeFixture["node"]): Promise<void> {
   const { prepareOnLeader } = MemberChanges.prototype;
   MemberChanges.prototype.prepareOnLeader = (type, _id, change) => ({ type, change });
   try {
@@ -34,7 +34,7 @@ async function addAbsentVoter(node: NodeWorld["node"]): Promise<void> {
   }
 }
 
-async function contentOf(world: NodeWorld): Promise<unknown> {
+async function contentOf(world: NodeFixture): Promise<unknown> {
   const { store, lessor } = world.member.state;
   await world.settle(store.compactionFinished());
   const { hash } = await world.settle(store.hashKv(0));
@@ -50,7 +50,7 @@ async function contentOf(world: NodeWorld): Promise<unknown> {
   };
 }
 
-async function run(world: NodeWorld, commands: readonly Command[]): Promise<unknown[]> {
+async function run(world: NodeFixture, commands: readonly Command[]): Promise<unknown[]> {
   const answers = commands.map((command) =>
     world.node.propose(command as never).then(
       (answer: unknown) => answer,
@@ -60,11 +60,11 @@ async function run(world: NodeWorld, commands: readonly Command[]): Promise<unkn
   return await world.settle(Promise.all(answers));
 }
 
-describe("A member whose records are on disk", function () {
+describe("DurableState (a member with the disk engine)", function () {
   this.timeout(60_000);
 
   for (const mode of ["clean", "torn", "dropped"] as const) {
-    it(`answers as one in memory does, over restarts and crashes (${mode})`, async () => {
+    it(`returns the same results as the memory engine across restarts and crashes (${mode})`, async () => {
       for (let seed = 1; seed <= 4; seed++) {
         const { memory, disk } = await twins(seed);
         const prng = createPrng(seed);
@@ -81,7 +81,7 @@ describe("A member whose records are on disk", function () {
     });
   }
 
-  it("keeps members with the log index that they belong to: of two voters none acknowledges alone", async () => {
+  it("persists the membership with its log index, so one of two voters cannot serve alone after a restart", async () => {
     for (let seed = 1; seed <= 12; seed++) {
       const { disk } = await twins(seed);
       await disk.settle(disk.put("a1", "1"));
@@ -105,14 +105,19 @@ describe("A member whose records are on disk", function () {
         clock.advance(10);
         await nextTurn();
       }
-      assert.equal(hasStarted, false, `seed ${seed}: one of two voters cannot read, nor write`);
-      assert.deepEqual(failures, [], `seed ${seed}: it waits for the other one`);
+      assert.equal(hasStarted, false, `seed ${seed}: one of two voters must not finish starting alone`);
+      assert.deepEqual(
+        failures,
+        [],
+        `seed ${seed}: the member must wait for the other voter without failing`,
+      );
     }
   });
 
-  it("writes its users when they change, not with every command, and has them after a restart", () => {
+  it("persists users only when they change, and recovers them after a restart", () => {
     const side = new Map<string, SideChange>();
-    let describe = (): EngineCheckpoint => assert.fail("the engine is told whom to ask");
+    let describe = (): EngineCheckpoint =>
+      assert.fail("DurableState did not register its checkpoint callback");
     const open = (meta: Uint8Array | undefined): StateMachine => {
       const state = createState();
       const recovered = { meta, side: [...side.values()], attachments: [] };
@@ -142,7 +147,7 @@ describe("A member whose records are on disk", function () {
     assert.equal(again.authorizer.users.encoded(), state.authorizer.users.encoded());
   });
 
-  it("ends when its database cannot be written, and finds everything again", async () => {
+  it("fails the member if a database write fails, and recovers acknowledged writes after a restart", async () => {
     const { disk } = await twins(9);
     await disk.settle(disk.put("a", "1"));
     disk.database?.failNext();
@@ -161,7 +166,7 @@ describe("A member whose records are on disk", function () {
     );
   });
 
-  it("refuses a log that ends before what the database has applied", async () => {
+  it("rejects startup if the log ends before the database's applied index", async () => {
     const { disk } = await twins(11);
     const { disk: other } = await twins(11);
     for (let i = 0; i < 20; i++) await other.settle(other.put("a", `${i}`));
@@ -172,12 +177,12 @@ describe("A member whose records are on disk", function () {
   });
 });
 
-describe("A member that was alone", () => {
-  it("and learns from its log that it is not, waits for the election time-out like any other", async () => {
-    const world = new NodeWorld(new SimFs({ seed: 1 }), new SimDiskDatabase({ seed: 1 }));
+describe("A restarted member that was the only voter", () => {
+  it("waits for the election timeout if its unapplied log adds a second voter", async () => {
+    const world = new NodeFixture(new SimFs({ seed: 1 }), new SimDiskDatabase({ seed: 1 }));
     await world.start();
     await world.settle(world.put("a", "1"));
-    // The database has the state up to here, and nothing of what follows.
+    // The database keeps the state up to here. Its later writes are dropped below.
     await world.restart();
     await world.settle(world.put("a", "2"));
     await world.settle(addAbsentVoter(world.node));
@@ -188,7 +193,7 @@ describe("A member that was alone", () => {
     const info = (message: string): void => {
       if (/starting a new election/.test(message)) electionsMs.push(clock.nowMs());
     };
-    // Two voters, of which one never begins: this start does not end.
+    // The second voter never starts, so this startup never completes.
     const options = { log: { ...silentLogger, info }, isPreVote: false, isElectionTickAdvanced: false };
     const starting = startMember(fs, clock, 3, options, database);
     let hasStarted = false;
@@ -201,6 +206,9 @@ describe("A member that was alone", () => {
       for (let turn = 0; turn < 5; turn++) await nextTurn();
     }
     assert.equal(hasStarted, false);
-    assert.ok(electionsMs[0]! >= 900, `an election after ${electionsMs[0]} of 1000 ms`);
+    assert.ok(
+      electionsMs[0]! >= 900,
+      `campaigned after ${electionsMs[0]} ms with an election timeout of 1000 ms`,
+    );
   });
 });

@@ -12,7 +12,7 @@ import { SimDiskDatabase } from "../../../simulation/environment/disk-database.t
 import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { compareOf, deleteOf, op, putOf, txnOf, yieldControl } from "../mvcc/store-fixture.ts";
 
-/** The keys have eight times what one answer may take, and sixteen times what is loaded at once. */
+/** The values add up to 8 times the size limit of a response, and 16 times `LOADED_BYTES_MAX`. */
 const KEYS = 200;
 const VALUE_BYTES = 4_000;
 const READ_BYTES_MAX = 100_000;
@@ -24,7 +24,10 @@ const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i));
 
 const txn = (request: Partial<TxnRequest>): Command => ({ kind: "txn", request: txnOf(request) });
 
-/** A member's state on disk, beside one in memory that gets the same commands. */
+/**
+ * Creates a state machine with the disk engine, and a reference with the memory engine that gets the same
+ * commands.
+ */
 async function setUp() {
   const database = new SimDiskDatabase({ seed: 1 });
   const engine = await DiskEngine.open({
@@ -56,13 +59,13 @@ async function setUp() {
       emptyEntry: none,
       leaseGranted: none,
       leaseRevoked: none,
-      outdated: () => assert.fail("no other run"),
+      outdated: () => assert.fail("the log has no later incarnation"),
       applied: none,
     },
   });
   const twin = createState();
   let index = 0;
-  /** Applied on disk as entries that come together, and in memory one by one. */
+  /** Applies the commands to both state machines and checks that their digests match. */
   const apply = async (commands: readonly Command[], by = run): Promise<unknown[]> => {
     answers.length = 0;
     const entries = commands.map((command) => {
@@ -79,7 +82,7 @@ async function setUp() {
   return { state, engine, apply };
 }
 
-/** How many wants each load was answered with, and had. */
+/** Records, for each prefetch, how many requests were loaded and how many were made. */
 function watchLoads({ loader }: DiskEngine): (readonly [loaded: number, wanted: number])[] {
   const loads: (readonly [number, number])[] = [];
   const { load } = loader;
@@ -91,18 +94,18 @@ function watchLoads({ loader }: DiskEngine): (readonly [loaded: number, wanted: 
   return loads;
 }
 
-describe("Commands that touch more than fits in memory, on disk", () => {
-  it("put over many large values, some at a time", async () => {
+describe("Applier with the disk engine and commands that access more data than fits in memory", () => {
+  it("overwrites many large values in several prefetch batches", async () => {
     const { engine, apply } = await setUp();
     const loads = watchLoads(engine);
     await apply(keys.map((key) => ({ kind: "put", request: putOf(key, "small") })));
     const most = Math.max(...loads.map(([loaded]) => loaded));
-    assert.ok(most <= 33 && most * VALUE_BYTES > LOADED_BYTES_MAX, `${most} keys at once`);
+    assert.ok(most <= 33 && most * VALUE_BYTES > LOADED_BYTES_MAX, `${most} keys in one batch`);
     assert.ok(loads.length >= KEYS / 33);
     await engine.close();
   });
 
-  it("put in one transaction over many large values, give them back or not, and keep what they are to keep", async () => {
+  it("applies a transaction that overwrites many large values, with ignoreValue or prevKv", async () => {
     const { engine, apply } = await setUp();
     const success = keys.slice(0, 100).map((key) => op.put(key, "", { ignoreValue: true }));
     const [first] = (await apply([txn({ success })])) as [TxnResponse];
@@ -113,7 +116,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     await engine.close();
   });
 
-  it("compare, delete and count ranges of any size in a transaction", async () => {
+  it("compares, deletes and counts a large range in one transaction", async () => {
     const { state, engine, apply } = await setUp();
     const compare = [
       compareOf("k", { rangeEnd: "l" as never, target: 3, union: { case: "value", value: value as never } }),
@@ -127,7 +130,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     await engine.close();
   });
 
-  it("are done, though their answer is not given, where ranges or what is deleted would not fit", async () => {
+  it("applies a transaction but returns an error if its range or prevKv results are too large", async () => {
     const { state, engine, apply } = await setUp();
     const lost = /was applied, but its response is too large/;
     const { currentRevision } = state.store;
@@ -144,7 +147,7 @@ describe("Commands that touch more than fits in memory, on disk", () => {
     await engine.close();
   });
 
-  it("read nothing for an answer that nobody here waits for", async () => {
+  it("does not read a transaction's ranges if no caller on this member waits for the result", async () => {
     const { engine, apply } = await setUp();
     const loads = watchLoads(engine);
     const success = [op.put("a"), op.range("k", { rangeEnd: "l" })];

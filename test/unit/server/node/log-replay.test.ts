@@ -13,8 +13,8 @@ const entries = Array.from({ length: 2_500 }, (_, i): Entry => {
   return { term: 1, index: i + 1, type: entryType.normal, data };
 });
 
-describe("A log that is replayed without a member", () => {
-  it("brings the state from where it stands to its end, each entry once", async () => {
+describe("replayLog", () => {
+  it("applies each entry after the applied index exactly once", async () => {
     const state = createState();
     const options = { state, clock: new SimClock(), log: silentLogger };
     await replayLog({ ...options, entries: entries.slice(0, 10) });

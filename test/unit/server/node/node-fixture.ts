@@ -1,3 +1,5 @@
+/** Fixtures for tests that run a whole member on a simulated disk and clock. */
+
 import assert from "node:assert/strict";
 import type { PutRequest } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
@@ -9,13 +11,15 @@ import { type SimMember, startMember } from "../../../simulation/members/state-m
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** A clock that seems to take its time: each look at it finds `stepMs` more gone. */
+/**
+ * A simulated clock that advances by `stepMs` on every read, so that synchronous work appears to take time.
+ */
 export class SlowClock extends SimClock {
   stepMs = 0;
   #gainedMs = 0;
   readonly #bootedAtMs: number;
 
-  /** `bootedAtMs`: wall time at its zero, after that of every clock before it. */
+  /** @param bootedAtMs - Offset of the wall clock, so that it continues after that of earlier clocks. */
   constructor(bootedAtMs = 0) {
     super();
     this.#bootedAtMs = bootedAtMs;
@@ -31,8 +35,8 @@ export class SlowClock extends SimClock {
   }
 }
 
-/** A member over a simulated disk and clock; a restart begins with a new clock, as a new process would. */
-export class NodeWorld {
+/** A member on a simulated disk and clock. Each restart gets a new clock, as a new process would. */
+export class NodeFixture {
   fs: SimFs;
   clock: SlowClock;
   #member: SimMember | undefined;
@@ -40,7 +44,7 @@ export class NodeWorld {
   #passedMs = 0;
 
   database: SimDiskDatabase | undefined;
-  /** `database`: the records are on disk, there. */
+  /** @param database - If given, the member uses the disk engine with this database. */
   constructor(fs = new SimFs({ seed: 1 }), database?: SimDiskDatabase) {
     this.fs = fs;
     this.database = database;
@@ -48,7 +52,7 @@ export class NodeWorld {
   }
 
   get member(): SimMember {
-    if (this.#member === undefined) throw new Error("the member does not run");
+    if (this.#member === undefined) throw new Error("the member has not been started");
     return this.#member;
   }
 
@@ -70,14 +74,17 @@ export class NodeWorld {
     await this.start(changed);
   }
 
-  /** The process is killed; what it wrote to files is there, and of the database what `mode` says. */
+  /**
+   * Kills and restarts the member. Files keep everything that was written, and `mode` decides what the
+   * database keeps.
+   */
   async crash(mode: CrashMode = "clean"): Promise<void> {
     this.fs = this.fs.reboot("clean", { seed: 2 });
     this.database = this.database?.reboot(mode, { seed: this.#starts });
     await this.start();
   }
 
-  /** Moves the clock and the disk on until `work` is done. */
+  /** Advances the clock and the disk until `work` settles. */
   async settle<T>(work: Promise<T>): Promise<T> {
     let isSettled = false;
     const settled = (): void => {
@@ -91,7 +98,7 @@ export class NodeWorld {
     return work;
   }
 
-  /** Time passes, and the disk has time to write what that brings about. */
+  /** Advances the clock, and lets the resulting disk writes complete. */
   async pass(durationMs: number): Promise<void> {
     for (let passedMs = 0; passedMs < durationMs; passedMs += 50) {
       this.clock.advance(50);
@@ -103,7 +110,7 @@ export class NodeWorld {
     return this.node.propose({ kind: "put", request: putRequest(key, value, lease) });
   }
 
-  /** Seconds left of a lease, -1 when it is gone. */
+  /** Returns a lease's remaining time in seconds, or -1 if it does not exist. */
   async ttl(id: bigint): Promise<number> {
     return (await this.settle(this.node.leaseTimeToLive(id, false))).ttl;
   }

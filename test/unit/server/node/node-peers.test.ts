@@ -16,7 +16,7 @@ import {
   encodePeerUrls,
 } from "../../../../src/server/state/index.ts";
 import { simIdentity } from "../../../simulation/members/state-member.ts";
-import { NodeWorld } from "./node-fixture.ts";
+import { NodeFixture } from "./node-fixture.ts";
 import { message, ScriptedNetwork } from "./scripted-network.ts";
 
 const ID = simIdentity.memberId;
@@ -25,7 +25,7 @@ const THIRD = 3n;
 
 describe("A suspended member", () => {
   it("rejects writes, linearizable reads and membership changes until the last report has expired", async () => {
-    const world = new NodeWorld();
+    const world = new NodeFixture();
     const network = new ScriptedNetwork(() => world.clock);
     await world.start({ network });
     const { node } = world;
@@ -50,13 +50,13 @@ describe("A suspended member", () => {
   });
 });
 
-describe("A member among others", () => {
-  let world: NodeWorld;
+describe("MemberNode in a cluster of three", () => {
+  let world: NodeFixture;
   let network: ScriptedNetwork;
 
-  /** It leads two others. */
+  /** Starts the member as the leader of two scripted peers. */
   beforeEach(async () => {
-    world = new NodeWorld();
+    world = new NodeFixture();
     network = new ScriptedNetwork(() => world.clock);
     await world.start({
       network,
@@ -71,9 +71,9 @@ describe("A member among others", () => {
     network.sent.length = 0;
   });
 
-  /** Another member leads, in the next term: it has said so, and that is all. */
+  /** Deposes the member with a heartbeat from another leader in the next term. */
   function depose(): void {
-    network.isObedient = false;
+    network.isCooperative = false;
     beat(world.node.term + 1);
   }
 
@@ -82,7 +82,7 @@ describe("A member among others", () => {
     network.handler.receive([message({ ...heartbeat, term })]);
   }
 
-  /** Time passes under the other. */
+  /** Advances the clock while the other leader sends heartbeats. */
   async function follow(durationMs: number): Promise<void> {
     for (let passedMs = 0; passedMs < durationMs; passedMs += 100) {
       beat();
@@ -90,7 +90,7 @@ describe("A member among others", () => {
     }
   }
 
-  /** The commands that went to another member, to be proposed there. */
+  /** Returns the commands that the member has forwarded to another leader. */
   function forwarded(): Command[] {
     return network
       .of(messageType.prop)
@@ -98,7 +98,7 @@ describe("A member among others", () => {
       .map(({ data }) => decodeCommand(data).command);
   }
 
-  it("grants without a lease time when it was deposed: the one that leads knows it", async () => {
+  it("forwards a lease grant without a lease time after it was deposed", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
     depose();
     await follow(300);
@@ -111,7 +111,7 @@ describe("A member among others", () => {
     );
   });
 
-  /** The leader of the next term, which this member has not heard of yet, confirms what is read. */
+  /** Responds to the member's ReadIndex requests as the new leader. */
   async function confirmReads(): Promise<void> {
     const asked = network.of(messageType.readIndex).flatMap(({ entries }) => entries);
     const { term, raftIndex } = world.node;
@@ -120,11 +120,11 @@ describe("A member among others", () => {
     await world.pass(50);
   }
 
-  it("answers for no lease by what another leader has confirmed: it asks that one", async () => {
+  it("forwards lease requests to the new leader if that leader confirmed their read barrier", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
     await world.settle(world.node.leaseRenew(1n));
-    network.isObedient = false;
-    // The round under way ends with the news of another leader; those that wait for the next are confirmed by it.
+    network.isCooperative = false;
+    // The leader change fails the round in progress, and the new leader confirms the next round.
     world.node.readBarrier().catch(() => {});
     await world.pass(50);
     const answered: string[] = [];
@@ -142,10 +142,10 @@ describe("A member among others", () => {
     ]);
   });
 
-  it("asks the next leader about a lease that was over by its own time when it was deposed", async () => {
+  it("forwards the renewal of a locally expired lease to the new leader after it was deposed", async () => {
     await world.settle(world.node.leaseGrant(1n, 2));
     await world.pass(1_950);
-    network.isObedient = false;
+    network.isCooperative = false;
     await world.pass(100);
     world.node.leaseRenew(1n).catch(() => {});
     depose();
@@ -153,9 +153,9 @@ describe("A member among others", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("does not wait for a renewal that was on its way into the log when it was deposed", async () => {
+  it("forwards a renewal whose leaseFloat command was in flight when it was deposed", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
-    network.isObedient = false;
+    network.isCooperative = false;
     world.node.leaseRenew(1n).catch(() => {});
     await world.pass(50);
     depose();
@@ -163,17 +163,17 @@ describe("A member among others", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("grants without a lease time from the moment that it hears of another leader", async () => {
-    network.isObedient = false;
+  it("omits the lease time from a grant as soon as it hears of another leader", async () => {
+    network.isCooperative = false;
     depose();
-    // Within the same turn.
+    // The grant is made before the Raft loop has run another cycle.
     world.node.leaseGrant(1n, 60).catch(() => {});
     await follow(100);
     assert.deepEqual(forwardedLeaseTimes(), [-1]);
   });
 
-  it("grants without a lease time while it hands over: the next leader counts another", async () => {
-    network.isObedient = false;
+  it("omits the lease time from a grant during a leadership transfer", async () => {
+    network.isCooperative = false;
     world.node.moveLeader(OTHER).catch(() => {});
     world.node.leaseGrant(1n, 60).catch(() => {});
     await world.pass(50);
@@ -196,9 +196,9 @@ describe("A member among others", () => {
     assert.ok(world.member.state.lessor.leaseTimeMs < 60_000);
   });
 
-  it("does the first renewal of a lease at the next leader when it hands over", async () => {
+  it("forwards a lease's first renewal to the new leader if it arrives during a leadership transfer", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
-    network.isObedient = false;
+    network.isCooperative = false;
     world.node.moveLeader(OTHER).catch(() => {});
     let refusal: string | undefined;
     world.node.leaseRenew(1n).catch((error: Error) => {
@@ -211,9 +211,9 @@ describe("A member among others", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("does not send on what is for the leader alone when it was deposed on the way", async () => {
+  it("does not forward a leader-only command if it is deposed before proposing it", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
-    // Its deadline is in the log: the renewal takes it out first.
+    // The lease has a fixed deadline, so the renewal needs a leaseFloat command first.
     world.node.leaseRenew(1n).catch(() => {});
     depose();
     await follow(300);
@@ -221,7 +221,7 @@ describe("A member among others", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("refuses the leader's work when it does not lead", async () => {
+  it("rejects a peer's leader-only call when it is not the leader", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
     const body = encodeLeaseTimeToLiveRequest({ id: 1n, keys: false });
     const ask = () => network.handler.handleCall(THIRD, "lease-time-to-live", body);
@@ -240,8 +240,8 @@ describe("A member among others", () => {
     assert.match(outcome, /not leader/);
   });
 
-  it("offers commands in their order, though a leader is found between them", async () => {
-    network.isObedient = false;
+  it("forwards commands in order even if a leader appears between them", async () => {
+    network.isCooperative = false;
     await world.pass(5_000);
     assert.equal(world.node.leaderId, 0n);
     for (const key of ["first", "second"]) {
@@ -256,7 +256,7 @@ describe("A member among others", () => {
     );
   });
 
-  it("takes no answer to a read of an earlier run for one of its own", async () => {
+  it("ignores a ReadIndex response that was meant for an earlier incarnation", async () => {
     depose();
     await follow(100);
     let isServed = false;
@@ -282,21 +282,21 @@ describe("A member among others", () => {
     assert.equal(isServed, true);
   });
 
-  it("tells the time that a lease has left only when a quorum confirms that it leads", async () => {
+  it("returns a lease's remaining time only after a quorum confirms its leadership", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
-    network.isObedient = false;
+    network.isCooperative = false;
     let ttlSeconds: number | undefined;
     world.node.leaseTimeToLive(1n, false).then(({ ttl }) => {
       ttlSeconds = ttl;
     });
     await world.pass(400);
     assert.equal(ttlSeconds, undefined);
-    network.isObedient = true;
+    network.isCooperative = true;
     await world.pass(800);
     assert.ok(ttlSeconds !== undefined && ttlSeconds > 55);
   });
 
-  it("stands where a received snapshot stands, and reads on from there", async () => {
+  it("acknowledges an installed snapshot and advances its applied index to it", async () => {
     const { term, raftIndex } = world.node;
     const { chunks, close } = world.member.state.openSnapshot();
     depose();
@@ -321,7 +321,7 @@ describe("A member among others", () => {
     assert.deepEqual(world.member.failures, []);
   });
 
-  it("says and takes nothing any more when it has failed", async () => {
+  it("neither sends nor processes messages after a fatal error", async () => {
     world.node.fail(new Error("the disk is broken"));
     network.sent.length = 0;
     const { term } = world.node;
@@ -331,7 +331,7 @@ describe("A member among others", () => {
     assert.deepEqual(network.sent, []);
   });
 
-  it("hands over before its own removal, if it leads, and does not propose that before", async () => {
+  it("transfers leadership before its own removal and forwards the removal to the new leader", async () => {
     const before = world.node.raftIndex;
     world.node.memberRemove(ID).catch(() => {});
     await world.pass(300);
@@ -345,7 +345,7 @@ describe("A member among others", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "member-change" }]);
   });
 
-  it("goes on when one peer says that it was removed, for as long as it has a leader", async () => {
+  it("ignores a peer's report that it was removed as long as it has a leader", async () => {
     network.handler.mustStop({ kind: "removed" });
     depose();
     await follow(200);
@@ -357,7 +357,7 @@ describe("A member among others", () => {
     assert.match(world.member.failures[0]?.message ?? "", /permanently removed/);
   });
 
-  it("ends, an election timeout later, when it applies its own removal", async () => {
+  it("exits one election timeout after applying its own removal", async () => {
     const { term, raftIndex } = world.node;
     depose();
     const id = { proposer: OTHER, incarnationId: 1, sequence: 1 };
@@ -384,7 +384,7 @@ describe("A member among others", () => {
     assert.match(world.member.failures[0]?.message ?? "", /permanently removed/);
   });
 
-  it("counts lease time from the first entry of its own term, not from that of the term before", async () => {
+  it("starts its lease duties at the first entry of its own term, not of the previous term", async () => {
     const { term, raftIndex } = world.node;
     depose();
     const entry = { term: term + 1, index: raftIndex + 1, type: entryType.normal, data: new Uint8Array(0) };
@@ -398,7 +398,7 @@ describe("A member among others", () => {
       promotions++;
       promote(nowMs);
     };
-    network.isObedient = true;
+    network.isCooperative = true;
     await world.pass(5_000);
     assert.equal(world.node.leaderId, ID);
     assert.ok(world.node.appliedIndex > entry.index);

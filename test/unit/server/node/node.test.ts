@@ -6,21 +6,21 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { alarmCostBytes, leaseCostBytes } from "../../../../src/server/mvcc/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { digestOf, simIdentity } from "../../../simulation/members/state-member.ts";
-import { NodeWorld } from "./node-fixture.ts";
+import { NodeFixture } from "./node-fixture.ts";
 
 const stopped = { name: "RequestError", message: "etcdserver: server stopped" };
 
-describe("A member", () => {
-  let world: NodeWorld;
+describe("MemberNode as a single-member cluster", () => {
+  let world: NodeFixture;
 
   beforeEach(async () => {
-    world = new NodeWorld();
+    world = new NodeFixture();
     await world.start();
   });
 
-  it("leads, at once, a cluster of its own, and has told its name and client URLs", () => {
+  it("becomes the leader immediately and publishes its name and client URLs", () => {
     assert.equal(world.node.leaderId, simIdentity.memberId);
-    assert.ok(world.clock.nowMs() < 1_000, "no election timeout has passed");
+    assert.ok(world.clock.nowMs() < 1_000, "startup must not wait for an election timeout");
     assert.deepEqual(world.node.members(), [
       {
         id: simIdentity.memberId,
@@ -34,21 +34,21 @@ describe("A member", () => {
     assert.equal(world.node.raftIndex, world.node.appliedIndex);
   });
 
-  it("answers a command with what applying it gave, once it is applied", async () => {
+  it("resolves a proposal with its result once it is applied", async () => {
     const { header } = await world.settle(world.put("a", "1"));
     assert.equal(header?.revision, 2);
     assert.equal(world.value("a"), "1");
     assert.equal(world.node.kv.currentRevision, 2);
   });
 
-  it("answers a refusal by the state as a refusal, and goes on", async () => {
+  it("rejects a proposal that the state machine rejects, and keeps serving", async () => {
     await assert.rejects(world.settle(world.put("a", "1", 99n)), /requested lease not found/);
     assert.deepEqual(world.member.failures, []);
     await world.settle(world.put("a", "1"));
     assert.equal(world.node.stats().proposalsPending, 0);
   });
 
-  it("answers commands that were proposed together in their order", async () => {
+  it("applies concurrent proposals in the order in which they were made", async () => {
     const answers = await world.settle(
       Promise.all(Array.from({ length: 100 }, (_, i) => world.put("a", `${i}`))),
     );
@@ -59,7 +59,7 @@ describe("A member", () => {
     assert.equal(world.value("a"), "99");
   });
 
-  it("reads behind every write that was answered before", async () => {
+  it("sees every acknowledged write after a read barrier", async () => {
     const write = world.put("a", "1");
     const barrier = world.node.readBarrier();
     await world.settle(Promise.all([write, barrier]));
@@ -67,7 +67,7 @@ describe("A member", () => {
     assert.equal(world.value("a"), "1");
   });
 
-  it("refuses a command that exceeds requestSizeBytesMax, and takes one just below it", async () => {
+  it("rejects a command larger than requestSizeBytesMax and accepts one just below it", async () => {
     const overhead = 12;
     const largest = limits.requestSizeBytesMax - overhead;
     await world.settle(world.put("a", "x".repeat(largest)));
@@ -75,7 +75,7 @@ describe("A member", () => {
     assert.equal(world.value("a")?.length, largest);
   });
 
-  it("refuses more than proposalsInFlightMax commands at a time, and answers those it took", async () => {
+  it("rejects commands beyond proposalsInFlightMax and completes the accepted ones", async () => {
     const taken = Array.from({ length: limits.proposalsInFlightMax }, () =>
       world.node.propose({ kind: "leaseTick", leaseTimeMs: 0, fixed: [] }),
     );
@@ -86,8 +86,9 @@ describe("A member", () => {
     await world.settle(world.put("a"));
   });
 
-  it("refuses commands while more than applyLagEntriesMax committed ones wait to be applied", async () => {
-    // With a clock that says "too long" at every look, a turn applies one batch of about a thousand and ends.
+  it("rejects commands while more than applyLagEntriesMax committed entries await applying", async () => {
+    // Every clock read exceeds the cycle's time budget, so each cycle applies only one batch of about a
+    // thousand entries.
     const value = "x".repeat(1_000);
     const taken = Array.from({ length: limits.applyLagEntriesMax + 3_000 }, () => world.put("a", value));
     world.clock.stepMs = 20;
@@ -109,7 +110,7 @@ describe("A member", () => {
     await world.settle(world.put("b"));
   });
 
-  it("gives up on a command after 5 s and two election timeouts when the disk does not answer", async () => {
+  it("times out a command after 5 s plus two election timeouts if the disk hangs", async () => {
     const waiting = world.put("a");
     waiting.catch(() => {});
     world.fs.crash();
@@ -119,7 +120,7 @@ describe("A member", () => {
     await assert.rejects(waiting, /request timed out/);
   });
 
-  it("that was stopped before it started sets nothing going", async () => {
+  it("starts no timers if start() is called after stop()", async () => {
     await world.restart();
     await world.node.stop();
     let timers = 0;
@@ -131,7 +132,7 @@ describe("A member", () => {
     assert.equal(timers, 0);
   });
 
-  it("answers 'server stopped' to all that waits when it stops, and to all that comes later", async () => {
+  it("rejects pending and later requests with 'server stopped' after stop()", async () => {
     const waiting = [world.put("a"), world.node.readBarrier()].map((each) => assert.rejects(each, stopped));
     await world.node.stop();
     await Promise.all(waiting);
@@ -141,7 +142,7 @@ describe("A member", () => {
     assert.deepEqual(world.member.failures, []);
   });
 
-  it("keeps keys, leases, alarms and members over a restart", async () => {
+  it("keeps keys, leases, alarms and members across a restart", async () => {
     await world.settle(world.node.leaseGrant(5n, 100));
     await world.settle(world.put("a", "1", 5n));
     const raise = { action: alarmAction.activate, memberId: 1n, alarm: alarmType.noSpace };
@@ -161,7 +162,7 @@ describe("A member", () => {
     await world.settle(world.put("b"));
   });
 
-  it("does not take the answers of an earlier run for its own", async () => {
+  it("does not mistake a previous incarnation's command for its own after a crash", async () => {
     const lost = world.put("a", "lost");
     lost.catch(() => {});
     await world.crash();
@@ -171,14 +172,14 @@ describe("A member", () => {
     assert.equal(world.node.kv.currentRevision, second);
   });
 
-  it("publishes new client URLs and another name over a restart", async () => {
+  it("publishes a new name and new client URLs after a restart", async () => {
     await world.restart({ name: "renamed" });
     await world.settle(world.node.publish(["https://a:1", "https://b:2"]));
     const [member] = world.node.members();
     assert.deepEqual([member?.name, member?.clientUrls], ["renamed", ["https://a:1", "https://b:2"]]);
   });
 
-  it("admits what fits in the quota, and everything when there is none", async () => {
+  it("accepts writes that fit in the quota, and any write if the quota is unlimited", async () => {
     assert.equal(world.node.fitsQuota(limits.quotaBytes), true);
     await world.restart({ quotaBytes: 1_000 });
     const { sizeBytes } = world.node.kv.stats();
@@ -191,7 +192,7 @@ describe("A member", () => {
     assert.equal(world.node.fitsQuota(Number.MAX_SAFE_INTEGER), true);
   });
 
-  it("counts leases and alarms against the quota: millions of them would take all memory", async () => {
+  it("counts leases and alarms against the quota", async () => {
     await world.restart({ quotaBytes: 10_000 });
     const before = world.node.usedBytes;
     for (let id = 1n; id <= 50n; id++) await world.settle(world.node.leaseGrant(id, 60));
@@ -203,7 +204,7 @@ describe("A member", () => {
     assert.equal(world.node.usedBytes, before + 49 * leaseCostBytes + alarmCostBytes);
   });
 
-  it("gives back what compaction removes before it says that it has", async () => {
+  it("resolves compactionFinished only after the compacted records are removed", async () => {
     for (let i = 0; i < 20; i++) await world.settle(world.put("a", `${i}`));
     await world.settle(world.node.propose({ kind: "compaction", request: { revision: 21, physical: true } }));
     await world.settle(world.node.compactionFinished());
@@ -226,8 +227,8 @@ describe("A member", () => {
   });
 });
 
-describe("The log of a member that starts again", () => {
-  it("does not stay in memory once it is applied", async () => {
+describe("The log that MemberNode recovers at a restart", () => {
+  it("is released from memory once it is applied", async () => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc") as () => void;
     const buffersBytes = async (): Promise<number> => {
@@ -236,7 +237,7 @@ describe("The log of a member that starts again", () => {
       collect();
       return process.memoryUsage().arrayBuffers;
     };
-    const world = new NodeWorld();
+    const world = new NodeFixture();
     const settings = { snapshotEntriesMin: Number.POSITIVE_INFINITY };
     await world.start(settings);
     const refused = "x".repeat(100_000);
@@ -244,20 +245,20 @@ describe("The log of a member that starts again", () => {
     const before = await buffersBytes();
     await world.restart(settings);
     const grown = (await buffersBytes()) - before;
-    assert.ok(grown < 15_000_000, `${grown} bytes more, of a log of 30 MB`);
+    assert.ok(grown < 15_000_000, `memory grew by ${grown} bytes for a log of 30 MB`);
     assert.equal(world.node.kv.currentRevision, 1);
   });
 });
 
-describe("The leases of a member", () => {
-  let world: NodeWorld;
+describe("Leases on a single MemberNode", () => {
+  let world: NodeFixture;
 
   beforeEach(async () => {
-    world = new NodeWorld();
+    world = new NodeFixture();
     await world.start();
   });
 
-  it("end with their keys when their time is over, not earlier", async () => {
+  it("expire and delete their keys after the TTL, and not before", async () => {
     await world.settle(world.node.leaseGrant(1n, 5));
     await world.settle(world.put("a", "v", 1n));
     await world.pass(4_900);
@@ -269,7 +270,7 @@ describe("The leases of a member", () => {
     assert.deepEqual([leasesGranted, leasesRevoked, leasesExpired], [1, 1, 1]);
   });
 
-  it("count on after a restart from what they had left, to about a second, and never end early", async () => {
+  it("keep their remaining time across a restart, to within a second, and never expire early", async () => {
     for (const kind of ["close", "crash"] as const) {
       await world.settle(world.node.leaseGrant(1n, 60));
       await world.settle(world.put("a", "v", 1n));
@@ -279,13 +280,13 @@ describe("The leases of a member", () => {
       const left = await world.ttl(1n);
       assert.ok(left >= 39 && left <= 41, `${left} s left after ${kind}`);
       await world.pass(39_500);
-      assert.equal(world.value("a"), "v", `40 s must pass after ${kind}`);
+      assert.equal(world.value("a"), "v", `the lease must last 40 s after ${kind}`);
       await world.pass(2_500);
-      assert.equal(world.value("a"), undefined, `42 s are enough after ${kind}`);
+      assert.equal(world.value("a"), undefined, `the lease must expire within 42 s after ${kind}`);
     }
   });
 
-  it("have their whole time after a restart when a client renewed them lately", async () => {
+  it("get their full TTL after a restart if they were renewed recently", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
     for (let i = 0; i < 3; i++) {
       await world.pass(15_000);
@@ -302,7 +303,7 @@ describe("The leases of a member", () => {
     assert.deepEqual(await world.settle(world.node.leases()), []);
   });
 
-  it("do not get their whole time again when their client fell silent long before", async () => {
+  it("do not get their full TTL after a restart if they have not been renewed for a long time", async () => {
     await world.settle(world.node.leaseGrant(1n, 60));
     await world.settle(world.node.leaseRenew(1n));
     await world.pass(40_000);
@@ -311,7 +312,7 @@ describe("The leases of a member", () => {
     assert.ok(left >= 19 && left <= 21, `${left} s left`);
   });
 
-  it("are chosen ids that no later run chooses again", async () => {
+  it("get generated ids that are not reused after a restart", async () => {
     const { id: first } = await world.settle(world.node.leaseGrant(0n, 60));
     await world.settle(world.node.propose({ kind: "leaseRevoke", request: { id: first } }));
     await world.pass(1_000);
@@ -322,47 +323,47 @@ describe("The leases of a member", () => {
   });
 });
 
-describe("The leases of a member with the smallest --max-request-bytes", () => {
-  /** Their numbers are as long as numbers get. */
+describe("Leases on a MemberNode with the smallest --max-request-bytes", () => {
+  /** Negative ids have the longest varint encoding. */
   const ids = Array.from({ length: 200 }, (_, i) => -BigInt(i + 1));
-  let world: NodeWorld;
+  let world: NodeFixture;
 
   beforeEach(async () => {
-    world = new NodeWorld();
+    world = new NodeFixture();
     await world.start({ requestSizeBytesMax: limits.requestSizeBytesMin });
     for (const id of ids) await world.settle(world.node.leaseGrant(id, 20));
   });
 
-  it("are renewed when their client renews all of them at once", async () => {
+  it("can all be renewed concurrently", async () => {
     const ttls = await world.settle(Promise.all(ids.map((id) => world.node.leaseRenew(id))));
     assert.deepEqual(new Set(ttls), new Set([20]));
   });
 
-  it("are renewed, and end, after all of them were idle at once", async () => {
+  it("can be renewed and then expire after all of them were idle at the same time", async () => {
     for (const id of ids) await world.settle(world.node.leaseRenew(id));
     await world.pass(12_000);
     const before = world.node.raftIndex;
     const renewal = world.node.leaseRenew(ids[0] as bigint);
     await world.pass(30_000);
-    // Each is revoked, and the lease clock moves once a second.
+    // The log gets one revocation per lease and one lease clock tick per second.
     assert.ok(world.node.raftIndex - before < ids.length + 60, `${world.node.raftIndex - before} entries`);
     assert.deepEqual(await world.settle(world.node.leases()), []);
     assert.equal(await world.settle(renewal), 20);
   });
 });
 
-describe("The snapshots of a member", () => {
-  const files = (world: NodeWorld, folder: string): Promise<string[]> =>
+describe("Snapshots of a single MemberNode", () => {
+  const files = (world: NodeFixture, folder: string): Promise<string[]> =>
     world.fs.readDirectory(`/data/member/${folder}`);
 
-  it("are taken when enough log has gathered, let log files go, and are what a restart begins from", async () => {
-    const world = new NodeWorld();
+  it("are taken after enough log, release WAL segments, and restore the state at a restart", async () => {
+    const world = new NodeFixture();
     await world.start();
     const firstSegment = (await files(world, "wal"))[0];
     for (let i = 0; i < 400; i++) await world.settle(world.put(`key${i % 50}`, "x".repeat(300)));
     await world.pass(500);
     const snapshots = await files(world, "snap");
-    assert.equal(snapshots.length, 1, `the newest alone: ${snapshots}`);
+    assert.equal(snapshots.length, 1, `only the newest snapshot must remain: ${snapshots}`);
     const segments = await files(world, "wal");
     assert.ok(!segments.includes(firstSegment ?? ""), `${firstSegment} is still there: ${segments}`);
     const before = await world.settle(digestOf(world.member.state));
@@ -376,8 +377,8 @@ describe("The snapshots of a member", () => {
     assert.equal(world.value("key49"), "x".repeat(300));
   });
 
-  it("are not begun by a member that stops", async () => {
-    const world = new NodeWorld();
+  it("cause no failure if one becomes due while the member stops", async () => {
+    const world = new NodeFixture();
     await world.start();
     await world.settle(Promise.all(Array.from({ length: 60 }, () => world.put("a", "x".repeat(300)))));
     await world.settle(world.member.close());
@@ -385,17 +386,17 @@ describe("The snapshots of a member", () => {
   });
 });
 
-describe("A member that must not go on", () => {
-  /** The disk operations that a start takes, and one write more. */
+describe("MemberNode after a fatal error", () => {
+  /** Returns the number of disk operations that a startup performs. */
   const operationsOfStart = async (): Promise<number> => {
-    const world = new NodeWorld();
+    const world = new NodeFixture();
     await world.start();
     return world.fs.operations;
   };
 
-  it("answers nothing after a failed write of its log, and says once why", async () => {
+  it("rejects all requests after a failed WAL write and reports the failure once", async () => {
     const operation = (await operationsOfStart()) + 1;
-    const world = new NodeWorld(new SimFs({ seed: 1, failAt: { operation, code: "EIO" } }));
+    const world = new NodeFixture(new SimFs({ seed: 1, failAt: { operation, code: "EIO" } }));
     await world.start();
     const refused = [world.put("a"), world.put("b"), world.node.readBarrier()].map((each) =>
       each.then(
@@ -416,9 +417,9 @@ describe("A member that must not go on", () => {
     await world.node.stop();
   });
 
-  it("rejects its start with the failure itself when the log fails under it", async () => {
+  it("rejects start() with the storage failure if a WAL write fails during startup", async () => {
     const total = await operationsOfStart();
-    const world = new NodeWorld(new SimFs({ seed: 1, failAt: { operation: total, code: "ENOSPC" } }));
+    const world = new NodeFixture(new SimFs({ seed: 1, failAt: { operation: total, code: "ENOSPC" } }));
     await assert.rejects(world.start(), (error: Error) => {
       assert.equal(error.name, "StorageFailure");
       assert.notEqual((error as Error & { hint: string }).hint, "");
@@ -426,8 +427,8 @@ describe("A member that must not go on", () => {
     });
   });
 
-  it("ends when applying a command throws what is no answer", async () => {
-    const world = new NodeWorld();
+  it("fails if applying a command throws anything other than a RequestError", async () => {
+    const world = new NodeFixture();
     await world.start();
     const { store } = world.member.state;
     store.put = () => {
@@ -442,12 +443,12 @@ describe("A member that must not go on", () => {
     assert.equal(world.member.failures.length, 1);
   });
 
-  it("ends when a snapshot cannot be written", async () => {
-    const world = new NodeWorld();
+  it("fails if a snapshot cannot be written", async () => {
+    const world = new NodeFixture();
     await world.start({
       snapshots: {
         write: () => Promise.reject(new Error("no space for the snapshot")),
-        open: () => Promise.reject(new Error("nobody sends one")),
+        open: () => Promise.reject(new Error("no snapshot is opened in this test")),
         removeBefore: async () => {},
       },
     });

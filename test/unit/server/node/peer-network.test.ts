@@ -3,8 +3,8 @@ import { noPeers } from "../../../../src/server/node/peer-network.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../../src/server/raft/messages.ts";
 
-describe("The network of a member that is alone", () => {
-  it("reaches nobody, and lets go of what it is given", async () => {
+describe("noPeers", () => {
+  it("has no connections, rejects calls, and closes a snapshot passed to it", async () => {
     let closed = 0;
     const state = { chunks: [], close: () => closed++ };
     noPeers.start({} as never);

@@ -25,7 +25,7 @@ import { SimClock } from "../../../simulation/environment/clock.ts";
 
 const ID = 7n;
 
-/** A log whose writes become durable when the test says so, or at once. */
+/** A WAL whose writes become durable when the test calls `sync`, or immediately if `isInstant` is set. */
 class FakeLog implements LogWriter {
   readonly batches: Parameters<LogWriter["append"]>[0][] = [];
   readonly waiting: (() => void)[] = [];
@@ -45,7 +45,7 @@ class FakeLog implements LogWriter {
 function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: number } = {}) {
   const clock = new (class extends SimClock {
     #readMs = 0;
-    /** Each look at the clock takes that long. */
+    /** Time by which each read advances the clock. */
     nowStepMs = options.nowStepMs ?? 0;
     override nowMs(): number {
       this.#readMs += this.nowStepMs;
@@ -113,7 +113,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
   });
   const texts = (): string[] =>
     applied.filter((entry) => entry.data.length > 0).map((entry) => Buffer.from(entry.data).toString());
-  /** Turns and writes until nothing is left to do. */
+  /** Runs cycles and completes writes until there is no work left. */
   const settle = (): void => {
     clock.runDeferred();
     while (log.waiting.length > 0) {
@@ -157,7 +157,7 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
   };
 }
 
-/** A core that always has something to hand out, if nothing to do. */
+/** Returns a fake RawNode that always has an empty Ready. */
 function stubbornCore(): { core: RawNode; readonly asked: { count: number } } {
   const asked = { count: 0 };
   const core = {
@@ -172,7 +172,7 @@ function stubbornCore(): { core: RawNode; readonly asked: { count: number } } {
   return { core, asked };
 }
 
-/** A core that hands out `batches`, one per Ready, and notes what is stepped. */
+/** Returns a fake RawNode that delivers one of `batches` per Ready and records the messages it receives. */
 function scriptedCore(batches: readonly (readonly Partial<Message>[])[]) {
   const waiting = [...batches];
   const stepped: Partial<Message>[] = [];
@@ -195,8 +195,8 @@ const appendFor = (fields: Partial<Message>): Partial<Message> => ({
   ...fields,
 });
 
-describe("Consensus", () => {
-  it("does one turn, with one write, for all that came in during one pass of the event loop", () => {
+describe("RaftLoop", () => {
+  it("handles all proposals of one event-loop iteration in one cycle with one WAL write", () => {
     const world = setUp();
     world.lead();
     for (const text of ["a", "b", "c"]) world.propose(text);
@@ -209,7 +209,7 @@ describe("Consensus", () => {
     );
   });
 
-  it("takes in no messages after it was stopped", () => {
+  it("ignores incoming messages after stop()", () => {
     const { core, stepped } = scriptedCore([]);
     const { consensus } = setUp({ raw: core });
     const heartbeat = { type: messageType.heartbeat, from: 9n, to: ID } as Message;
@@ -219,7 +219,7 @@ describe("Consensus", () => {
     assert.deepEqual(stepped, [heartbeat]);
   });
 
-  it("applies nothing before the log says that it is durable, and then in order", () => {
+  it("applies entries in order, and only after they are durable", () => {
     const world = setUp();
     world.lead();
     world.propose("a");
@@ -233,7 +233,7 @@ describe("Consensus", () => {
     assert.deepEqual(world.texts(), ["a", "b"]);
   });
 
-  it("applies all that has waited for entries that took many turns", async () => {
+  it("applies the queued batches after an asynchronous apply finishes", async () => {
     const world = setUp();
     world.lead();
     let ended = (): void => {};
@@ -249,7 +249,7 @@ describe("Consensus", () => {
     assert.deepEqual(world.texts(), ["long", "a", "b", "c"]);
   });
 
-  it("writes no commit index by itself: it rides with the next entries", () => {
+  it("persists a new commit index with the next entries instead of in a write of its own", () => {
     const world = setUp();
     world.lead();
     world.propose("a");
@@ -262,7 +262,7 @@ describe("Consensus", () => {
     assert.equal(world.log.batches[1]?.hardState?.commit, committed);
   });
 
-  it("elects by ticks, wakes for it, and tells of the new leader", () => {
+  it("starts an election after enough ticks and reports the new leader", () => {
     const world = setUp();
     world.raw.bootstrap([{ type: confChangeType.addNode, nodeId: ID, context: new Uint8Array(0) }]);
     world.consensus.runCycle();
@@ -273,7 +273,7 @@ describe("Consensus", () => {
     assert.ok(world.counts.leaderChanges > 0);
   });
 
-  it("hands confirmed reads on", () => {
+  it("passes confirmed read states to its sink", () => {
     const world = setUp();
     world.lead();
     world.raw.readIndex(Buffer.from([5]));
@@ -282,7 +282,7 @@ describe("Consensus", () => {
     assert.deepEqual(world.reads, [{ index: world.raw.committed, context: Buffer.from([5]) }]);
   });
 
-  it("takes a write that is durable at once without a turn inside a turn", () => {
+  it("does not start a nested cycle if a write completes synchronously", () => {
     const world = setUp();
     world.lead();
     world.log.isInstant = true;
@@ -292,7 +292,7 @@ describe("Consensus", () => {
     assert.equal(world.counts.turns, 1);
   });
 
-  it("lets waiting I/O in after 8 ms and goes on in the next turn", () => {
+  it("yields to the event loop after 8 ms and continues in the next cycle", () => {
     const { core, asked } = stubbornCore();
     const world = setUp({ raw: core, nowStepMs: 3 });
     world.consensus.runCycle();
@@ -308,7 +308,7 @@ describe("Consensus", () => {
     assert.equal(turns, 2);
   });
 
-  it("drops applied entries from memory once more than a hundred have gathered", () => {
+  it("drops applied entries from memory once there are more than 100", () => {
     const world = setUp();
     world.lead();
     for (let i = 0; i < 99; i++) world.propose("x");
@@ -323,7 +323,7 @@ describe("Consensus", () => {
     assert.equal(world.texts().at(-1), "z");
   });
 
-  it("keeps as many applied entries as it is told to and twice that at most, however few that is", () => {
+  it("keeps between entriesKept and twice that many applied entries, even for a small value", () => {
     const world = setUp({ entriesKept: 10 });
     world.lead();
     const held: number[] = [];
@@ -335,7 +335,7 @@ describe("Consensus", () => {
     assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
   });
 
-  it("neither writes, confirms reads nor ticks while a failpoint holds it, and gets one step further with each", async () => {
+  it("pauses writes, reads and ticks at the beforeReady failpoint, and processes one Ready per release", async () => {
     const world = setUp();
     world.lead();
     const [first, second] = [createDeferred<void>(), createDeferred<void>()];
@@ -343,7 +343,7 @@ describe("Consensus", () => {
     world.propose("a");
     world.raw.readIndex(Buffer.from("r"));
     world.settle();
-    world.raw.tick = () => assert.fail("a tick");
+    world.raw.tick = () => assert.fail("Raft must not tick while the loop is paused");
     world.consensus.tick();
     world.consensus.runCycle();
     assert.deepEqual([world.log.batches.length, world.reads.length], [0, 0]);
@@ -358,7 +358,7 @@ describe("Consensus", () => {
     assert.deepEqual(world.texts(), ["a"]);
   });
 
-  it("stops for good at a duty that throws, and says so once", () => {
+  it("stops permanently and reports the error once if applying throws", () => {
     const world = setUp();
     world.lead();
     world.world.applyFails = new Error("apply is broken");
@@ -383,7 +383,7 @@ describe("Consensus", () => {
     assert.equal(world.failures.length, 1);
   });
 
-  it("makes an Error of whatever else is thrown", () => {
+  it("wraps a thrown value that is not an Error", () => {
     const world = setUp();
     world.lead();
     world.world.applyFails = "no error object";
@@ -392,7 +392,7 @@ describe("Consensus", () => {
     assert.equal(world.failures[0]?.message, "no error object");
   });
 
-  it("sends to others at once, and answers them only when the write that they wait for is durable", () => {
+  it("sends appends to peers immediately, and responses only after the WAL write is durable", () => {
     const toPeer = { type: messageType.app, to: 8n };
     const answer = { type: messageType.appResp, to: 9n } as Message;
     const toSelf = { type: messageType.appResp, to: ID } as Message;
@@ -407,7 +407,7 @@ describe("Consensus", () => {
     assert.deepEqual(stepped, [toSelf]);
   });
 
-  it("neither tells of a membership change nor applies it before its commit index is durable", () => {
+  it("neither announces nor applies a membership change before its commit index is durable", () => {
     const hardState = { term: 1, vote: ID, commit: 3 };
     const entry = (index: number, type: Entry["type"] = entryType.normal): Entry => ({
       term: 1,
@@ -447,7 +447,7 @@ describe("Consensus", () => {
     );
   });
 
-  it("installs a snapshot before all that follows it is written, and starts the log behind it", async () => {
+  it("installs a snapshot before writing later entries, and resets the log to its index", async () => {
     const metadata = { index: 7, term: 2, confState: emptyConfState };
     const taken = { type: messageType.appResp, to: 9n } as Message;
     const hardState = { term: 2, vote: 0n, commit: 7 };
@@ -473,17 +473,17 @@ describe("Consensus", () => {
     assert.deepEqual(world.sent, [taken]);
   });
 
-  it("ends when a snapshot cannot be installed", async () => {
+  it("fails if a snapshot cannot be installed", async () => {
     const metadata = { index: 7, term: 2, confState: emptyConfState };
     const snapshot = { metadata, data: new Uint8Array(0) };
     const world = setUp({ raw: scriptedCore([[appendFor({ snapshot })]]).core });
-    world.installs.start = () => Promise.reject(new Error("the file is damaged"));
+    world.installs.start = () => Promise.reject(new Error("the file is corrupt"));
     world.consensus.runCycle();
     await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(world.failures[0]?.message, "the file is damaged");
+    assert.equal(world.failures[0]?.message, "the file is corrupt");
   });
 
-  it("keeps appliedLogBytesMax of applied entries in memory, however few they are", () => {
+  it("keeps at most appliedLogBytesMax of applied entries in memory, even if they are few", () => {
     const world = setUp();
     world.lead();
     const entryBytes = limits.appliedLogBytesMax / 4;
@@ -497,7 +497,7 @@ describe("Consensus", () => {
     assert.equal(world.stable.lastIndex() - world.stable.firstIndex(), 3);
   });
 
-  it("answers nothing after it was stopped, even when a write under way ends", () => {
+  it("applies nothing after stop(), even if a write in flight completes", () => {
     const world = setUp();
     world.lead();
     world.propose("a");

@@ -5,8 +5,8 @@ import { decodeOwnReads, encodeReadContext } from "../../../../src/server/node/r
 const runIds = fc.integer({ min: 0, max: 0xffff_ffff });
 const contexts = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
-describe("The context of a read", () => {
-  it("comes back to the run that asked, as it was, and to no other", () => {
+describe("ReadIndex context", () => {
+  it("round-trips for the same nonce and is ignored for any other", () => {
     fc.assert(
       fc.property(runIds, runIds, contexts, (run, other, context) => {
         const states = [{ index: 9, context: encodeReadContext(run, context) }];
@@ -16,13 +16,13 @@ describe("The context of a read", () => {
     );
   });
 
-  it("is read wherever in a larger buffer it stands, as in a message from the leader", () => {
+  it("is decoded correctly at an offset within a larger buffer", () => {
     const buffer = Buffer.concat([Buffer.alloc(3, 0xff), encodeReadContext(5, 6)]);
     assert.deepEqual(decodeOwnReads(5, [{ index: 1, context: buffer.subarray(3) }]), [
       { index: 1, context: 6 },
     ]);
   });
-  it("is nobody's when another member makes it up", () => {
+  it("is ignored if it has the wrong length", () => {
     for (const length of [0, 3, 11, 13]) {
       assert.deepEqual(decodeOwnReads(0, [{ index: 1, context: new Uint8Array(length) }]), []);
     }

@@ -33,7 +33,7 @@ async function outcome(promise: Promise<void>): Promise<string> {
 }
 
 describe("ReadIndexQueue", () => {
-  it("serves all waiting reads by one round", async () => {
+  it("serves all waiting reads with one ReadIndex request", async () => {
     const { clock, world, reads } = setUp();
     const waiting = [reads.waitForReadIndex(), reads.waitForReadIndex(), reads.waitForReadIndex()];
     clock.runDeferred();
@@ -42,7 +42,7 @@ describe("ReadIndexQueue", () => {
     for (const each of waiting) assert.equal(await outcome(each), "done");
   });
 
-  it("does not serve a read by a round that began before it", async () => {
+  it("does not serve a read from a round that started before it", async () => {
     const { clock, world, reads } = setUp();
     const early = reads.waitForReadIndex();
     clock.runDeferred();
@@ -67,7 +67,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(await outcome(read), "done");
   });
 
-  it("asks again under a new context and takes an answer to any of its own", async () => {
+  it("retries with a new context and accepts the response to any attempt of the round", async () => {
     const { clock, world, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.advance(600);
@@ -79,7 +79,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(reads.slowTotal, 1);
   });
 
-  it("never takes an answer to an earlier round", async () => {
+  it("ignores a response to an earlier round", async () => {
     const { clock, world, reads } = setUp();
     const first = reads.waitForReadIndex();
     clock.advance(600);
@@ -91,7 +91,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(await outcome(second), "pending");
   });
 
-  it("times out when nothing is confirmed", async () => {
+  it("times out if no read index is confirmed", async () => {
     const { clock, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.advance(2600);
@@ -99,7 +99,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(reads.failedTotal, 1);
   });
 
-  it("fails a round whose leader went away, and asks the new one at once when it had none", async () => {
+  it("fails a round when its leader is lost, and retries a leaderless round as soon as there is a leader", async () => {
     const { clock, world, reads } = setUp();
     const lost = reads.waitForReadIndex();
     clock.runDeferred();
@@ -114,7 +114,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(await outcome(early), "done");
   });
 
-  it("rejects what waits and what comes when it is stopped", async () => {
+  it("rejects pending and later reads after stop()", async () => {
     const { clock, reads } = setUp();
     const first = reads.waitForReadIndex();
     clock.runDeferred();

@@ -1,9 +1,11 @@
+/** A fake PeerNetwork with which a test plays the peers of one real member. */
+
 import type { Clock } from "../../../../src/lib/clock.ts";
 import type { Peer, PeerHandler, PeerNetwork } from "../../../../src/server/node/index.ts";
 import { type Message, type MessageType, messageType } from "../../../../src/server/raft/index.ts";
 import { clusterVersionKnown, type StateSnapshot } from "../../../../src/server/state/index.ts";
 
-/** All fields of a message that are not given are empty. */
+/** Returns a Raft message with zero values for all fields that are not given. */
 export function message(fields: Partial<Message> & Pick<Message, "type">): Message {
   return {
     to: 0n,
@@ -24,21 +26,21 @@ export function message(fields: Partial<Message> & Pick<Message, "type">): Messa
 }
 
 /**
- * The other members as the test plays them. While obedient they vote for the member and take what it appends; what it
- * sends is taken down in any case.
+ * Records everything that the member sends. While `isCooperative` is set, the peers also grant its votes and
+ * acknowledge its appends and heartbeats.
  */
 export class ScriptedNetwork implements PeerNetwork {
   readonly #clock: () => Clock;
   #handler: PeerHandler | undefined;
-  isObedient = true;
-  /** What the others say while obedient. */
-  answerTo: (message: Message) => Message | undefined = answerTo;
+  isCooperative = true;
+  /** Produces the peers' responses while `isCooperative` is set. */
+  responseTo: (message: Message) => Message | undefined = responseTo;
   readonly sent: Message[] = [];
   readonly snapshots: Message[] = [];
   readonly calls: { readonly peer: bigint; readonly method: string }[] = [];
   peers: readonly Peer[] = [];
 
-  /** `clock`: of the member, which gets another with each start. */
+  /** @param clock - Returns the member's current clock, which changes with each restart. */
   constructor(clock: () => Clock) {
     this.#clock = clock;
   }
@@ -48,7 +50,7 @@ export class ScriptedNetwork implements PeerNetwork {
     return this.#handler;
   }
 
-  /** What was sent of that type. */
+  /** Returns the sent messages of the given type. */
   of(type: MessageType): Message[] {
     return this.sent.filter((each) => each.type === type);
   }
@@ -63,9 +65,9 @@ export class ScriptedNetwork implements PeerNetwork {
 
   send(messages: readonly Message[]): void {
     this.sent.push(...messages);
-    if (!this.isObedient) return;
-    const answers = messages.flatMap((each) => this.answerTo(each) ?? []);
-    if (answers.length > 0) this.#clock().defer(() => this.handler.receive(answers));
+    if (!this.isCooperative) return;
+    const responses = messages.flatMap((each) => this.responseTo(each) ?? []);
+    if (responses.length > 0) this.#clock().defer(() => this.handler.receive(responses));
   }
 
   sendSnapshot(sent: Message, state: StateSnapshot): void {
@@ -89,12 +91,15 @@ export class ScriptedNetwork implements PeerNetwork {
   async close(): Promise<void> {}
 }
 
-/** A yes, to what there is to say yes to. */
-export function answerTo({ type, to, from, term, index, entries, context }: Message): Message | undefined {
-  const answer = { to: from, from: to, term };
-  if (type === messageType.preVote) return message({ type: messageType.preVoteResp, ...answer });
-  if (type === messageType.vote) return message({ type: messageType.voteResp, ...answer });
-  if (type === messageType.heartbeat) return message({ type: messageType.heartbeatResp, ...answer, context });
+/**
+ * Returns the positive response to a vote request, heartbeat or append, or undefined for any other message.
+ */
+export function responseTo({ type, to, from, term, index, entries, context }: Message): Message | undefined {
+  const response = { to: from, from: to, term };
+  if (type === messageType.preVote) return message({ type: messageType.preVoteResp, ...response });
+  if (type === messageType.vote) return message({ type: messageType.voteResp, ...response });
+  if (type === messageType.heartbeat)
+    return message({ type: messageType.heartbeatResp, ...response, context });
   if (type !== messageType.app) return undefined;
-  return message({ type: messageType.appResp, ...answer, index: index + entries.length });
+  return message({ type: messageType.appResp, ...response, index: index + entries.length });
 }

@@ -6,7 +6,7 @@ import { assertReceivable, snapshotSizeCheck } from "../../../../src/server/node
 import { decodeStateChunk } from "../../../../src/server/state/index.ts";
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
-import { NodeWorld } from "./node-fixture.ts";
+import { NodeFixture } from "./node-fixture.ts";
 
 const memory = {
   storeBytes: 100_000,
@@ -16,21 +16,21 @@ const memory = {
   adviceFor: (storeBytes: number) => `Make room for ${storeBytes}.`,
 } satisfies NodeOptions["memory"];
 
-async function started(changed: Partial<NodeOptions>, database?: SimDiskDatabase): Promise<NodeWorld> {
-  const world = new NodeWorld(undefined, database);
+async function started(changed: Partial<NodeOptions>, database?: SimDiskDatabase): Promise<NodeFixture> {
+  const world = new NodeFixture(undefined, database);
   await world.start(changed);
   return world;
 }
 
-const putKeys = (world: NodeWorld, count: number, value: string, lease = 0n) =>
+const putKeys = (world: NodeFixture, count: number, value: string, lease = 0n) =>
   world.settle(Promise.all(Array.from({ length: count }, (_, i) => world.put(`key/${i}`, value, lease))));
 
-function deleteAll(world: NodeWorld) {
+function deleteAll(world: NodeFixture) {
   const request = { key: fromUtf8("key/"), rangeEnd: fromUtf8("key0"), prevKv: false };
   return world.settle(world.node.propose({ kind: "deleteRange", request }));
 }
 
-async function compact(world: NodeWorld): Promise<void> {
+async function compact(world: NodeFixture): Promise<void> {
   const request = { revision: world.node.kv.currentRevision, physical: false };
   await world.settle(world.node.propose({ kind: "compaction", request }));
   await world.settle(world.node.compactionFinished());

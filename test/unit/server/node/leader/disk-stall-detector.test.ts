@@ -3,14 +3,17 @@ import { DiskStallDetector } from "../../../../../src/server/node/leader/disk-st
 
 const ELECTION_TICKS = 10;
 
-/** It has led for long. */
+/** Returns a detector whose member has led for five election timeouts. */
 function stallOf(raw: ConstructorParameters<typeof DiskStallDetector>[0]): DiskStallDetector {
   const stall = new DiskStallDetector(raw, ELECTION_TICKS);
   for (let tick = 0; tick < 5 * ELECTION_TICKS; tick++) stall.tick(0);
   return stall;
 }
 
-/** A leader whose disk finishes nothing from entry 5 on; `latencyTicks`: after so many the others have committed an entry. */
+/**
+ * Returns the ticks at which a stall is reported, for a leader whose disk completes no write after entry 5.
+ * The followers commit each entry after `latencyTicks`.
+ */
 function looks(ticks: number, latencyTicks: number, changed: { readonly isLeader?: boolean } = {}): number[] {
   const raw = { isLeader: true, committed: 5, stableIndex: 5, lastIndex: 5, ...changed };
   const stall = stallOf(raw);
@@ -23,26 +26,26 @@ function looks(ticks: number, latencyTicks: number, changed: { readonly isLeader
   return due;
 }
 
-describe("A leader whose disk finishes nothing", () => {
-  it("is to leave to the others once in each election timeout, where they commit quickly without it", () => {
+describe("DiskStallDetector", () => {
+  it("reports a stall once per election timeout while followers commit quickly without the leader's disk", () => {
     assert.deepEqual(looks(25, 0), [10, 20]);
     assert.equal(looks(25, 2).length, 2);
   });
 
-  it("is not to leave to others who are slow themselves, or commit nothing without it", () => {
+  it("reports no stall if the followers are slow too, or commit nothing without the leader's disk", () => {
     assert.deepEqual(looks(49, 6), []);
     assert.deepEqual(looks(99, 100), []);
   });
 
-  it("is to leave to slow ones too after five election timeouts: no disk is that slow", () => {
+  it("reports a stall after five election timeouts even if the followers are slow", () => {
     assert.deepEqual(looks(65, 6), [50, 60]);
   });
 
-  it("is not to leave what it does not lead", () => {
+  it("reports no stall on a follower", () => {
     assert.deepEqual(looks(50, 0, { isLeader: false }), []);
   });
 
-  it("is not to leave what it has led for less than five election timeouts", () => {
+  it("reports no stall until the member has led for five election timeouts", () => {
     const stall = new DiskStallDetector(
       { isLeader: true, committed: 7, stableIndex: 5, lastIndex: 7 },
       ELECTION_TICKS,
@@ -51,7 +54,7 @@ describe("A leader whose disk finishes nothing", () => {
     assert.deepEqual(due, [50, 60, 70]);
   });
 
-  it("counts from its last finished write on", () => {
+  it("measures the stall from the last completed write", () => {
     const raw = { isLeader: true, committed: 7, stableIndex: 5, lastIndex: 7 };
     const stall = stallOf(raw);
     const due = [1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((ticks) => stall.tick(ticks));

@@ -30,15 +30,15 @@ function setUp(memberId: bigint, options: { voters?: bigint[]; leader?: bigint }
   return { loss, raw, clock, events };
 }
 
-describe("A member whose leader's process is gone", () => {
-  it("forgets the leader and stands at once when it is first by id", () => {
+describe("FastElection", () => {
+  it("forgets a dead leader and campaigns immediately if this member has the lowest id", () => {
     const { loss, clock, events } = setUp(1n);
     loss.onPeerGone(2n);
     clock.advance(0);
     assert.deepEqual(events, ["forget", "campaign at 0"]);
   });
 
-  it("leaves every voter before it a turn", () => {
+  it("waits one slot for each remaining voter with a lower id", () => {
     const { loss, clock, events } = setUp(5n, { voters: [1n, 2n, 3n, 4n, 5n] });
     loss.onPeerGone(2n);
     clock.advance(299);
@@ -47,14 +47,14 @@ describe("A member whose leader's process is gone", () => {
     assert.deepEqual(events, ["forget", "campaign at 300"]);
   });
 
-  it("stands three times, once a round, and then leaves it to the election time-out", () => {
+  it("campaigns once per round for three rounds, then relies on the election timeout", () => {
     const { loss, clock, events } = setUp(3n);
     loss.onPeerGone(2n);
     clock.advance(10_000);
     assert.deepEqual(events, ["forget", "campaign at 100", "campaign at 300", "campaign at 500"]);
   });
 
-  it("does not stand once there is a leader again", () => {
+  it("does not campaign once a new leader is known", () => {
     const { loss, raw, clock, events } = setUp(3n);
     loss.onPeerGone(2n);
     raw.leader = 1n;
@@ -62,7 +62,7 @@ describe("A member whose leader's process is gone", () => {
     assert.deepEqual(events, ["forget"]);
   });
 
-  it("does not disturb the election that it is in the middle of", () => {
+  it("does not campaign again while it is a candidate", () => {
     const { loss, raw, clock, events } = setUp(1n);
     raw.role = role.candidate;
     loss.onPeerGone(2n);
@@ -70,7 +70,7 @@ describe("A member whose leader's process is gone", () => {
     assert.deepEqual(events, ["forget"]);
   });
 
-  it("does nothing when the peer does not lead, or this member does", () => {
+  it("does nothing if the dead peer is not the leader, or if this member leads", () => {
     const follower = setUp(1n);
     follower.loss.onPeerGone(3n);
     const leader = setUp(2n);
@@ -81,14 +81,14 @@ describe("A member whose leader's process is gone", () => {
     }
   });
 
-  it("only forgets when it is a learner", () => {
+  it("forgets the leader but does not campaign on a learner", () => {
     const { loss, clock, events } = setUp(9n);
     loss.onPeerGone(2n);
     clock.advance(10_000);
     assert.deepEqual(events, ["forget"]);
   });
 
-  it("stands no more after it was stopped", () => {
+  it("does not campaign after stop()", () => {
     const { loss, clock, events } = setUp(3n);
     loss.onPeerGone(2n);
     loss.stop();

@@ -29,8 +29,8 @@ function setUp() {
 
 const refusal = (code: ErrorName) => (error: unknown) => error instanceof RequestError && error.code === code;
 
-describe("What only the leader can do", () => {
-  it("is done by the member that leads, wherever it is asked for", async () => {
+describe("LeaderForwarding", () => {
+  it("runs the operation locally on the leader and forwards it from a follower", async () => {
     const { raw, leaderOnly, asked, here, there } = setUp();
     raw.isLeader = true;
     assert.equal(await leaderOnly.run(here, there), "done here");
@@ -41,7 +41,7 @@ describe("What only the leader can do", () => {
   });
 
   for (const code of ["notLeader", "stopped"] as const) {
-    it(`waits for a leader, and is done again when the one asked has lost its place (${code})`, async () => {
+    it(`waits for a leader and retries on the next one if the first returns ${code}`, async () => {
       const { raw, leaderOnly, asked, here, there, pass } = setUp();
       const done = leaderOnly.run(here, async (leader) => {
         if (leader === 7n) {
@@ -60,7 +60,7 @@ describe("What only the leader can do", () => {
     });
   }
 
-  it("is asked of the next leader, where it may be done twice, when the one asked stands still", async () => {
+  it("retries an idempotent operation on the new leader if the old one does not respond", async () => {
     const { raw, leaderOnly, asked, here, there, pass } = setUp();
     raw.leader = 7n;
     const done = leaderOnly.runIdempotent(here, (leader) =>
@@ -80,7 +80,7 @@ describe("What only the leader can do", () => {
     assert.deepEqual(asked, ["member 8"]);
   });
 
-  it("is not done again, where that would be twice, when the leader has stopped over it", async () => {
+  it("does not retry an at-most-once operation if the leader stopped during it, but does after notLeader", async () => {
     const { raw, leaderOnly, asked, here, there, pass } = setUp();
     raw.leader = 7n;
     const stopped = leaderOnly.runAtMostOnce(here, async () => {
@@ -98,7 +98,7 @@ describe("What only the leader can do", () => {
     assert.deepEqual(asked, ["member 7"]);
   });
 
-  it("is refused after its time without a leader, when the member ends, and as the leader refuses it", async () => {
+  it("rejects with timeout without a leader, with stopped after a stop, and with the leader's own error", async () => {
     const { raw, state, leaderOnly, here, there, pass } = setUp();
     const timedOut = assert.rejects(leaderOnly.run(here, there), refusal("timeout"));
     await pass(110);
@@ -113,7 +113,7 @@ describe("What only the leader can do", () => {
     await assert.rejects(refused, refusal("leaseNotFound"));
   });
 
-  it("is not done for others by a member that does not lead", async () => {
+  it("rejects a forwarded operation if this member is not the leader", async () => {
     const { raw, leaderOnly, asked, here } = setUp();
     await assert.rejects(leaderOnly.runLocally(here), refusal("notLeader"));
     assert.deepEqual(asked, []);

@@ -57,8 +57,8 @@ function setUp() {
   return { raw, asked, connected, transfer, pass };
 }
 
-describe("A transfer of leadership", () => {
-  it("ends when the other member leads", async () => {
+describe("LeaderTransfer", () => {
+  it("resolves when the target has become the leader", async () => {
     const { raw, asked, transfer, pass } = setUp();
     let isDone = false;
     const transferred = transfer.transferTo(2n, 1_000).then(() => {
@@ -71,13 +71,13 @@ describe("A transfer of leadership", () => {
     await transferred;
   });
 
-  it("to the leader itself has nothing to do", async () => {
+  it("does nothing if the target is the current leader", async () => {
     const { asked, transfer } = setUp();
     await transfer.transferTo(1n, 1_000);
     assert.deepEqual(asked, []);
   });
 
-  it("is refused to learners and strangers, and by who does not lead", async () => {
+  it("rejects a learner or unknown member as the target, and any transfer on a follower", async () => {
     const { raw, transfer } = setUp();
     await assert.rejects(transfer.transferTo(4n, 1), /bad leader transferee/);
     await assert.rejects(transfer.transferTo(9n, 1), /bad leader transferee/);
@@ -85,14 +85,14 @@ describe("A transfer of leadership", () => {
     await assert.rejects(transfer.transferTo(2n, 1), /not leader/);
   });
 
-  it("that takes too long says so", async () => {
+  it("rejects if the transfer times out", async () => {
     const { transfer, pass } = setUp();
     const failed = assert.rejects(transfer.transferTo(2n, 100), /leader transfer took too long/);
     await pass(120);
     await failed;
   });
 
-  it("that raft has given up, or that a third member came before, says so at once", async () => {
+  it("rejects immediately if Raft aborts the transfer or a third member becomes the leader", async () => {
     const { raw, transfer, pass } = setUp();
     for (const end of [() => (raw.leadTransferee = 0n), () => (raw.leader = 3n)]) {
       const failed = assert.rejects(transfer.transferTo(2n, 60_000), /leader transfer took too long/);
@@ -102,7 +102,7 @@ describe("A transfer of leadership", () => {
     }
   });
 
-  it("before the leader goes is done when a third member leads", async () => {
+  it("transferAway succeeds even if a member other than the target becomes the leader", async () => {
     const { raw, asked, transfer, pass } = setUp();
     const away = transfer.transferAway(60_000);
     raw.leader = 2n;
@@ -111,7 +111,7 @@ describe("A transfer of leadership", () => {
     assert.deepEqual(asked, [3n]);
   });
 
-  it("before the leader goes is to the connected voter that has the most", async () => {
+  it("transferAway picks the connected voter with the longest log, and does nothing without one", async () => {
     const { raw, asked, connected, transfer, pass } = setUp();
     const away = transfer.transferAway(100);
     raw.leader = 3n;

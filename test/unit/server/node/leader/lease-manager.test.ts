@@ -19,7 +19,7 @@ function setUp() {
     lost: undefined as Error | undefined,
     isLeader: true,
     confirmation: Promise.resolve(),
-    /** What proposals wait for. */
+    /** If set, proposals wait for this promise before they are applied. */
     underWay: undefined as Promise<never> | undefined,
   };
   const propose = (async (command: Command) => {
@@ -76,8 +76,8 @@ function setUp() {
   return { clock, lessor, keeper, proposed, world, pass, settle, kinds };
 }
 
-describe("LeaseKeeper", () => {
-  it("chooses positive ids that differ, and raises a short TTL to the minimum", async () => {
+describe("LeaseManager", () => {
+  it("generates distinct positive ids and raises a short TTL to the minimum", async () => {
     const { keeper } = setUp();
     const ids = new Set<bigint>();
     for (let i = 0; i < 600; i++) {
@@ -89,14 +89,14 @@ describe("LeaseKeeper", () => {
     assert.equal(ids.size, 600);
   });
 
-  it("keeps the id a client asks for, and refuses one in use and a TTL beyond leaseTtlSecondsMax", async () => {
+  it("uses the client's id, and rejects an id in use or a TTL above leaseTtlSecondsMax", async () => {
     const { keeper } = setUp();
     assert.equal((await keeper.grant(-7n, 10)).id, -7n);
     await assert.rejects(keeper.grant(-7n, 10), /already exists/);
     await assert.rejects(keeper.grant(1n, limits.leaseTtlSecondsMax + 1), /too large lease TTL/);
   });
 
-  it("revokes an expired lease through the log, once, and not early", async () => {
+  it("revokes an expired lease with one log entry, and not before its TTL has passed", async () => {
     const { keeper, lessor, pass, kinds } = setUp();
     await keeper.grant(1n, 5);
     await pass(4_900);
@@ -107,7 +107,7 @@ describe("LeaseKeeper", () => {
     assert.equal(keeper.expiredTotal, 1);
   });
 
-  it("renews in memory after the first keep-alive, without the log", async () => {
+  it("renews a lease without a log entry after the first keep-alive", async () => {
     const { keeper, lessor, pass, settle, kinds } = setUp();
     await keeper.grant(1n, 6);
     for (let i = 0; i < 20; i++) {
@@ -118,7 +118,7 @@ describe("LeaseKeeper", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("floats all leases that are renewed in one turn by one command", async () => {
+  it("makes all leases renewed in one event-loop iteration floating with one command", async () => {
     const { keeper, settle, kinds } = setUp();
     for (const id of [1n, 2n, 3n]) await keeper.grant(id, 60);
     const renewals = [1n, 2n, 3n].map((id) => keeper.renew(id));
@@ -126,7 +126,7 @@ describe("LeaseKeeper", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("moves the lease clock once a second while a lease needs it, and not otherwise", async () => {
+  it("proposes a lease clock tick once per second only while a lease needs it", async () => {
     const { keeper, pass, kinds } = setUp();
     await pass(5_000);
     assert.equal(kinds("leaseTick"), 0);
@@ -135,7 +135,7 @@ describe("LeaseKeeper", () => {
     assert.ok(kinds("leaseTick") >= 4 && kinds("leaseTick") <= 6);
   });
 
-  it("answers 0 for an unknown lease, and for one that expires while it asks", async () => {
+  it("returns TTL 0 when renewing an unknown lease or a lease that has just expired", async () => {
     const { keeper, clock, pass, settle } = setUp();
     assert.equal(await keeper.renew(99n), 0);
     await keeper.grant(1n, 2);
@@ -146,7 +146,7 @@ describe("LeaseKeeper", () => {
     assert.equal(await settle(late), 0);
   });
 
-  it("tries a failed revoke again, and gives up on a renewal that waits for it too long", async () => {
+  it("retries a failed revocation and times out a renewal that waits for it", async () => {
     const { keeper, lessor, world, pass } = setUp();
     await keeper.grant(1n, 2);
     world.refusal = new RequestError("timeout");
@@ -161,7 +161,7 @@ describe("LeaseKeeper", () => {
     assert.equal(lessor.has(1n), false);
   });
 
-  it("begins no more revokes when it leads no longer, not even those that waited for room", async () => {
+  it("proposes no further revocations after losing leadership, including queued ones", async () => {
     const { keeper, pass, world, kinds } = setUp();
     for (let id = 1n; id <= 40n; id++) await keeper.grant(id, 2);
     const deposed = createDeferred<never>();
@@ -176,14 +176,15 @@ describe("LeaseKeeper", () => {
     assert.equal(kinds("leaseRevoke"), begun);
   });
 
-  it("does not end a lease that was granted again under the id of one whose revoke waits for room", async () => {
+  it("does not revoke a new lease that reuses the id of an expired lease queued for revocation", async () => {
     const { keeper, lessor, proposed, pass, world } = setUp();
     const ids = Array.from({ length: 40 }, (_, i) => BigInt(i + 1));
     for (const id of ids) await keeper.grant(id, 2);
     const slow = createDeferred<never>();
     world.underWay = slow.promise;
     await pass(3_000);
-    // A client ends its own and begins it again, while the first revokes are under way.
+    // While the first revocations are in flight, a client revokes its lease and grants it again with the same
+    // id.
     const begun = proposed.flatMap((command) => (command.kind === "leaseRevoke" ? [command.request.id] : []));
     const waiting = ids.find((id) => !begun.includes(id)) as bigint;
     lessor.revoke(waiting);
@@ -194,7 +195,7 @@ describe("LeaseKeeper", () => {
     assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
   });
 
-  it("floats a lease again when a tick that fixes it may still be applied", async () => {
+  it("makes a lease floating again if a timed-out tick that fixes its deadline may still be applied", async () => {
     const { keeper, lessor, proposed, world, pass, settle, kinds } = setUp();
     await keeper.grant(1n, 10);
     await settle(keeper.renew(1n));
@@ -210,7 +211,7 @@ describe("LeaseKeeper", () => {
     assert.equal([...lessor.openSnapshot().leases][0]!.deadlineMs, undefined);
   });
 
-  it("renews in memory again after a tick that fixes the lease was refused, and so is never applied", async () => {
+  it("keeps renewing in memory if the tick that would fix the deadline was definitely rejected", async () => {
     for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
       const { keeper, world, pass, settle, kinds } = setUp();
       await keeper.grant(1n, 10);
@@ -224,7 +225,7 @@ describe("LeaseKeeper", () => {
     }
   });
 
-  it("floats more than leasesPerCommandMax leases by several commands", async () => {
+  it("splits more than leasesPerCommandMax leases over several leaseFloat commands", async () => {
     const { keeper, lessor, settle, kinds } = setUp();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 60, 0);
@@ -233,7 +234,7 @@ describe("LeaseKeeper", () => {
     assert.equal(kinds("leaseFloat"), 2);
   });
 
-  it("counts no time and refuses renewals on a member that does not lead; what it grants floats", async () => {
+  it("on a follower, expires no leases, rejects renewals and grants floating leases", async () => {
     const { keeper, lessor, pass } = setUp();
     await keeper.grant(1n, 2);
     keeper.demote();
@@ -245,7 +246,7 @@ describe("LeaseKeeper", () => {
     await assert.rejects(keeper.renew(1n), /not a primary lessor/);
   });
 
-  it("answers a renewal only when a quorum confirms that it still leads", async () => {
+  it("completes a renewal only if a quorum confirms its leadership", async () => {
     const { keeper, settle, world } = setUp();
     await keeper.grant(1n, 10);
     await settle(keeper.renew(1n));
@@ -256,7 +257,7 @@ describe("LeaseKeeper", () => {
     assert.equal(await settle(keeper.renew(1n)), 10);
   });
 
-  it("gives a lease all its time from the answer on, however long the quorum took", async () => {
+  it("counts the full TTL from the renewal's response, however slow the quorum was", async () => {
     const { keeper, lessor, world, pass, settle } = setUp();
     await keeper.grant(1n, 4);
     const confirmed = createDeferred<void>();
@@ -271,7 +272,7 @@ describe("LeaseKeeper", () => {
     assert.equal(lessor.has(1n), false);
   });
 
-  it("gives it that with the next leader too, where a tick has fixed the lease while the quorum was asked", async () => {
+  it("preserves the full TTL across a leader change if a tick fixed the deadline during the renewal", async () => {
     const { clock, keeper, lessor, world, pass, settle, kinds } = setUp();
     await keeper.grant(1n, 20);
     await settle(keeper.renew(1n));
@@ -288,7 +289,7 @@ describe("LeaseKeeper", () => {
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 20);
   });
 
-  it("begins to count anew in a new term, and only then", async () => {
+  it("resets floating leases to their full TTL only when promoted in a new term", async () => {
     const { keeper, clock, settle, lessor } = setUp();
     await keeper.grant(1n, 10);
     await settle(keeper.renew(1n));
@@ -299,7 +300,7 @@ describe("LeaseKeeper", () => {
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 10);
   });
 
-  it("revokes no more than leaseRevokesPerScanMax leases in a scan, and all in the end", async () => {
+  it("eventually revokes all leases if more than leaseRevokesPerScanMax expire together", async () => {
     const { keeper, lessor, pass } = setUp();
     const count = limits.leaseRevokesPerScanMax + 100;
     for (let i = 1; i <= count; i++) await keeper.grant(BigInt(i), 2);
@@ -308,7 +309,7 @@ describe("LeaseKeeper", () => {
     assert.equal(keeper.expiredTotal, count);
   });
 
-  it("takes over many leases and lists them over many turns, one listing at a time", async () => {
+  it("yields to the event loop while taking over or listing many leases, and runs one listing at a time", async () => {
     const { keeper, lessor, clock } = setUp();
     for (let i = 1; i <= 20_000; i++) lessor.grant(BigInt(i), 10, -1);
     const defer = clock.defer.bind(clock);
@@ -320,7 +321,7 @@ describe("LeaseKeeper", () => {
     keeper.promote(2);
     clock.runDeferred();
     assert.equal(lessor.takeOver(0), false);
-    assert.ok(turns >= 4, `${turns} turns`);
+    assert.ok(turns >= 4, `${turns} event-loop iterations`);
     const first = keeper.leases();
     const others: Promise<bigint[]>[] = [];
     let isListed = false;
@@ -332,13 +333,13 @@ describe("LeaseKeeper", () => {
       clock.runDeferred();
       await new Promise((resolve) => setImmediate(resolve));
     }
-    assert.ok(turns > 10, `${turns} turns`);
+    assert.ok(turns > 10, `${turns} event-loop iterations`);
     assert.equal((await first).length, 20_000);
-    assert.equal(others[0], others[1], "who comes meanwhile shares the next");
+    assert.equal(others[0], others[1], "calls made during a listing share the next one");
     assert.notEqual(others[0], first);
   });
 
-  it("revokes and moves the lease clock in its next reign, whatever the last one still waits for", async () => {
+  it("revokes leases and proposes ticks in a new leadership epoch even if old proposals never complete", async () => {
     const { keeper, lessor, pass, world, kinds } = setUp();
     for (let id = 1n; id <= 20n; id++) await keeper.grant(id, 2);
     await keeper.grant(99n, 60);
@@ -353,7 +354,7 @@ describe("LeaseKeeper", () => {
     assert.ok(kinds("leaseTick") > ticks);
   });
 
-  it("tells the time to live and lists leases by what is left", async () => {
+  it("returns a lease's remaining time and lists leases by remaining time", async () => {
     const { keeper, pass, settle } = setUp();
     await keeper.grant(1n, 100);
     await keeper.grant(2n, 10);

@@ -8,7 +8,7 @@ const members = [1n, 2n, 3n].map((id) => ({
   peerUrls: [`http://h:${id}`],
 }));
 
-describe("A member that waits without a quorum", () => {
+describe("NoQuorumWarning", () => {
   const clock = new SimClock();
   const said: { text: string; missing: unknown }[] = [];
   const connected = new Set<bigint>();
@@ -30,10 +30,10 @@ describe("A member that waits without a quorum", () => {
     return said.length;
   };
 
-  it("says so every ten seconds, whom it misses, and both ways out", () => {
-    assert.equal(pass(30_000), 0, "not while there is a leader");
+  it("logs the unreachable members and the recovery options every ten seconds without a quorum", () => {
+    assert.equal(pass(30_000), 0, "no warning while there is a leader");
     hasLeader = false;
-    assert.equal(pass(9_900), 0, "an election is no news");
+    assert.equal(pass(9_900), 0, "no warning in the first ten seconds");
     assert.equal(pass(30_000), 3);
     assert.match(said[0]!.text, /^no quorum: 2 of 3 voting members are needed, and 1 can be reached\./);
     assert.match(
@@ -42,6 +42,6 @@ describe("A member that waits without a quorum", () => {
     );
     assert.deepEqual(said[0]!.missing, ["m2 at http://h:2", "m3 at http://h:3"]);
     connected.add(3n);
-    assert.equal(pass(30_000), 0, "two of three will find a leader");
+    assert.equal(pass(30_000), 0, "no warning while a quorum is reachable");
   });
 });

@@ -22,8 +22,8 @@ function setUp(work: Partial<PeerRpcHandlers>) {
   return new RemoteLeader(network, 1_000);
 }
 
-describe("The leader's work over the network", () => {
-  it("is answered as the leader answers it", async () => {
+describe("Peer RPC", () => {
+  it("returns the leader's results for lease renewal, time to live and member promotion", async () => {
     const remote = setUp({
       leaseRenew: async (id) => (id === -5n ? 30 : 0),
       leaseTimeToLive: async (id, keys) => (id === -5n && keys ? timeToLive : { ...timeToLive, ttl: -1 }),
@@ -34,7 +34,7 @@ describe("The leader's work over the network", () => {
     assert.deepEqual(await remote.memberPromote(1n, member.id), [member]);
   });
 
-  it("is a membership change, as the member that asks has checked it", async () => {
+  it("passes a membership change to the leader unchanged", async () => {
     const change = { type: confChangeType.addNode, nodeId: 5n, context: Buffer.from("urls") };
     const remote = setUp({
       memberChange: async ({ nodeId, context }) => [
@@ -45,7 +45,7 @@ describe("The leader's work over the network", () => {
     assert.deepEqual([added?.id, added?.name], [5n, "urls"]);
   });
 
-  it("is to step back, when it is to be removed", async () => {
+  it("calls the leader's resign handler", async () => {
     let resigned = 0;
     await setUp({
       leaderResign: async () => {
@@ -55,12 +55,12 @@ describe("The leader's work over the network", () => {
     assert.equal(resigned, 1);
   });
 
-  it("is refused as the leader refuses it", async () => {
+  it("rejects with the leader's error", async () => {
     const remote = setUp({ leaseRenew: () => Promise.reject(new RequestError("notLeader")) });
     await assert.rejects(remote.leaseRenew(1n, 1n), { code: "notLeader" });
   });
 
-  it("is not all that members ask for: each tells the hash of what it holds", async () => {
+  it("returns a peer's HashKV result", async () => {
     const network = {
       ...noPeers,
       call: (_peer: bigint, method: string, body: Uint8Array) =>
@@ -80,7 +80,7 @@ describe("The leader's work over the network", () => {
     assert.deepEqual([hash, compactRevision, hashRevision], [4_000_000_000, 2, 9]);
   });
 
-  it("is no more than members ask each other for", async () => {
+  it("rejects an unknown method", async () => {
     await assert.rejects(
       handlePeerCall({} as PeerRpcHandlers, "shutdown", Buffer.alloc(0)),
       /unknown peer RPC method/,

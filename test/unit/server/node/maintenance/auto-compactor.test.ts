@@ -27,7 +27,7 @@ function setUp(policy: AutoCompactionPolicy) {
   });
   const compactor = new AutoCompactor(node as never, policy, clock, silentLogger);
   compactor.start();
-  /** One write a minute. */
+  /** Advances the clock, with one write per minute. */
   const pass = async (minutes: number) => {
     for (let i = 0; i < minutes; i++) {
       world.kv.currentRevision++;
@@ -39,7 +39,7 @@ function setUp(policy: AutoCompactionPolicy) {
 }
 
 describe("AutoCompactor", () => {
-  it("keeps a full period of history, and compacts five times a period, so that it keeps little more", async () => {
+  it("in periodic mode, keeps one retention period of history and compacts five times per period", async () => {
     const { world, compacted, pass } = setUp({ kind: "periodic", retentionMs: 10 * minuteMs });
     await pass(9);
     assert.deepEqual(compacted, []);
@@ -50,7 +50,7 @@ describe("AutoCompactor", () => {
     assert.deepEqual(compacted, [1, 3, 5, 7, 9, 11]);
   });
 
-  it("compacts five times an hour when it keeps more than an hour", async () => {
+  it("compacts five times per hour if the retention is longer than an hour", async () => {
     const { compacted, pass } = setUp({ kind: "periodic", retentionMs: 179 * minuteMs });
     await pass(179);
     assert.deepEqual(compacted, []);
@@ -58,7 +58,7 @@ describe("AutoCompactor", () => {
     assert.deepEqual(compacted, [1, 13, 25, 37, 49, 61]);
   });
 
-  it("compacts nothing again while nothing is written", async () => {
+  it("does not compact the same revision again while there are no writes", async () => {
     const { world, compacted, pass } = setUp({ kind: "periodic", retentionMs: 10 * minuteMs });
     await pass(5);
     for (let i = 0; i < 60; i++) {
@@ -68,7 +68,7 @@ describe("AutoCompactor", () => {
     assert.deepEqual(compacted, [1, 3, 5, 6]);
   });
 
-  it("keeps the newest revisions in mode revision", async () => {
+  it("in revision mode, keeps the newest retentionRevisions revisions", async () => {
     const { compacted, pass } = setUp({ kind: "revision", retentionRevisions: 3 });
     await pass(5);
     assert.deepEqual(compacted, [3]);
@@ -80,7 +80,7 @@ describe("AutoCompactor", () => {
     [1_000, 10_000],
     [100_000, 20_000],
   ] as const) {
-    it(`keeps at most ${beyondMax} revisions more than ${retentionRevisions} where many come in five minutes`, async () => {
+    it(`compacts early once history exceeds a retention of ${retentionRevisions} by ${beyondMax} revisions`, async () => {
       const { world, compacted, pass } = setUp({ kind: "revision", retentionRevisions });
       world.kv.currentRevision = retentionRevisions + beyondMax - 2;
       await pass(1);
@@ -95,7 +95,7 @@ describe("AutoCompactor", () => {
     });
   }
 
-  it("does nothing on a member that does not lead, nor after it was stopped", async () => {
+  it("does not compact on a follower or after stop()", async () => {
     const { world, compacted, pass, compactor } = setUp({ kind: "revision", retentionRevisions: 3 });
     world.leaderId = 2n;
     await pass(10);
@@ -106,7 +106,7 @@ describe("AutoCompactor", () => {
     assert.deepEqual(compacted, []);
   });
 
-  it("goes on after a failure, and takes a store that is compacted further for done", async () => {
+  it("continues after a failed compaction and after an already-compacted error", async () => {
     const { world, compacted, pass } = setUp({ kind: "revision", retentionRevisions: 1 });
     world.error = new RequestError("timeout");
     await pass(5);

@@ -10,7 +10,10 @@ interface Answer {
   readonly compactRevision: number;
 }
 
-/** A leader, member 1, among others that answer as told; undefined: not at all. */
+/**
+ * Creates the check on member 1, the leader. `others` holds each peer's response, or undefined for a peer
+ * that times out.
+ */
 function setUp(others: Record<string, Answer | undefined>) {
   const clock = new SimClock();
   const raised: bigint[] = [];
@@ -49,15 +52,15 @@ function setUp(others: Record<string, Answer | undefined>) {
 const same = { hash: 7, compactRevision: 20 };
 const other = { hash: 8, compactRevision: 20 };
 
-describe("The comparison of members", () => {
-  it("raises the CORRUPT alarm of who holds something else than most, once", async () => {
+describe("CorruptionCheck", () => {
+  it("raises one CORRUPT alarm for a member whose hash differs from the majority's", async () => {
     const { check, raised } = setUp({ 2: same, 3: other });
     await check.compareContent();
     await check.compareContent();
     assert.deepEqual(raised, [3n]);
   });
 
-  it("raises none for a member that was removed while it was compared", async () => {
+  it("raises no alarm for a member that was removed during the comparison", async () => {
     const { check, raised, world } = setUp({ 2: same, 3: other });
     const { hashOf } = world;
     world.hashOf = async (...asked) => {
@@ -69,13 +72,13 @@ describe("The comparison of members", () => {
     assert.deepEqual(raised, []);
   });
 
-  it("tells of the leader itself when it is the one", async () => {
+  it("raises the alarm for the leader itself if its hash is the outlier", async () => {
     const { check, raised } = setUp({ 2: other, 3: other });
     await check.compareContent();
     assert.deepEqual(raised, [1n]);
   });
 
-  it("raises the alarm of the whole cluster where nobody can say who is right", async () => {
+  it("raises a cluster-wide alarm if the hashes differ and none has a majority", async () => {
     for (const others of [{ 2: other }, { 2: other, 3: undefined }]) {
       const { check, raised } = setUp(others);
       await check.compareContent();
@@ -83,13 +86,13 @@ describe("The comparison of members", () => {
     }
   });
 
-  it("says nothing of members that are alike, silent, or compacted otherwise", async () => {
+  it("raises no alarm for peers that match, do not respond, or have another compaction revision", async () => {
     const { check, raised } = setUp({ 2: same, 3: undefined, 4: { hash: 9, compactRevision: 30 } });
     await check.compareContent();
     assert.deepEqual(raised, []);
   });
 
-  it("keeps a member from serving that holds something else than most, or than the only other one", async () => {
+  it("fails the startup check if this member differs from the majority or from its only peer", async () => {
     for (const others of [{ 2: other, 3: other }, { 2: other }]) {
       await assert.rejects(setUp(others).check.assertMatchesPeers(), /data differs from its peers'/);
     }
@@ -97,7 +100,7 @@ describe("The comparison of members", () => {
     await setUp({ 2: undefined, 3: undefined }).check.assertMatchesPeers();
   });
 
-  it("raises none where a compaction at the compared revision comes first on one of them: its hash is another one", async () => {
+  it("raises no alarm if a compaction reaches the compared revision during the check", async () => {
     const { check, raised, world } = setUp({ 2: same, 3: other });
     const { hashOf } = world;
     world.hashOf = async (...asked) => {
@@ -108,7 +111,7 @@ describe("The comparison of members", () => {
     assert.deepEqual(raised, []);
   });
 
-  it("lets a member serve whose leader is lost while it is compared", async () => {
+  it("retries the startup check after a leader change, but not after a stop", async () => {
     const { check, world, pass } = setUp({ 2: same, 3: same });
     let asked = 0;
     world.readBarrier = async () => {
@@ -121,7 +124,7 @@ describe("The comparison of members", () => {
     await assert.rejects(check.assertMatchesPeers(), { code: "stopped" });
   });
 
-  it("looks at each compaction until all members have been compared", async () => {
+  it("repeats the check of a compaction until every member has been compared", async () => {
     const others: Record<string, Answer | undefined> = { 2: same, 3: undefined };
     const { check, asked, world, pass } = setUp(others);
     check.start({ contentMs: 0, compactionMs: 60_000 });
@@ -136,7 +139,7 @@ describe("The comparison of members", () => {
     check.stop();
   });
 
-  it("is the leader's to make, at the times it is told, and goes on after a failure", async () => {
+  it("runs periodically on the leader only, and continues after a failed check", async () => {
     const { check, asked, world, pass } = setUp({ 2: same });
     check.start({ contentMs: 1_000, compactionMs: 0 });
     world.leaderId = 2n;

@@ -52,7 +52,7 @@ function setUp(isClearing = true, wasSet = false) {
     clock.advance(1_000);
     await turn();
   };
-  /** As long as an alarm stands before it goes. */
+  /** Runs as many checks as it takes for an alarm to be cleared. */
   const lookOn = async (sizeBytes: number): Promise<void> => {
     for (let looks = 0; looks < 5; looks++) await look(sizeBytes);
   };
@@ -73,7 +73,7 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(world.raised, []);
   });
 
-  it("takes back the alarm of this member once less than nine tenths are used, and no other's", async () => {
+  it("clears only this member's alarm once usage falls below 90 %", async () => {
     const { world, look, lookOn } = setUp();
     world.raised = [1n, 2n];
     await look(1_000);
@@ -85,7 +85,7 @@ describe("QuotaMonitor", () => {
     assert.equal(world.proposals, 1);
   });
 
-  it("leaves it for five seconds with room, so that it is seen", async () => {
+  it("clears the alarm only after five consecutive seconds below the threshold", async () => {
     const { world, look } = setUp();
     world.raised = [1n];
     await look(1_000);
@@ -93,13 +93,13 @@ describe("QuotaMonitor", () => {
     await look(950);
     for (let seconds = 1; seconds < 5; seconds++) await look(100);
     assert.deepEqual(world.raised, [1n]);
-    // Whoever asks for too much all the time does not keep it up for the others.
+    // A client whose oversized writes keep being rejected must not keep the alarm active for everyone else.
     world.quotaRejections++;
     await look(100);
     assert.deepEqual(world.raised, []);
   });
 
-  it("takes it back too when the quota was full between two looks only", async () => {
+  it("clears the alarm if the quota was full only between two checks", async () => {
     const { world, look, lookOn } = setUp();
     await look(500);
     world.raised = [1n];
@@ -108,10 +108,10 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(world.raised, []);
     world.raised = [1n];
     await lookOn(100);
-    assert.deepEqual(world.raised, [1n], "raised by hand, with room left");
+    assert.deepEqual(world.raised, [1n], "an alarm raised by an operator must stay");
   });
 
-  it("waits a minute for an alarm that is on its way: a write was refused, and then there was an election", async () => {
+  it("clears an alarm that is applied up to a minute after the write that was rejected", async () => {
     for (const [seconds, left] of [
       [1, []],
       [30, []],
@@ -128,7 +128,7 @@ describe("QuotaMonitor", () => {
     }
   });
 
-  it("takes back the alarms of members that were removed, on the leader", async () => {
+  it("clears the alarms of removed members, on the leader only", async () => {
     const { world, look } = setUp();
     world.raised = [2n, 3n, 4n];
     world.removed = [3n, 4n];
@@ -140,7 +140,7 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(world.raised, [2n]);
   });
 
-  it("takes back the alarm after a start with a larger quota, for it remembers that the last one was full", async () => {
+  it("clears the alarm after a restart with a larger quota", async () => {
     const before = setUp();
     before.world.raised = [1n];
     await before.look(950);
@@ -154,7 +154,7 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(remembered, [false]);
   });
 
-  it("remembers a refusal at once, for the process may be killed before the next look", async () => {
+  it("persists the quota-full flag as soon as a write is rejected, without waiting for a check", async () => {
     const { world, look, remembered } = setUp();
     await look(700);
     world.quotaRejections++;
@@ -166,10 +166,10 @@ describe("QuotaMonitor", () => {
     world.quotaRejections++;
     world.onQuotaRejected();
     await cleared;
-    assert.deepEqual(remembered, [true], "the alarm is raised again");
+    assert.deepEqual(remembered, [true], "the flag must stay set because the alarm is raised again");
   });
 
-  it("leaves an alarm that was raised while there was room", async () => {
+  it("does not clear an alarm that was raised while there was free space", async () => {
     const { world, lookOn } = setUp();
     world.raised = [1n];
     await lookOn(500);
@@ -177,7 +177,7 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(world.raised, [1n]);
   });
 
-  it("leaves every alarm to the operator when told to", async () => {
+  it("never clears an alarm if automatic clearing is disabled", async () => {
     const { world, look, lookOn } = setUp(false);
     world.raised = [1n];
     await look(1_000);
@@ -185,7 +185,7 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(world.raised, [1n]);
   });
 
-  it("tries again when the alarm could not be taken back", async () => {
+  it("retries if clearing the alarm fails", async () => {
     const { world, look, lookOn } = setUp();
     world.raised = [1n];
     world.error = new Error("no leader");
@@ -197,7 +197,7 @@ describe("QuotaMonitor", () => {
     assert.deepEqual(world.raised, []);
   });
 
-  it("warns once each time four fifths are passed", async () => {
+  it("warns once each time usage rises to 80 %", async () => {
     const { warnings, look } = setUp();
     const count = (): number => warnings.filter((text) => text.includes("most of the storage quota")).length;
     await look(799);
@@ -210,7 +210,7 @@ describe("QuotaMonitor", () => {
     assert.equal(count(), 2);
   });
 
-  it("looks no more when it is stopped", async () => {
+  it("does not clear the alarm after stop()", async () => {
     const { world, look, lookOn, keeper } = setUp();
     world.raised = [1n];
     await look(1_000);

@@ -3,8 +3,8 @@ import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { ClusterVersionMonitor } from "../../../../../src/server/node/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
-describe("The keeper of the cluster version", () => {
-  it("looks at once and then again and again, and marks the data when the version went up", async () => {
+describe("ClusterVersionMonitor", () => {
+  it("polls immediately and periodically, and records each new version in the data directory", async () => {
     const clock = new SimClock();
     const node = { clusterVersion: 0, looks: 0, raiseClusterVersion: () => void node.looks++ };
     const marks: number[] = [];
@@ -28,7 +28,7 @@ describe("The keeper of the cluster version", () => {
     assert.deepEqual([marks, warnings.length], [[1, 2], 1]);
     node.clusterVersion = 3;
     await keeper.stop();
-    assert.deepEqual(marks, [1, 2, 3], "agreed on since the last look");
+    assert.deepEqual(marks, [1, 2, 3], "stop() records a version that changed since the last poll");
     const { looks } = node;
     clock.advance(1_000);
     assert.equal(node.looks, looks);

@@ -6,7 +6,10 @@ import { createState } from "../../../../simulation/members/state-member.ts";
 
 const NEVER_STARTED = 4n;
 
-/** Member 1, and others of which it has heard what `known` says. */
+/**
+ * Creates the upgrade on member 1, the leader. `known` holds the newest version that each connected peer
+ * supports.
+ */
 function worldOf(others: readonly bigint[], known: Readonly<Record<string, number>> = {}) {
   const { membership } = createState();
   for (const nodeId of [1n, ...others]) {
@@ -37,14 +40,14 @@ function worldOf(others: readonly bigint[], known: Readonly<Record<string, numbe
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe("The cluster version", () => {
-  it("goes up at once where a member is alone", () => {
+describe("ClusterVersionUpgrade", () => {
+  it("proposes the newest version immediately in a single-member cluster", () => {
     const { agreement, proposed } = worldOf([]);
     agreement.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
-  it("waits for every member, learners too: who is down or older holds it", () => {
+  it("proposes nothing while any member, including a learner, is down or runs an older build", () => {
     const { agreement, proposed, known } = worldOf([2n, 3n], { 2: clusterVersionKnown });
     agreement.proposeIfSupported();
     known.set(3n, clusterVersionKnown - 2);
@@ -65,13 +68,13 @@ describe("The cluster version", () => {
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
-  it("goes as far as the oldest member knows", () => {
+  it("proposes the newest version that the oldest member supports", () => {
     const { agreement, proposed } = worldOf([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
     agreement.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown - 1]);
   });
 
-  it("is proposed by the leader alone, and not while a change of the members is under way", () => {
+  it("proposes only on the leader and not during a membership change", () => {
     const { agreement, proposed, raw } = worldOf([]);
     raw.isLeader = false;
     agreement.proposeIfSupported();
@@ -83,7 +86,7 @@ describe("The cluster version", () => {
     assert.equal(proposed.length, 1);
   });
 
-  it("is proposed once at a time, again when that failed, and no more when it is reached", async () => {
+  it("keeps one proposal in flight, retries after a failure, and stops at the newest version", async () => {
     const { agreement, proposed, world, state } = worldOf([]);
     world.answer = Promise.reject(new Error("no longer the leader"));
     agreement.proposeIfSupported();

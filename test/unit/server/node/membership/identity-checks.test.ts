@@ -37,8 +37,8 @@ function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: nu
   return { past, state, log };
 }
 
-describe("The past of a member", () => {
-  it("begins with the first command on its disk, whoever leads before and whether or not it is committed", () => {
+describe("IdentityChecks", () => {
+  it("derives fingerprintOnDisk from the first command in the log, even if it is uncommitted", () => {
     const { past, log } = pastOf();
     assert.equal(past.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
@@ -48,14 +48,14 @@ describe("The past of a member", () => {
     assert.equal(past.clusterFingerprint, "");
   });
 
-  it("begins anew with a restore", () => {
+  it("has no fingerprint after a restore until a command enters the log", () => {
     const { past, log } = pastOf({ snapshotIndex: 9 });
     assert.ok(past.isRestored && past.fingerprintOnDisk === undefined);
     log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
     assert.equal(past.fingerprintOnDisk, clusterFingerprintOf(id));
   });
 
-  it("has begun once a command was applied, wherever the log ends", () => {
+  it("uses the state machine's fingerprint once a command has been applied", () => {
     const { past, state } = pastOf({ snapshotIndex: 9 });
     state.recordCommandId(id);
     assert.ok(
@@ -65,7 +65,7 @@ describe("The past of a member", () => {
     );
   });
 
-  it("knows who has served by the names in the state", () => {
+  it("treats a peer as started if the applied membership has its name", () => {
     const { past, state } = pastOf();
     assert.ok(!past.hasStarted(2n));
     state.membership.setAttributes(2n, "m2", []);
@@ -73,7 +73,7 @@ describe("The past of a member", () => {
     assert.ok(!past.hasStarted(9n));
   });
 
-  it("knows it by a name that came into the log and is not applied, as long as it is there", () => {
+  it("treats a peer as started while an unapplied entry has its name, until that entry is overwritten", () => {
     const { past, log } = pastOf();
     const command = { kind: "memberAttributes", memberId: 2n, name: "m2", clientUrls: [] } as const;
     log.append([entry(1, 2), { ...entry(2, 2), data: encodeCommand(id, command) }]);
@@ -82,14 +82,14 @@ describe("The past of a member", () => {
     assert.ok(!past.hasStarted(2n));
   });
 
-  it("is replayed once the commit index found at startup is applied", () => {
+  it("reports isReplayed once the commit index found at startup is applied", () => {
     const { past, state } = pastOf({ commit: 2 });
     assert.ok(!past.isReplayed);
     state.beginEntry({ index: 2, term: 2 });
     assert.ok(past.isReplayed);
   });
 
-  it("is not empty while the log has entries that are not applied", () => {
+  it("does not report isEmpty while the log has unapplied entries", () => {
     const { past, state, log } = pastOf();
     log.append([entry(1, 2)]);
     assert.ok(!past.isEmpty);
@@ -97,7 +97,7 @@ describe("The past of a member", () => {
     assert.ok(past.isEmpty);
   });
 
-  it("makes it the only voter without a peer only if no entry, applied or not, mentions that peer", () => {
+  it("reports isOnlyVoterWithout only for a sole voter whose log never mentions the peer", () => {
     const { past, state, log } = pastOf();
     assert.ok(!past.isOnlyVoterWithout(9n) && !past.hasRemovedMembers);
     state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });

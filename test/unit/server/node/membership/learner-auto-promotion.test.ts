@@ -5,7 +5,10 @@ import { confChangeType, type RaftStatus } from "../../../../../src/server/raft/
 import { encodePeerUrls, encodeProposedChange } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 
-/** Member 1 leads, and 2 was added as a voter: it has all that is committed, serves and is connected. */
+/**
+ * Creates a cluster in which member 1 leads. Member 2 is a pending voter that has caught up, serves and is
+ * connected.
+ */
 function setUp() {
   const { membership } = createState();
   const toBe = { peerUrls: ["http://m2:2380"], isPromotion: false, learnersMax: 0, isPendingVoter: true };
@@ -41,14 +44,14 @@ function setUp() {
   return { world, raw, membership, looks };
 }
 
-describe("A learner that was added as a voter", () => {
-  it("gets its vote by itself once it has caught up", async () => {
+describe("LearnerAutoPromotion", () => {
+  it("promotes a pending voter that has caught up", async () => {
     const { looks, membership } = setUp();
     assert.equal(await looks(), 1);
     assert.equal(membership.get(2n)?.isLearner, false);
   });
 
-  it("gets none while it lacks what was committed, cannot be reached, or does not serve", async () => {
+  it("does not promote a learner that lags, is disconnected or has not started, nor on a follower or during another change", async () => {
     const { world, raw, looks, membership } = setUp();
     world.match = 99;
     assert.equal(await looks(), 0);
@@ -66,7 +69,7 @@ describe("A learner that was added as a voter", () => {
     assert.equal(await looks(), 1);
   });
 
-  it("keeps pace with what is written meanwhile: what was committed at the look before counts", async () => {
+  it("waits until the learner reaches the commit index of the previous check", async () => {
     const { world, raw, looks } = setUp();
     raw.committed = 200;
     assert.equal(await looks(), 0);
@@ -74,9 +77,9 @@ describe("A learner that was added as a voter", () => {
     assert.equal(await looks(), 1);
   });
 
-  it("gets it at a later look when the change was refused", async () => {
+  it("retries at a later check if the promotion is rejected", async () => {
     const { world, looks, membership } = setUp();
-    world.failure = new Error("another change is under way");
+    world.failure = new Error("another change is in progress");
     assert.equal(await looks(), 2);
     world.failure = undefined;
     await looks();

@@ -17,7 +17,7 @@ interface Member {
   readonly id: bigint;
   readonly isLearner?: boolean;
   readonly isStarted?: boolean;
-  /** Milliseconds; undefined: not connected. */
+  /** Age of the connection in milliseconds, or undefined if the member is not connected. */
   readonly connectedForMs?: number | undefined;
   readonly match?: number;
 }
@@ -61,8 +61,8 @@ function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?
 const up = (id: bigint, rest: Partial<Member> = {}): Member => ({ id, connectedForMs: HOUR_MS, ...rest });
 const three = [up(1n), up(2n), up(3n)];
 
-describe("Changes of members", () => {
-  it("go through the log and answer with the members as they are then", async () => {
+describe("MemberChanges", () => {
+  it("proposes additions and updates and returns the resulting member list", async () => {
     const { changes, proposed } = setUp(three);
     const { member, members } = await changes.add(["http://b:1", "http://a:1"], false);
     assert.deepEqual(member, {
@@ -80,7 +80,7 @@ describe("Changes of members", () => {
     );
   });
 
-  it("do not trouble the log with what the state refuses", async () => {
+  it("rejects invalid changes without proposing them", async () => {
     const { changes, proposed } = setUp(three);
     await assert.rejects(changes.add(["http://m2:2380"], false), /Peer URLs already exists/);
     await assert.rejects(changes.remove(7n), /member not found/);
@@ -90,14 +90,14 @@ describe("Changes of members", () => {
     assert.deepEqual(proposed, []);
   });
 
-  it("let a lone member take a second voter as a learner that is to vote", async () => {
+  it("adds the second voter of a cluster as a learner awaiting automatic promotion", async () => {
     const lone = setUp([up(1n), up(2n, { isLearner: true })]);
     const { member } = await lone.changes.add(["http://x:1"], false);
     assert.deepEqual([lone.proposed, member.isLearner], [[[addLearnerNode, 99n]], true]);
     assert.deepEqual(lone.membership.pendingVoters, [99n]);
   });
 
-  it("let nobody else in before the second voter has started", async () => {
+  it("rejects a third voter until the second has started", async () => {
     const lone = setUp([up(1n)]);
     await lone.changes.add(["http://x:1"], false);
     await assert.rejects(lone.changes.add(["http://y:1"], false), /not enough started members/);
@@ -105,14 +105,14 @@ describe("Changes of members", () => {
     await assert.rejects(pair.changes.add(["http://x:1"], false), /not enough started members/);
   });
 
-  it("wait for a healthy quorum before they raise it, unless told not to", async () => {
+  it("rejects an addition without a healthy quorum, unless the strict check is disabled", async () => {
     const shaky = [up(1n), up(2n, { connectedForMs: 4_999 }), up(3n, { connectedForMs: undefined })];
     await assert.rejects(setUp(shaky).changes.add(["http://x:1"], false), /unhealthy cluster/);
     await assert.rejects(setUp(shaky).changes.add(["http://x:1"], true), /unhealthy cluster/);
     await setUp(shaky, { isStrict: false }).changes.add(["http://x:1"], false);
   });
 
-  it("remove a member that is down, and none whose going costs the quorum", async () => {
+  it("removes a member that is down, but not one whose removal would lose the quorum", async () => {
     const oneDown = [up(1n), up(2n), up(3n, { connectedForMs: undefined })];
     const removal = setUp(oneDown);
     await removal.changes.remove(3n);
@@ -125,7 +125,7 @@ describe("Changes of members", () => {
     await learner.changes.remove(2n);
   });
 
-  it("promote a learner that has nine tenths of the log, on the leader alone", async () => {
+  it("promotes a learner only on the leader and once it has 90 % of the log", async () => {
     const withLearner = (match: number): Member[] => [...three, up(4n, { isLearner: true, match })];
     await assert.rejects(setUp(withLearner(899)).changes.promote(4n), /in sync with leader/);
     const ready = setUp(withLearner(900));
@@ -135,11 +135,11 @@ describe("Changes of members", () => {
     await assert.rejects(setUp(withLearner(900), { leads: false }).changes.promote(4n), /not leader/);
   });
 
-  it("take no more learners than learnersMax", async () => {
+  it("rejects a learner beyond learnersMax", async () => {
     const { changes } = setUp([...three, up(4n, { isLearner: true })]);
     await assert.rejects(changes.add(["http://x:1"], true), /too many learner members/);
   });
-  it("keep a member that restarts while the rest is no quorum without it", async () => {
+  it("rejects removing a disconnected member if the remaining connected voters are not a quorum", async () => {
     const { changes, proposed } = setUp([{ id: SELF }, { id: 2n }, { id: 3n }]);
     await assert.rejects(changes.remove(2n), { code: "unhealthy" });
     assert.deepEqual(proposed, []);

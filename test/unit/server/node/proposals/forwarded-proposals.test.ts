@@ -56,18 +56,18 @@ const unsound: readonly (readonly [string, Entry])[] = [
   ["an empty operation", command(emptyOperation)],
   ["a lease without an id", command({ kind: "leaseGrant", id: 0n, ttl: 9, leaseTimeMs: -1 })],
   ["a grant with a lease time", command({ kind: "leaseGrant", id: 5n, ttl: 9, leaseTimeMs: 7_200_000 })],
-  ["lease time", command({ kind: "leaseTick", leaseTimeMs: 2 ** 52, fixed: [] })],
-  ["a version from nowhere", command({ kind: "clusterVersion", version: 99 })],
-  ["a change of no member", change(0n, encodeMemberChange(added))],
-  ["a change that nobody has proposed", change(5n, encodePeerUrls(["http://a:1"]))],
-  ["a member from nowhere", change(5n, encodeMemberChange({ ...added, peerUrls: [] }))],
+  ["a lease clock tick", command({ kind: "leaseTick", leaseTimeMs: 2 ** 52, fixed: [] })],
+  ["an unknown cluster version", command({ kind: "clusterVersion", version: 99 })],
+  ["a change with member id 0", change(0n, encodeMemberChange(added))],
+  ["a change without a proposer", change(5n, encodePeerUrls(["http://a:1"]))],
+  ["a new member without peer URLs", change(5n, encodeMemberChange({ ...added, peerUrls: [] }))],
   ["a change of nine bytes", change(0x138e_b2f6_bcc9_a077n, Buffer.alloc(0))],
-  ["a change without its context", change(5n, Buffer.from([1, 2, 3]))],
-  ["half a change", entry(entryType.confChange, Buffer.from([0]))],
+  ["a change with a malformed context", change(5n, Buffer.from([1, 2, 3]))],
+  ["a truncated change", entry(entryType.confChange, Buffer.from([0]))],
   ["a joint change", entry(entryType.confChangeV2, Buffer.alloc(0))],
 ];
 
-/** Member 1, of a cluster of three. */
+/** Creates the validator for member 1 of a cluster of three. */
 function createForwarded(options: Partial<ForwardedProposalsOptions> = {}): ForwardedProposals {
   return new ForwardedProposals({
     memberId: 1n,
@@ -81,11 +81,11 @@ function createForwarded(options: Partial<ForwardedProposalsOptions> = {}): Forw
   });
 }
 
-describe("Proposals that other members hand on", () => {
+describe("ForwardedProposals", () => {
   const proposal = (entries: readonly Entry[]) =>
     makeMessage({ type: messageType.prop, from: 2n, to: 1n, entries });
 
-  it("go on where this version could have proposed them; others are refused, and do not hold those beside them up", () => {
+  it("drops invalid entries and passes on valid entries and other messages", () => {
     const log = new RecordingLog();
     const forwarded = createForwarded({ log });
     const heartbeat = makeMessage({ type: messageType.heartbeat, from: 2n, to: 1n });
@@ -103,7 +103,7 @@ describe("Proposals that other members hand on", () => {
     }
   });
 
-  it("are named in the log when they are refused, not each time", () => {
+  it("rate-limits the log message about rejected proposals", () => {
     const log = new RecordingLog();
     const clock = new SimClock();
     const forwarded = createForwarded({ clock, log });
@@ -113,7 +113,7 @@ describe("Proposals that other members hand on", () => {
     assert.equal(log.lines[0]?.fields["peer"], "2");
   });
 
-  it("name a member that can have proposed them, in a run that it can have had, whoever hands them on", () => {
+  it("accepts only a command id with a current member and a plausible incarnation, whichever peer forwards it", () => {
     const clock = new SimClock();
     const ahead = clock.wallMs() + 2 ** 42;
     const forwarded = createForwarded({
@@ -133,23 +133,26 @@ describe("Proposals that other members hand on", () => {
     };
     assert.ok(
       isAdmitted(2n, clock.wallMs()) && isAdmitted(3n, clock.wallMs()),
-      "a follower hands on for a third",
+      "a follower may forward a third member's proposal",
     );
-    assert.ok(isAdmitted(2n, ahead), "clocks may be wrong");
+    assert.ok(isAdmitted(2n, ahead), "the proposer's clock may be ahead");
     assert.ok(!isAdmitted(2n, ahead + 1));
-    assert.ok(isAdmitted(3n, 2 ** 50 + INCARNATION_JUMP_MAX), "the run after one of the future goes on");
+    assert.ok(
+      isAdmitted(3n, 2 ** 50 + INCARNATION_JUMP_MAX),
+      "an incarnation may follow an applied one that is far in the future",
+    );
     assert.ok(!isAdmitted(3n, 2 ** 50 + INCARNATION_JUMP_MAX + 1));
-    assert.ok(!isAdmitted(9n, 1), "no member");
-    assert.ok(isAdmitted(1n, 7, 5), "its own command, back from a leader of before");
-    assert.ok(!isAdmitted(1n, 7, 6) && !isAdmitted(1n, 8, 5), "it has not proposed it");
+    assert.ok(!isAdmitted(9n, 1), "the proposer is not a member");
+    assert.ok(isAdmitted(1n, 7, 5), "a former leader may forward this member's own pending proposal");
+    assert.ok(!isAdmitted(1n, 7, 6) && !isAdmitted(1n, 8, 5), "this member has no such pending proposal");
   });
 
-  it("are decoded once: the leader applies them as it has read them", () => {
+  it("caches the decoded command for the applier, on the leader only", () => {
     let isLeader = false;
     const forwarded = createForwarded({ isLeader: () => isLeader });
     const put = sound[0] as Entry;
     forwarded.filterMessages([proposal([put])]);
-    assert.equal(forwarded.take(put.data), undefined, "a follower hands them on");
+    assert.equal(forwarded.take(put.data), undefined, "a follower does not cache commands");
     isLeader = true;
     forwarded.filterMessages([proposal([put])]);
     assert.deepEqual(forwarded.take(put.data)?.command, { kind: "put", request: putRequest("a", "1") });
@@ -157,10 +160,14 @@ describe("Proposals that other members hand on", () => {
     for (let i = 0; i < 5_000; i++)
       forwarded.filterMessages([proposal([{ ...put, data: Buffer.from(put.data) }])]);
     forwarded.filterMessages([proposal([put])]);
-    assert.notEqual(forwarded.take(put.data), undefined, "however many were never applied");
+    assert.notEqual(
+      forwarded.take(put.data),
+      undefined,
+      "caching must still work after many commands were never applied",
+    );
   });
 
-  it("take a bounded memory where raft does not take them", () => {
+  it("bounds the size of the cache if Raft drops the proposals", () => {
     const forwarded = createForwarded({ isLeader: () => true });
     const large = (i: number): Entry =>
       command({ kind: "put", request: putRequest(`${i}`, "v".repeat(1_000_000)) });

@@ -10,13 +10,13 @@ const entryOf = (proposer: bigint, incarnationId: number) => ({
   data: encodeCommand({ proposer, incarnationId, sequence: 7 }, { kind: "leaseRevoke", request: { id: 1n } }),
 });
 
-describe("The id of a member's run", () => {
-  it("is the time at which it starts", () => {
+describe("incarnationIdAt", () => {
+  it("returns the start time if this member has not used it before", () => {
     const entries = [entryOf(1n, 499), entryOf(2n, 500)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 600, entries }), 500);
   });
 
-  it("is none that the state or the log has of an earlier one", () => {
+  it("skips ids that an earlier incarnation has used in the state or the log", () => {
     const entries = [entryOf(1n, 501), entryOf(1n, 502)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 500, entries }), 503);
     assert.equal(incarnationIdAt(501, { memberId: 1n, applied: 0, entries }), 503);

@@ -7,8 +7,8 @@ import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const limits = { timeoutMs: 7000, retryAfterMs: 500, countMax: 3, sizeBytesMax: 100 };
 
-describe("Proposals", () => {
-  it("answers each command once", async () => {
+describe("PendingProposals", () => {
+  it("resolves each proposal only once", async () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     const sequence = proposals.nextSequence;
     const answer = proposals.register(sequence, Buffer.alloc(10), { term: 1 });
@@ -18,7 +18,7 @@ describe("Proposals", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("has a command at hand until it is answered, where it was given one", () => {
+  it("caches the decoded command, if one was registered, until the proposal completes", () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
     const given = proposals.nextSequence;
@@ -40,7 +40,7 @@ describe("Proposals", () => {
     assert.equal(proposals.matches(2, Buffer.from("first")), false);
   });
 
-  it("refuses more commands than its count and its bytes allow", () => {
+  it("rejects proposals beyond its count and size limits", () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     proposals.assertCapacity(1000);
     void proposals.register(proposals.nextSequence, Buffer.alloc(60), { term: 1 });
@@ -51,7 +51,7 @@ describe("Proposals", () => {
     assert.equal(proposals.failedTotal, 2);
   });
 
-  it("takes as many bytes again when what waited is answered, refused or given up", () => {
+  it("frees a proposal's bytes when it is resolved, rejected or expired", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     const wait = (): number => {
@@ -71,7 +71,7 @@ describe("Proposals", () => {
     assert.throws(() => proposals.assertCapacity(41), /too many requests/);
   });
 
-  it("tells when all commands are answered, and lets nobody who stops wait longer than stopWritesMsMax", async () => {
+  it("drain resolves when no proposal is pending, or after its timeout (stopWritesMsMax)", async () => {
     const { stopWritesMsMax } = productLimits;
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
@@ -79,21 +79,21 @@ describe("Proposals", () => {
     const told: string[] = [];
     const settled = () => new Promise((resolve) => setImmediate(resolve));
     for (const sequence of [1, 2]) void proposals.register(sequence, Buffer.alloc(1), { term: 1 });
-    void proposals.drain(2 * stopWritesMsMax).then(() => told.push("the patient one"));
-    void proposals.drain(stopWritesMsMax).then(() => told.push("who stops"));
+    void proposals.drain(2 * stopWritesMsMax).then(() => told.push("long drain"));
+    void proposals.drain(stopWritesMsMax).then(() => told.push("short drain"));
     proposals.resolve(1, undefined);
     clock.advance(stopWritesMsMax - 1);
     await settled();
     assert.deepEqual(told, []);
     clock.advance(1);
     await settled();
-    assert.deepEqual(told, ["who stops"]);
+    assert.deepEqual(told, ["short drain"]);
     proposals.resolve(2, undefined);
     await settled();
-    assert.deepEqual(told, ["who stops", "the patient one"]);
+    assert.deepEqual(told, ["short drain", "long drain"]);
   });
 
-  it("gives up on a command after its time, and says that it timed out", async () => {
+  it("rejects each proposal with a timeout error once its own deadline has passed", async () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     const early = proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
@@ -108,7 +108,7 @@ describe("Proposals", () => {
     await assert.rejects(late.promise(), /request timed out/);
   });
 
-  it("says why nobody answered, by when the command came in", async () => {
+  it("chooses the timeout error by the time at which the proposal was registered", async () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     clock.advance(300);
@@ -118,7 +118,7 @@ describe("Proposals", () => {
     await assert.rejects(waiting.promise(), /possibly due to previous leader failure/);
   });
 
-  it("keeps commands that found no leader, in their order, and drops those that have expired", async () => {
+  it("queues proposals in order while there is no leader, and drops expired ones", async () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     const expired = proposals.register(1, Buffer.alloc(1), { term: 1 });
@@ -143,7 +143,7 @@ describe("Proposals", () => {
     assert.equal(proposals.hasQueued, false);
   });
 
-  it("keeps nothing of what has expired, however long there is no leader", () => {
+  it("removes expired proposals from the queue while there is still no leader", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     for (const sequence of [1, 2]) {
@@ -158,13 +158,13 @@ describe("Proposals", () => {
     }
   });
 
-  it("gives the next leader what the last one was given and nobody has answered, once for each, in order", () => {
+  it("re-proposes pending proposals of an earlier term to the new leader, once each and in order", () => {
     const proposals = new PendingProposals(new SimClock(), { ...limits, countMax: 10 });
     const data = ["1", "2", "3", "4"].map((text) => Buffer.from(text));
     for (const retryData of data) {
-      void proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1, retryData: retryData });
+      void proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1, retryData });
     }
-    // Not to be passed on: only the leader that it was for may have it.
+    // This proposal has no retryData, so it must not be sent to another leader.
     void proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1 });
     void proposals.register(proposals.nextSequence, Buffer.alloc(1), {
       term: 2,
@@ -180,7 +180,7 @@ describe("Proposals", () => {
     assert.deepEqual(offered, ["1", "3", "4"]);
   });
 
-  it("gives the last command again where nothing is answered, and what stood before it once that is", () => {
+  it("re-proposes only the last overdue proposal as a probe, and the earlier ones once the probe completes", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];
@@ -205,7 +205,7 @@ describe("Proposals", () => {
     assert.deepEqual(offered, ["1", "2"]);
   });
 
-  it("learns from a refusal, as from any answer, that what stood before it is lost", () => {
+  it("re-proposes earlier pending commands when a later one is rejected", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];
@@ -224,7 +224,7 @@ describe("Proposals", () => {
     assert.deepEqual(offered, ["1", "2"]);
   });
 
-  it("rejects all that wait when the member stops", async () => {
+  it("rejects all pending proposals when the member stops", async () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     const waiting = [1, 2].map(() =>
       proposals.register(proposals.nextSequence, Buffer.alloc(1), { term: 1 }),

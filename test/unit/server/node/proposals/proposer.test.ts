@@ -62,7 +62,7 @@ function setUp() {
 const refusal = (code: string) => (error: unknown) => error instanceof RequestError && error.code === code;
 
 describe("Proposer", () => {
-  it("gives raft a command of this run, wakes the loop, and answers what the state answers", async () => {
+  it("proposes a command with this incarnation's id, wakes the Raft loop, and returns the apply result", async () => {
     const { taken, proposals, proposer, state } = setUp();
     const answer = proposer.propose(revoke, false);
     const { id, command } = decodeCommand(taken[0]!);
@@ -73,19 +73,19 @@ describe("Proposer", () => {
     assert.equal(await answer, "answer");
   });
 
-  it("refuses a command that is larger than a request may be", async () => {
+  it("rejects a command that exceeds the request size limit", async () => {
     const { taken, proposals, proposer } = setUp();
     const command: Command = { kind: "leaseFloat", ids: Array(requestSizeBytesMax).fill(0x7fff_ffffn) };
     await assert.rejects(proposer.propose(command, false), refusal("requestTooLarge"));
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
-  it("keeps commands while there is no leader, in order, and offers them to the next", () => {
+  it("queues commands while there is no leader and proposes them in order to the next one", () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.leader = 0n;
     void proposer.propose(revoke, false);
     raw.leader = 2n;
-    // It must not overtake the one that waits.
+    // This command must not overtake the queued one.
     void proposer.propose(revoke, false);
     assert.deepEqual([taken.length, proposals.pending], [0, 2]);
     proposer.proposeQueued();
@@ -96,7 +96,7 @@ describe("Proposer", () => {
     assert.equal(proposals.hasQueued, false);
   });
 
-  it("keeps commands while leadership is handed over, and refuses those that raft has no room for", async () => {
+  it("queues commands during a leadership transfer, and otherwise rejects those that Raft drops", async () => {
     const { raw, proposals, proposer } = setUp();
     raw.isOpen = false;
     await assert.rejects(proposer.propose(revoke, false), refusal("tooManyRequests"));
@@ -105,7 +105,7 @@ describe("Proposer", () => {
     assert.deepEqual([proposals.pending, proposals.failedTotal], [1, 1]);
   });
 
-  it("lets no command of the leader alone go through another member, nor wait for one", async () => {
+  it("neither forwards nor queues a leader-only command", async () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.isLeader = false;
     await assert.rejects(proposer.propose(revoke, true), refusal("notLeader"));
@@ -118,7 +118,7 @@ describe("Proposer", () => {
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
-  it("gives the next leader a grant again under the same id, without its lease time, and nothing else of the leader alone", () => {
+  it("re-proposes a lease grant under the same id without its lease time, but no other leader-only command", () => {
     const { raw, taken, proposals, proposer } = setUp();
     const grant = { kind: "leaseGrant", id: 5n, ttl: 10 } as const;
     void proposer.propose({ ...grant, leaseTimeMs: 70_000 }, true);
@@ -133,7 +133,7 @@ describe("Proposer", () => {
     ]);
   });
 
-  it("takes nothing while what is committed is too far ahead of what is applied", async () => {
+  it("rejects commands while the applied index lags too far behind the commit index", async () => {
     const { raw, taken, proposer } = setUp();
     raw.committed = limits.applyLagEntriesMax;
     void proposer.propose(revoke, false);
@@ -142,7 +142,7 @@ describe("Proposer", () => {
     assert.equal(taken.length, 1);
   });
 
-  it("proposes a membership change under this run's name, where raft takes it", async () => {
+  it("proposes a membership change with this incarnation's id, and rejects with noLeader if Raft drops it", async () => {
     const { raw, changes, proposals, proposer } = setUp();
     const members = [{ id: 9n }];
     const answer = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
@@ -156,7 +156,7 @@ describe("Proposer", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("asked without a promise, throws what it refuses at once and answers within the turn that the state does", () => {
+  it("submitCommand throws immediate rejections and delivers the result synchronously when it is applied", () => {
     const { raw, taken, proposals, proposer, state } = setUp();
     const heard: unknown[] = [];
     const listener = {
@@ -173,7 +173,7 @@ describe("Proposer", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("answers stopped once the member has ended", async () => {
+  it("rejects with stopped after the member has stopped", async () => {
     const { taken, changes, proposer, state } = setUp();
     state.isEnded = true;
     await assert.rejects(proposer.propose(revoke, false), refusal("stopped"));

@@ -9,7 +9,7 @@ async function* sender(...bytes: number[]): AsyncGenerator<Uint8Array> {
 }
 
 describe("IncomingSnapshot", () => {
-  it("passes on what comes until it is not needed any more, and lets go of its sender", async () => {
+  it("yields chunks until the snapshot is no longer needed, then closes the source", async () => {
     let isNeeded = true;
     let hasLeft = false;
     async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -26,12 +26,12 @@ describe("IncomingSnapshot", () => {
         isNeeded = taken.length < 2;
       }
     };
-    await assert.rejects(reading(), /has caught up by the log/);
+    await assert.rejects(reading(), /has caught up from the log/);
     assert.deepEqual(taken, [Uint8Array.of(1), Uint8Array.of(2)]);
     assert.equal(hasLeft, true);
   });
 
-  it("gives way while its sender is silent, and is over when its end is told", async () => {
+  it("cancel() aborts a pending read and resolves only after end()", async () => {
     const reception = new IncomingSnapshot(2, () => true);
     const chunks = reception.chunks(sender(1));
     assert.deepEqual((await chunks.next()).value, Uint8Array.of(1));
@@ -40,21 +40,21 @@ describe("IncomingSnapshot", () => {
     const over = reception.cancel().then(() => {
       isOver = true;
     });
-    await assert.rejects(next, /has another leader/);
-    assert.equal(isOver, false, "its draft may still be removed");
+    await assert.rejects(next, /has a new leader/);
+    assert.equal(isOver, false, "cancel() must wait while the temporary file may still be removed");
     reception.end();
     await over;
   });
 
-  it("gives way while what came is being written, though its sender is silent then", async () => {
+  it("cancel() between two chunks aborts the next read without waiting for the sender", async () => {
     const reception = new IncomingSnapshot(2, () => true);
     const chunks = reception.chunks(sender(1));
     await chunks.next();
     void reception.cancel();
-    await assert.rejects(chunks.next(), /has another leader/);
+    await assert.rejects(chunks.next(), /has a new leader/);
   });
 
-  it("fails as its sender does", async () => {
+  it("propagates an error from the source", async () => {
     async function* broken(): AsyncGenerator<Uint8Array> {
       yield Uint8Array.of(1);
       throw new Error("cut short");

@@ -6,8 +6,8 @@ import {
 import { confChangeType, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { simIdentity } from "../../../../simulation/members/state-member.ts";
-import { NodeWorld } from "../node-fixture.ts";
-import { answerTo, message, ScriptedNetwork } from "../scripted-network.ts";
+import { NodeFixture } from "../node-fixture.ts";
+import { message, responseTo, ScriptedNetwork } from "../scripted-network.ts";
 
 describe("LogRetention", () => {
   const bytesMax = 1_000_000;
@@ -79,22 +79,22 @@ describe("LogRetention", () => {
 
   it("spare a member a second snapshot when the first takes longer than the log reaches back", async () => {
     const [self, other, late] = [simIdentity.memberId, 2n, 3n];
-    const world = new NodeWorld();
+    const world = new NodeFixture();
     const network = new ScriptedNetwork(() => world.clock);
     // Down, it says nothing. Up, it takes what follows on what it has.
     let isDown = true;
     let lateIndex = 0;
-    network.answerTo = (sent: Message) => {
-      if (sent.to !== late) return answerTo(sent);
+    network.responseTo = (sent: Message) => {
+      if (sent.to !== late) return responseTo(sent);
       if (isDown) return undefined;
-      if (sent.type !== messageType.app) return answerTo(sent);
+      if (sent.type !== messageType.app) return responseTo(sent);
       const { term, index } = sent;
       if (index > lateIndex) {
         const refusal = { to: self, from: late, term, index, reject: true, rejectHint: lateIndex };
         return message({ type: messageType.appResp, ...refusal });
       }
       lateIndex = index + sent.entries.length;
-      return answerTo(sent);
+      return responseTo(sent);
     };
     const write = async (puts: number): Promise<void> => {
       for (let i = 0; i < puts; i += 50) {
@@ -119,14 +119,14 @@ describe("LogRetention", () => {
       await write(2_000);
       lateIndex = network.snapshots.at(-1)?.snapshot?.metadata.index ?? 0;
       // The receiver acknowledges the snapshot, but more is written before it has received the retained entries.
-      const { answerTo: answerAll } = network;
-      network.answerTo = (sent) =>
+      const { responseTo: answerAll } = network;
+      network.responseTo = (sent) =>
         sent.to === late && sent.entries.length > 0 ? undefined : answerAll(sent);
       const acknowledgement = { to: self, from: late, term: world.node.term, index: lateIndex };
       network.handler.snapshotSent(late, true);
       network.handler.receive([message({ type: messageType.appResp, ...acknowledgement })]);
       await write(300);
-      network.answerTo = answerAll;
+      network.responseTo = answerAll;
       await world.pass(1_000);
       assert.equal(network.snapshots.length, snapshots);
       assert.equal(lateIndex, world.node.raftIndex);
