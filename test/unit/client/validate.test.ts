@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { allKeys, between, compare, connect, op, prefix } from "../../../src/client/index.ts";
 
-/** As a program in JavaScript would pass it. */
+/** Bypasses the type checker, to pass a value as a JavaScript caller could. */
 const wrong = (value: unknown): never => value as never;
 
-describe("Wrong arguments", () => {
+describe("Argument validation", () => {
   const client = connect("127.0.0.1:1");
   const { kv, lease, auth, cluster, maintenance } = client;
 
-  it("of connect() are refused by name; a text is the endpoints", () => {
+  it("connect() accepts a string of endpoints, and names an invalid option in its TypeError", () => {
     assert.deepEqual(connect("a:1,b:2").endpoints, ["a:1", "b:2"]);
     for (const [options, message] of [
       [{ endpoint: "a:1" }, /^connect: unknown option "endpoint"; valid options are endpoints, tls, /],
@@ -23,7 +23,7 @@ describe("Wrong arguments", () => {
     }
   });
 
-  it("of calls are refused before anything is sent", async () => {
+  it("asynchronous methods reject with a TypeError before anything is sent", async () => {
     const calls: [() => Promise<unknown>, RegExp][] = [
       [() => kv.put("a", wrong(42)), /^a key or value must be a string or a Uint8Array, not 42$/],
       [() => kv.put("a", wrong({ b: 1 })), /not an instance of Object$/],
@@ -66,21 +66,21 @@ describe("Wrong arguments", () => {
     for (const [call, message] of calls) await assert.rejects(call, { name: "TypeError", message });
   });
 
-  it("are names and passwords with half of a character: all halves would be one, and no password is told", async () => {
-    const half = "secret\ud83d";
-    const refusal = { name: "TypeError", message: /^(?!.*secret).* is not valid Unicode/ };
+  it("rejects names and passwords with an unpaired surrogate, without quoting the password", async () => {
+    const malformed = "secret\ud83d";
+    const expected = { name: "TypeError", message: /^(?!.*secret).* is not valid Unicode/ };
     for (const user of [
-      { name: half, password: "p" },
-      { name: "n", password: half },
+      { name: malformed, password: "p" },
+      { name: "n", password: malformed },
     ]) {
-      assert.throws(() => connect({ user }), refusal);
-      await assert.rejects(async () => auth.userAdd(user.name, user.password), refusal);
+      assert.throws(() => connect({ user }), expected);
+      await assert.rejects(async () => auth.userAdd(user.name, user.password), expected);
     }
-    await assert.rejects(async () => auth.roleAdd(half), refusal);
-    await assert.rejects(async () => auth.userGrantRole("n", half), refusal);
+    await assert.rejects(async () => auth.roleAdd(malformed), expected);
+    await assert.rejects(async () => auth.userGrantRole("n", malformed), expected);
   });
 
-  it("of what answers at once are thrown at once", () => {
+  it("synchronous methods throw a TypeError", () => {
     const calls: [() => unknown, RegExp][] = [
       [
         () => client.watch("a", wrong({ from: 5 })),

@@ -9,7 +9,7 @@ import { put, respond, scripted, type WatchCall } from "./fake-watch.ts";
 
 const user = { name: "alice", password: "secret" };
 
-/** Gives out the tokens t1, t2, ... */
+/** Returns an Authenticate handler that issues the tokens t1, t2, and so on. */
 function authentication(): { readonly logins: () => number; readonly unary: Record<string, () => Buffer> } {
   let logins = 0;
   const authenticate = (): Buffer => {
@@ -21,10 +21,10 @@ function authentication(): { readonly logins: () => number; readonly unary: Reco
 
 const tokenOf = (call: WatchCall): string => String(call.metadata.get("token")[0]);
 
-describe("A watch goes on", () => {
+describe("Watch recovery", () => {
   const open = openClients(connect);
 
-  it("with another token when the server has forgotten the first, also after it was away for a while", async () => {
+  it("authenticates again if the server has forgotten the token after being unavailable", async () => {
     const { logins, unary } = authentication();
     let calls = 0;
     const server = await startFakeServer({
@@ -50,7 +50,7 @@ describe("A watch goes on", () => {
     assert.deepEqual([calls, logins()], [5, 2]);
   });
 
-  it("when a member cannot say whether it takes it, be it a new one or one that the member had", async () => {
+  it("retries a new or existing watch that the server cancels with UNAVAILABLE", async () => {
     const cancelReason = "rpc error: code = Unavailable desc = etcdserver: leader changed";
     const server = await startFakeServer({
       duplex: {
@@ -70,7 +70,7 @@ describe("A watch goes on", () => {
     }
   });
 
-  it("when the token of the call was good for the watches before it and is too old for this one", async () => {
+  it("renews a token that was valid for earlier watches on the call but is rejected for a new one", async () => {
     const { logins, unary } = authentication();
     const server = await startFakeServer({
       unary,
@@ -91,7 +91,7 @@ describe("A watch goes on", () => {
     assert.equal(logins(), 2);
   });
 
-  it("when authentication is switched on, or off and on, while it is open", async () => {
+  it("continues if authentication is enabled, or disabled and enabled again, while the watch is open", async () => {
     const { logins, unary } = authentication();
     const server = await startFakeServer({
       unary,
@@ -113,7 +113,7 @@ describe("A watch goes on", () => {
     assert.equal(logins(), 3);
   });
 
-  it("not for ever when the server refuses each token", async () => {
+  it("fails with UNAUTHENTICATED instead of retrying forever if every token is rejected", async () => {
     const { unary } = authentication();
     const server = await startFakeServer({
       unary,
@@ -129,7 +129,7 @@ describe("A watch goes on", () => {
     });
   });
 
-  it("after every end of its call that is no refusal", async () => {
+  it("resumes after the call ends with any status that is not a permanent rejection", async () => {
     const codes = [
       "canceled",
       "unknown",
@@ -144,7 +144,7 @@ describe("A watch goes on", () => {
           if (request.case !== "create") return;
           respond(call, 5, { created: true });
           const code = codes[callNumber - 1];
-          if (code !== undefined) call.emit("error", { code: grpcCode[code], details: "a proxy says no" });
+          if (code !== undefined) call.emit("error", { code: grpcCode[code], details: "proxy error" });
           else respond(call, 6, { events: [put("a", 6)] });
         }),
       },
@@ -155,7 +155,7 @@ describe("A watch goes on", () => {
     }
   });
 
-  it("on a member that lags behind, for the store has all that the watch has seen", async () => {
+  it("continues on a lagging member if the cluster still has every revision that the watch has seen", async () => {
     const server = await startReplaced({ clusterId: 1n, revision: 100 });
     const watcher = open({ endpoints: server.endpoint }).watch("a");
     await once(watcher, "disconnected");
@@ -164,11 +164,11 @@ describe("A watch goes on", () => {
     await sleep(100);
   });
 
-  it("on a member that lags behind, also where a proxy says no to the first question for the store", async () => {
+  it("continues on a lagging member even if a proxy fails the first read of the cluster's revision", async () => {
     for (const code of [grpcCode.internal, grpcCode.unknown, grpcCode.canceled]) {
       const server = await startReplaced(
         { clusterId: 1n, revision: 100 },
-        new Rejection(code, "a proxy says no"),
+        new Rejection(code, "proxy error"),
       );
       const watcher = open({ endpoints: server.endpoint }).watch("a");
       watcher.on("error", (error) => assert.fail(error));
@@ -179,12 +179,12 @@ describe("A watch goes on", () => {
 });
 
 /**
- * Breaks the first call at revision 100, and takes the watch again at revision 3. Reads are answered with `header`, the first
- * of them with `refusal` if there is one.
+ * Starts a server that breaks the first watch call at revision 100 and recreates the watch at revision 3.
+ * Reads return `header`, except that the first read fails with `rejection` if it is given.
  */
 function startReplaced(
   header: { readonly clusterId: bigint; readonly revision: number },
-  refusal?: Rejection,
+  rejection?: Rejection,
 ) {
   let reads = 0;
   const headerOf = (revision: number, clusterId: bigint) => ({
@@ -197,7 +197,7 @@ function startReplaced(
     unary: {
       "KV/Range": () => {
         reads += 1;
-        if (reads === 1 && refusal) throw refusal;
+        if (reads === 1 && rejection) throw rejection;
         return encodeRangeResponse({
           header: headerOf(header.revision, header.clusterId),
           kvs: [],
@@ -220,16 +220,16 @@ function startReplaced(
   });
 }
 
-describe("A watch ends with a word", () => {
+describe("Watch failure", () => {
   afterEach(stopFakeServers);
 
-  it("when the store was replaced by an empty one, or by that of another cluster", async () => {
+  it("reports DATA_LOSS if the store was replaced by an empty one or belongs to another cluster", async () => {
     for (const [header, message] of [
       [
         { clusterId: 1n, revision: 3 },
-        "the store was replaced: it is at revision 3, and this watch has seen 100",
+        "the store was replaced: its revision is 3, but this watch has already seen revision 100",
       ],
-      [{ clusterId: 2n, revision: 500 }, "the endpoint belongs to another cluster than before"],
+      [{ clusterId: 2n, revision: 500 }, "the endpoint now belongs to a different cluster"],
     ] as const) {
       const server = await startReplaced(header);
       const client = connect(server.endpoint);
@@ -243,15 +243,15 @@ describe("A watch ends with a word", () => {
     }
   });
 
-  it("when the server does not know the token and there is no user to ask another for", async () => {
-    const refusal = new Rejection(grpcCode.invalidArgument, "etcdserver: user name is empty");
+  it("reports the server's error if authentication is required and the client has no user", async () => {
+    const rejection = new Rejection(grpcCode.invalidArgument, "etcdserver: user name is empty");
     const server = await startFakeServer({
       duplex: {
-        "Watch/Watch": (call) => call.emit("error", { code: refusal.code, details: refusal.message }),
+        "Watch/Watch": (call) => call.emit("error", { code: rejection.code, details: rejection.message }),
       },
     });
     const client = connect(server.endpoint);
-    await assert.rejects(client.watch("a").created, { message: refusal.message });
+    await assert.rejects(client.watch("a").created, { message: rejection.message });
     client.close();
   });
 });

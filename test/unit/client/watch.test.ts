@@ -7,11 +7,11 @@ import { grpcCode } from "../../../src/lib/errors.ts";
 import { openClients, startFakeServer, unusedPort } from "./fake-server.ts";
 import { put, respond, scripted } from "./fake-watch.ts";
 
-describe("watches", () => {
+describe("MetaStoreClient.watch", () => {
   const openAt = openClients();
   const open = (endpoints: string | string[]): MetaStoreClient => openAt({ endpoints });
 
-  it("share one call and get each its own events", async () => {
+  it("multiplexes watches on one call and delivers to each only its own events", async () => {
     let calls = 0;
     const ids = new Map<string, number>();
     const server = await startFakeServer({
@@ -39,7 +39,7 @@ describe("watches", () => {
     assert.equal(calls, 1);
   });
 
-  it("resume after the last event when the connection breaks, without gap or repetition", async () => {
+  it("resumes after the last event when the connection breaks, without gaps or duplicates", async () => {
     const starts: number[] = [];
     const server = await startFakeServer({
       duplex: {
@@ -63,7 +63,7 @@ describe("watches", () => {
     assert.deepEqual(starts, [0, 13]);
   });
 
-  it("resume from where they were created when nothing happened before the break", async () => {
+  it("resumes from the creation revision if no event arrived before the connection broke", async () => {
     const starts: number[] = [];
     const server = await startFakeServer({
       duplex: {
@@ -81,7 +81,7 @@ describe("watches", () => {
     assert.deepEqual(starts, [0, 11]);
   });
 
-  it("move to the next endpoint when theirs dies", async () => {
+  it("moves to the next endpoint when its server dies", async () => {
     const first = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -107,26 +107,27 @@ describe("watches", () => {
     }
   });
 
-  it("go to another member when theirs is alive and takes none, and say so within 5 s", async () => {
+  it('emits "disconnected" and moves to another member within 5 s if a live member does not create the watch', async () => {
     const stuck = await startFakeServer({ duplex: { "Watch/Watch": scripted(() => undefined) } });
-    const well = await startFakeServer({
+    const healthy = await startFakeServer({
       duplex: { "Watch/Watch": scripted((_, call) => respond(call, 5, { created: true })) },
     });
-    const watcher = open([stuck.endpoint, well.endpoint]).watch("a");
+    const watcher = open([stuck.endpoint, healthy.endpoint]).watch("a");
     const startedMs = performance.now();
     const [error] = await once(watcher, "disconnected");
-    assert.match(String(error), /the server does not answer the creation of a watch/);
+    assert.match(String(error), /the server did not respond to a watch creation in time/);
     assert.equal(await watcher.created, 5);
     assert.ok(performance.now() - startedMs < 5_000);
   });
 
-  it("give a server time that had none, since the event loop was blocked", async () => {
+  it("does not time out a creation because the client's own event loop was blocked", async () => {
     let calls = 0;
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((_, call, callNumber) => {
           calls = callNumber;
-          // As one does that creates many watches at a time; what is answered comes after the timers that are due.
+          // Block the event loop, as creating many watches can. The overdue timers then run before the
+          // response is read.
           if (callNumber === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5_500);
           respond(call, 5, { created: true });
         }),
@@ -136,7 +137,7 @@ describe("watches", () => {
     assert.equal(calls, 1);
   });
 
-  it("end with CompactedError when their history is gone", async () => {
+  it("fails with CompactedError if the start revision has been compacted", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -155,7 +156,7 @@ describe("watches", () => {
     );
   });
 
-  it("end with the reason when the server refuses them", async () => {
+  it("fails with the server's reason if the server rejects the watch", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -175,7 +176,7 @@ describe("watches", () => {
     });
   });
 
-  it("put a split revision together before they deliver it", async () => {
+  it("reassembles a fragmented revision before delivering it", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -195,7 +196,7 @@ describe("watches", () => {
     assert.deepEqual(keys, ["a", "b"]);
   });
 
-  it("report progress only after the events before it were taken", async () => {
+  it('emits "progress" only after the preceding events have been consumed', async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -221,7 +222,7 @@ describe("watches", () => {
     assert.deepEqual(seen, ["event 4", "progress 8", "progress 9"]);
   });
 
-  it("report progress that was asked for before a server had them, or was not answered by one that went", async () => {
+  it("sends a progress request that was made before the watch existed, and repeats it after a lost connection", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {
@@ -238,14 +239,14 @@ describe("watches", () => {
     assert.deepEqual(await once(watcher, "progress"), [9]);
   });
 
-  it("tell their end also when their signal was aborted before", async () => {
+  it('emits "end" even if the signal was aborted before the watch started', async () => {
     const watcher = open("127.0.0.1:1").watch("a", { signal: AbortSignal.abort() });
     await once(watcher, "end");
     await assert.rejects(watcher.created, { code: "CANCELLED" });
     for await (const event of watcher) assert.fail(`unexpected ${event.type}`);
   });
 
-  it("cancel on the server when the iteration is left, and close the call with the last of them", async () => {
+  it("cancels a watch on the server, and closes the call with the last watch", async () => {
     const requests: WatchRequest[] = [];
     let isCallOver = false;
     const server = await startFakeServer({
@@ -276,7 +277,7 @@ describe("watches", () => {
     for await (const event of second) assert.fail(`unexpected ${event.type}`);
   });
 
-  it("say so when no server answers, and go on trying", async () => {
+  it('emits "disconnected" and keeps retrying while no server is reachable', async () => {
     const port = await unusedPort();
     const watcher = open(`127.0.0.1:${port}`).watch("a");
     const [error] = await once(watcher, "disconnected");

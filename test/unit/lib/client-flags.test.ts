@@ -3,8 +3,8 @@ import { clientFlags, clientFlagsAmong } from "../../../src/lib/client-flags.ts"
 
 const member = (peerUrl: string, ...clientUrls: string[]) => ({ peerUrls: [peerUrl], clientUrls });
 
-describe("Where a new member serves its clients", () => {
-  it("is a port that no other has on its computer, the usual one where it is alone", () => {
+describe("clientFlags", () => {
+  it("chooses a port that is unused on the member's host, starting with 2379", () => {
     const others = [
       member("http://127.0.0.1:2380", "http://localhost:2379"),
       member("http://127.0.0.1:2389", "http://127.0.0.1:2399", "unix:///n2.sock"),
@@ -17,14 +17,14 @@ describe("Where a new member serves its clients", () => {
     ]);
   });
 
-  it("is told by name where it has one, and over TLS where the others are", () => {
+  it("advertises a host name while listening on all addresses, and uses TLS if the other members do", () => {
     assert.deepEqual(clientFlags(["http://n4.example:2380"], [member("http://n1:2380", "https://n1:2379")]), [
       "--listen-client-urls https://0.0.0.0:2379",
       "--advertise-client-urls https://n4.example:2379",
     ]);
   });
 
-  it("is another for each of several that begin on one computer", () => {
+  it("gives different ports to members that start together on one host", () => {
     const members = [2380, 2390, 2400].map((port) => member(`http://127.0.0.1:${port}`));
     assert.deepEqual(
       members.flatMap((_, index) => clientFlagsAmong(members, index)),

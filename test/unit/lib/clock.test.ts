@@ -6,7 +6,7 @@ import { SystemClock } from "../../../src/lib/clock.ts";
 const clockModule = new URL("../../../src/lib/clock.ts", import.meta.url).href;
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
-/** Runs a script with `clock`, a SystemClock, in a process of its own and returns what it printed. */
+/** Runs a script in a separate process, with a SystemClock named `clock`, and returns its output. */
 function run(script: string): string {
   const source = `import { SystemClock } from ${JSON.stringify(clockModule)}; const clock = new SystemClock(); ${script}`;
   const child = spawnSync(process.execPath, ["--import", "tsx", "--input-type=module", "-e", source], {
@@ -34,25 +34,25 @@ describe("SystemClock", () => {
     assert.deepEqual(early, []);
   });
 
-  it("lets a process end that only waits for its timers", () => {
+  it("does not keep the process alive with its timers", () => {
     assert.equal(
       run(`clock.after(50, () => console.log("late")); clock.every(50, () => console.log("late"));`),
       "",
     );
   });
 
-  it("keeps a process alive while it is held, and lets it end afterwards", () => {
+  it("keeps the process alive from holdProcess() until the hold is cancelled", () => {
     const script = `const hold = clock.holdProcess(); clock.after(50, () => { console.log("on time"); hold.cancel(); });`;
     assert.equal(run(script), "on time");
   });
 
-  it("runs deferred work before timers, and no timer that was cancelled", () => {
+  it("runs deferred work before timers, and does not run a cancelled timer", () => {
     const script = `const hold = clock.holdProcess(); clock.after(1, () => console.log("cancelled")).cancel();
       clock.after(20, () => { console.log("timer"); hold.cancel(); }); clock.defer(() => console.log("deferred"));`;
     assert.equal(run(script), "deferred\ntimer");
   });
 
-  it("waits for as long as it is told, also where that is more than Node's timers can", () => {
+  it("does not fire early if the delay exceeds the range of Node's timers", () => {
     const script = `const hold = clock.holdProcess(); const month = 30 * 86_400_000;
       clock.after(month, () => console.log("early")); clock.every(month, () => console.log("early"));
       clock.after(100, () => { console.log("on time"); hold.cancel(); });`;

@@ -22,7 +22,7 @@ describe("disableMarkingTasks", () => {
     "--no-incremental-marking-task",
     "--noincremental_marking_task",
   ]) {
-    it(`leaves it to the one who started the process with ${flag}`, () => {
+    it(`changes nothing if Node was started with ${flag}`, () => {
       assert.deepEqual(flagsGiven([flag]), []);
     });
   }
@@ -35,16 +35,16 @@ describe("limitHeapGrowth", () => {
     return limited;
   };
 
-  it("makes V8 collect before the heap has grown as far as V8 would let it", async function () {
+  it("lowers the peak heap size compared with V8's default", async function () {
     this.timeout(60_000);
     const [limited, free] = [await peakWithLimit(), await peakBytes(["--heap-growing-percent=0"])];
-    assert.ok(limited < 0.8 * free, `${limited} bytes at most with the limit, ${free} without`);
+    assert.ok(limited < 0.8 * free, `peak of ${limited} bytes with the limit and ${free} without`);
   });
 
-  it("leaves it to the one who started the process, in either of V8's spellings", async function () {
+  it("does not override the flag on the command line, even if it is spelt with underscores", async function () {
     this.timeout(60_000);
     const [limited, given] = [await peakWithLimit(), await peakBytes(["--heap_growing_percent=300"])];
-    assert.ok(limited < 0.8 * given, `${limited} bytes at most with the limit, ${given} with 300 percent`);
+    assert.ok(limited < 0.8 * given, `peak of ${limited} bytes with the limit and ${given} with 300 percent`);
   });
 });
 

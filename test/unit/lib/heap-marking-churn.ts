@@ -1,22 +1,25 @@
-/** Keeps some objects, makes others that grow old and go, and prints how large the heap was at most, in bytes. */
+/**
+ * A workload for gc-tuning.test.ts. It keeps some objects alive, churns others through the old generation,
+ * and prints the peak heap size in bytes.
+ */
 import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 
 const KEPT = 300_000;
-const GOING = 60_000;
+const CHURNING = 60_000;
 const MADE = 2_000_000;
-const PER_TURN = 30_000;
+const PER_ITERATION = 30_000;
 
 disableMarkingTasks(process.execArgv);
 limitHeapGrowth(process.execArgv);
-/** Exported, so that it stays alive to the end. */
+/** Exported so that the objects stay alive until the end. */
 export const kept = Array.from({ length: KEPT }, (_, i) => ({ i, text: `k${i}` }));
-const going: unknown[] = [];
+const churning: unknown[] = [];
 let peakBytes = 0;
 for (let made = 0; made < MADE; made++) {
-  going[made % GOING] = { made, text: `g${made}`, list: [made] };
-  if (made % PER_TURN !== 0) continue;
+  churning[made % CHURNING] = { made, text: `g${made}`, list: [made] };
+  if (made % PER_ITERATION !== 0) continue;
   peakBytes = Math.max(peakBytes, process.memoryUsage().heapUsed);
-  // V8's helpers end a marking between two turns.
+  // V8 finishes a background marking cycle between event-loop iterations.
   await new Promise(setImmediate);
 }
 process.stdout.write(String(peakBytes));

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import { validateChain } from "../../../src/tls/chain.ts";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { authority, caFile, certificate, serialsOf, threeLevels } from "./tls-fixture.ts";
+import { caFile, certificate, createCa, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const { root, intermediate, leaf } = await threeLevels();
 
@@ -34,7 +34,7 @@ describe("validateChain", () => {
   });
 
   it("rejects a reported root that is not in the CA file", async () => {
-    for (const ca of [caFile(await authority("root")), undefined]) {
+    for (const ca of [caFile(await createCa("root")), undefined]) {
       assert.match(validateChain(reported(leaf, intermediate, root), { ca }) ?? "", /no valid chain/);
     }
   });

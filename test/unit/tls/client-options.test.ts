@@ -4,13 +4,13 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { createServer, type Server } from "node:tls";
 import { connectTls, type TlsMaterial, type TlsRules } from "../../../src/tls/index.ts";
-import { authority, caFile, certificate, listenOnLoopback, serialsOf, threeLevels } from "./tls-fixture.ts";
+import { caFile, certificate, createCa, listenOnLoopback, serialsOf, threeLevels } from "./tls-fixture.ts";
 
-const ca = await authority("CA");
+const ca = await createCa("CA");
 const served = await certificate("server", { issuer: ca });
 const own = { ...(await certificate("own", { issuer: ca })), ca: Buffer.from(ca.cert) };
 
-describe("A dialler with TLS", () => {
+describe("connectTls", () => {
   let server: Server;
   let port: number;
 
@@ -30,21 +30,21 @@ describe("A dialler with TLS", () => {
   async function dial(rules: Partial<TlsRules> = {}, material: Partial<TlsMaterial> = {}): Promise<string> {
     const source = { rules: { isClientCertRequired: true, ...rules }, material: { ...own, ...material } };
     const socket = connectTls(source, { port, host: "127.0.0.1" });
-    const [said] = (await once(socket, "data")) as [Buffer];
+    const [received] = (await once(socket, "data")) as [Buffer];
     socket.destroy();
-    return said.toString();
+    return received.toString();
   }
 
-  it("shows its certificate, or the one that it has for those that it dials", async () => {
+  it("presents the separate client certificate if there is one, and otherwise the server certificate", async () => {
     assert.equal(await dial(), "own");
     assert.equal(await dial({}, { dialling: await certificate("other", { issuer: ca }) }), "other");
   });
 
-  it("speaks only with servers whose certificate is the authority's, allowed and not revoked", async () => {
+  it("accepts only a server certificate that is signed by the CA, allowed and not revoked", async () => {
     assert.equal(await dial({ allowedNames: ["server"] }), "own");
     await assert.rejects(dial({ allowedNames: ["another"] }), /authentication failed/);
     await assert.rejects(dial({ allowedHosts: ["another"] }), /authentication failed/);
-    await assert.rejects(dial({}, { ca: Buffer.from((await authority("Other")).cert) }), /certificate/);
+    await assert.rejects(dial({}, { ca: Buffer.from((await createCa("Other")).cert) }), /certificate/);
     const revoked = new Set([new X509Certificate(served.cert).serialNumber]);
     await assert.rejects(dial({}, { revoked }), /revoked/);
   });
@@ -80,7 +80,7 @@ describe("A dialler with TLS", () => {
     assert.equal(received, "");
   });
 
-  it("speaks with everybody where certificates are self-signed", async () => {
+  it("accepts any server certificate in self-signed mode", async () => {
     assert.equal(await dial({ isSelfSigned: true }, { ca: undefined }), "own");
   });
 });

@@ -5,21 +5,21 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { authority, certificate, requireOpenssl } from "./tls-fixture.ts";
+import { certificate, createCa, requireOpenssl } from "./tls-fixture.ts";
 
 const parsed = ({ cert }: CertifiedKey): X509Certificate => new X509Certificate(cert);
 
-describe("A certificate that we make", () => {
+describe("generateCertificate", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-certificate-"));
   after(() => rmSync(folder, { recursive: true, force: true }));
   const file = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text);
     return join(folder, name);
   };
-  const openssl = (...words: string[]): string =>
-    execFileSync("openssl", words, { encoding: "utf8", stdio: "pipe" });
+  const openssl = (...args: string[]): string =>
+    execFileSync("openssl", args, { encoding: "utf8", stdio: "pipe" });
 
-  it("has the name, the hosts and the time that were asked for, and its own key", async () => {
+  it("sets the requested name, hosts and validity period, with a matching key and a unique serial number", async () => {
     const hosts = ["a.example", "10.0.0.1", "::1", "fe80::1:2", "::ffff:1.2.3.4"];
     const made = await certificate("näme", { hosts, startWallMs: 1e12, endWallMs: 3e12 });
     const { subject, subjectAltName, validFrom, validTo, ca } = parsed(made);
@@ -34,20 +34,20 @@ describe("A certificate that we make", () => {
     assert.notEqual(parsed(made).serialNumber, parsed(await certificate("näme")).serialNumber);
   });
 
-  it("is believed by OpenSSL, strictly, where its authority is", async function () {
+  it("passes strict OpenSSL verification against its own CA only", async function () {
     requireOpenssl(this);
-    const ca = await authority("MetaStore");
+    const ca = await createCa("MetaStore");
     const paths = [
       file("ca.pem", ca.cert),
       file("n1.pem", (await certificate("n1", { issuer: ca })).cert),
     ] as const;
     assert.match(openssl("verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", ...paths), /OK/);
     assert.match(openssl("verify", "-x509_strict", "-purpose", "sslclient", "-CAfile", ...paths), /OK/);
-    const other = file("other.pem", (await authority("MetaStore")).cert);
+    const other = file("other.pem", (await createCa("MetaStore")).cert);
     assert.throws(() => openssl("verify", "-CAfile", other, paths[1]));
   });
 
-  it("may be signed by an authority that OpenSSL has made, with an RSA key and a longer name", async function () {
+  it("signs with an OpenSSL-generated CA that has an RSA key and a multi-part subject", async function () {
     requireOpenssl(this);
     const [key, cert] = [join(folder, "rsa.key"), join(folder, "rsa.pem")];
     const subject = ["-subj", "/O=Old/OU=IT/CN=Old CA", "-keyout", key, "-out", cert];
@@ -57,7 +57,7 @@ describe("A certificate that we make", () => {
     assert.match(openssl("verify", "-CAfile", cert, path), /OK/);
   });
 
-  it("is not made with the key of an authority that is neither RSA nor ECDSA", async function () {
+  it("rejects a CA key that is neither RSA nor ECDSA", async function () {
     requireOpenssl(this);
     const [key, cert] = [join(folder, "ed.key"), join(folder, "ed.pem")];
     openssl("req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-keyout", key, "-out", cert);

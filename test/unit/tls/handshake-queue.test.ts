@@ -10,35 +10,35 @@ import { queueHandshakes } from "../../../src/tls/handshake-queue.ts";
 const tlsFile = (name: string): Buffer =>
   readFileSync(new URL(`../../support/fixtures/tls/${name}`, import.meta.url));
 
-/** Deferred work waits until the test ends the turn. */
-class TurnClock extends SystemClock {
+/** A clock that runs deferred callbacks only when the test ends the event-loop iteration. */
+class ManualDeferClock extends SystemClock {
   #deferred: (() => void)[] = [];
 
   override defer(fn: () => void): void {
     this.#deferred.push(fn);
   }
 
-  get isTurnAwaited(): boolean {
+  get hasDeferred(): boolean {
     return this.#deferred.length > 0;
   }
 
-  endTurn(): void {
+  endIteration(): void {
     for (const fn of this.#deferred.splice(0)) fn();
   }
 }
 
-describe("TLS handshakes", () => {
+describe("queueHandshakes", () => {
   const clients: Socket[] = [];
-  let clock: TurnClock;
+  let clock: ManualDeferClock;
   let server: Server;
 
-  async function listen(silenceMsMax: number): Promise<void> {
-    clock = new TurnClock();
+  async function listen(idleTimeoutMs: number): Promise<void> {
+    clock = new ManualDeferClock();
     const cert = tlsFile("localhost.cert.pem");
     server = queueHandshakes(
       createServer({ cert, key: tlsFile("localhost.key.pem") }, (socket) => socket.on("error", () => {})),
       clock,
-      silenceMsMax,
+      idleTimeoutMs,
     );
     await once(server.listen(0, "127.0.0.1"), "listening");
   }
@@ -48,8 +48,8 @@ describe("TLS handshakes", () => {
     server.close();
   });
 
-  /** Both ends of a new connection. */
-  async function come(isTls: boolean): Promise<{ client: Socket; accepted: Socket }> {
+  /** Opens a connection and returns both of its ends. */
+  async function openConnection(isTls: boolean): Promise<{ client: Socket; accepted: Socket }> {
     const accepted = once(server, "connection") as Promise<[Socket]>;
     const address = { port: (server.address() as AddressInfo).port, host: "127.0.0.1" };
     const client = isTls ? connectTls({ ...address, rejectUnauthorized: false }) : connect(address);
@@ -58,42 +58,42 @@ describe("TLS handshakes", () => {
     return { client, accepted: (await accepted)[0] };
   }
 
-  it("begin one in each turn of the event loop, in the order in which the first bytes came", async () => {
+  it("starts one handshake per event-loop iteration, in the order in which the first bytes arrived", async () => {
     await listen(60_000);
-    await come(false); // says nothing, and keeps nobody waiting
+    await openConnection(false); // This client sends nothing and must not delay the others.
     const served: Promise<unknown>[] = [];
     for (let count = 0; count < 4; count++) {
-      const { client, accepted } = await come(true);
+      const { client, accepted } = await openConnection(true);
       served.push(once(client, "secureConnect"));
       await once(accepted, "readable");
     }
     for (const [index, isServed] of served.entries()) {
-      assert(clock.isTurnAwaited, `the handshake of client ${index} has begun too early`);
-      clock.endTurn();
+      assert(clock.hasDeferred, `the handshake of client ${index} started too early`);
+      clock.endIteration();
       await isServed;
     }
-    assert(!clock.isTurnAwaited);
+    assert(!clock.hasDeferred);
   });
 
-  it("pass over clients that are gone", async () => {
+  it("skips connections that closed while they were queued", async () => {
     await listen(60_000);
-    const gone = await come(true);
+    const gone = await openConnection(true);
     await once(gone.accepted, "readable");
-    const { client, accepted } = await come(true);
+    const { client, accepted } = await openConnection(true);
     await once(accepted, "readable");
     gone.accepted.destroy();
-    clock.endTurn();
+    clock.endIteration();
     await once(client, "secureConnect");
   });
 
-  it("are not waited for when a client says nothing", async () => {
+  it("closes a connection that sends nothing within the timeout", async () => {
     await listen(20);
-    const { client, accepted } = await come(false);
+    const { client, accepted } = await openConnection(false);
     const closed = once(client, "close");
-    while (!clock.isTurnAwaited) await delay(5);
-    assert(!accepted.destroyed, "what has come by then is read first");
-    clock.endTurn();
+    while (!clock.hasDeferred) await delay(5);
+    assert(!accepted.destroyed, "pending input must be read before the connection is closed");
+    clock.endIteration();
     await closed;
-    assert(!clock.isTurnAwaited);
+    assert(!clock.hasDeferred);
   });
 });

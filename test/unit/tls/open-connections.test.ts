@@ -12,9 +12,9 @@ import {
   type TlsMaterial,
   type Trust,
 } from "../../../src/tls/index.ts";
-import { authority, caFile, certificate, listenOnLoopback, serialsOf } from "./tls-fixture.ts";
+import { caFile, certificate, createCa, listenOnLoopback, serialsOf } from "./tls-fixture.ts";
 
-const [oldCa, newCa] = [await authority("old"), await authority("new")];
+const [oldCa, newCa] = [await createCa("old"), await createCa("new")];
 const oldPair = await certificate("old member", { issuer: oldCa });
 const newPair = await certificate("new member", { issuer: newCa });
 const clock = new SystemClock();

@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readRevocationList } from "../../../src/tls/index.ts";
-import { authority, certificate, requireOpenssl, revocationList, serialsOf } from "./tls-fixture.ts";
+import { certificate, createCa, requireOpenssl, revocationList, serialsOf } from "./tls-fixture.ts";
 
-const ca = await authority("CA");
+const ca = await createCa("CA");
 const derOf = (pem: Buffer): Buffer =>
   Buffer.from(pem.toString().replaceAll(/-----.*-----|\n/g, ""), "base64");
 
@@ -28,8 +28,8 @@ describe("readRevocationList", () => {
   });
 
   it("returns serial number 0 in Node's format", async () => {
-    const words = "req -x509 -newkey ed25519 -nodes -subj /CN=zero -set_serial 0 -keyout zero.key".split(" ");
-    const cert = execFileSync("openssl", words, { cwd: folder, encoding: "utf8", stdio: "pipe" });
+    const args = "req -x509 -newkey ed25519 -nodes -subj /CN=zero -set_serial 0 -keyout zero.key".split(" ");
+    const cert = execFileSync("openssl", args, { cwd: folder, encoding: "utf8", stdio: "pipe" });
     const serials = await readRevocationList(revocationList(folder, ca, [cert]));
     assert.ok(serials.has(new X509Certificate(cert).serialNumber));
   });

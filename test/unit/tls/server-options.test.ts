@@ -15,22 +15,22 @@ import {
   type TlsSource,
   verifiedCommonName,
 } from "../../../src/tls/index.ts";
-import { authority, caFile, canRenegotiate, certificate, serialsOf, threeLevels } from "./tls-fixture.ts";
+import { caFile, canRenegotiate, certificate, createCa, serialsOf, threeLevels } from "./tls-fixture.ts";
 
-const ca = await authority("CA");
+const ca = await createCa("CA");
 const pair = await certificate("server", { issuer: ca });
 const member = await certificate("n1", { issuer: ca, hosts: ["a.example", "10.0.0.1"] });
 
-describe("A listener with TLS", () => {
+describe("secureServer", () => {
   const open: Server[] = [];
-  const refusals: LogFields[] = [];
+  const rejections: LogFields[] = [];
 
   afterEach(() => {
     for (const server of open.splice(0)) server.close();
-    refusals.length = 0;
+    rejections.length = 0;
   });
 
-  /** Tells whoever comes the common name of his certificate. */
+  /** Starts a server that greets each client with the common name of its certificate. */
   async function listen(
     rules: Partial<TlsRules> = {},
     material: Partial<TlsMaterial> = {},
@@ -45,7 +45,7 @@ describe("A listener with TLS", () => {
     });
     const warn = (message: string, fields: LogFields = {}): void => {
       assert.equal(message, "rejected connection on peer endpoint");
-      refusals.push(fields);
+      rejections.push(fields);
     };
     const log = { ...silentLogger, warn };
     secureServer(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });
@@ -54,26 +54,26 @@ describe("A listener with TLS", () => {
     return { source, port: (server.address() as AddressInfo).port };
   }
 
-  it("lets in who shows a certificate of the authority, and knows its common name", async () => {
+  it("accepts a client certificate signed by the CA, and exposes its common name", async () => {
     const { port } = await listen();
-    assert.equal(await said(port, member), "hello n1");
-    assert.equal(await said((await listen({ isClientCertRequired: false })).port), "hello undefined");
-    assert.deepEqual(refusals, []);
+    assert.equal(await greetingFor(port, member), "hello n1");
+    assert.equal(await greetingFor((await listen({ isClientCertRequired: false })).port), "hello undefined");
+    assert.deepEqual(rejections, []);
   });
 
-  it("closes all others, and says in the log whom and why, as etcd does", async () => {
+  it("rejects a missing, untrusted or expired certificate, and logs the client and reason as etcd does", async () => {
     const { port } = await listen();
-    const stranger = await certificate("stranger", { issuer: await authority("CA") });
-    const late = await certificate("late", { issuer: ca, startWallMs: 0, endWallMs: 1_000 });
-    for (const [shown, reason] of [
+    const untrusted = await certificate("untrusted", { issuer: await createCa("CA") });
+    const expired = await certificate("late", { issuer: ca, startWallMs: 0, endWallMs: 1_000 });
+    for (const [presented, reason] of [
       [undefined, "tls: client didn't provide a certificate"],
-      [stranger, "tls: failed to verify certificate: x509: certificate signed by unknown authority"],
-      [late, "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"],
+      [untrusted, "tls: failed to verify certificate: x509: certificate signed by unknown authority"],
+      [expired, "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"],
     ] as const) {
-      assert.equal(await said(port, shown), "");
-      assert.equal(refusals.at(-1)?.["error"], reason);
+      assert.equal(await greetingFor(port, presented), "");
+      assert.equal(rejections.at(-1)?.["error"], reason);
     }
-    const { "remote-addr": from, ...fields } = refusals[1] ?? {};
+    const { "remote-addr": from, ...fields } = rejections[1] ?? {};
     assert.match(String(from), /^127\.0\.0\.1:\d+$/);
     assert.deepEqual(fields, {
       "server-name": "localhost",
@@ -83,7 +83,7 @@ describe("A listener with TLS", () => {
     });
   });
 
-  it("says whose handshake was none, and who left in its middle, and nothing of who has said nothing", async () => {
+  it("logs non-TLS traffic and aborted handshakes, but not connections that sent nothing", async () => {
     const { port } = await listen();
     const plain = connectTcp(port, "127.0.0.1").resume();
     plain.write("GET / HTTP/1.1\r\n\r\n");
@@ -94,13 +94,13 @@ describe("A listener with TLS", () => {
       await once(brief, "close");
     }
     await delay(20);
-    assert.equal(refusals.length, 2);
-    for (const { "remote-addr": from } of refusals) assert.match(String(from), /^127\.0\.0\.1:\d+$/);
-    assert.equal(refusals[0]?.["error"], "tls: first record does not look like a TLS handshake");
-    assert.match(String(refusals[1]?.["error"]), /disconnected during the handshake/);
+    assert.equal(rejections.length, 2);
+    for (const { "remote-addr": from } of rejections) assert.match(String(from), /^127\.0\.0\.1:\d+$/);
+    assert.equal(rejections[0]?.["error"], "tls: first record does not look like a TLS handshake");
+    assert.match(String(rejections[1]?.["error"]), /disconnected during the handshake/);
   });
 
-  it("takes only certificates with an allowed name, or made out to an allowed host", async () => {
+  it("accepts only certificates with an allowed common name or host", async () => {
     for (const [rules, isIn] of [
       [{ allowedNames: ["n0", "n1"] }, true],
       [{ allowedNames: ["n2", "a.example"] }, false],
@@ -109,33 +109,33 @@ describe("A listener with TLS", () => {
       [{ allowedHosts: ["n1", "10.0.0.2"] }, false],
     ] as const) {
       const { port } = await listen(rules);
-      assert.equal(await said(port, member), isIn ? "hello n1" : "", JSON.stringify(rules));
+      assert.equal(await greetingFor(port, member), isIn ? "hello n1" : "", JSON.stringify(rules));
     }
-    assert.equal(refusals[0]?.["error"], "client certificate authentication failed");
+    assert.equal(rejections[0]?.["error"], "client certificate authentication failed");
   });
 
-  it("refuses revoked certificates, also where it is one between the client's and the authority", async () => {
+  it("rejects a revoked client certificate or intermediate CA", async () => {
     const between = await certificate("between", { issuer: ca, isCa: true });
     const leaf = await certificate("leaf", { issuer: between });
     const chained = { cert: leaf.cert + between.cert, key: leaf.key };
     const { port, source } = await listen();
-    assert.equal(await said(port, chained), "hello leaf");
+    assert.equal(await greetingFor(port, chained), "hello leaf");
     for (const { cert } of [leaf, between]) {
       const serial = new X509Certificate(cert).serialNumber;
       source.material = { ...source.material, revoked: new Set([serial]) };
-      assert.equal(await said(port, chained), "");
-      assert.match(String(refusals.at(-1)?.["error"]), /revoked/);
-      assert.equal(await said(port, member), "hello n1");
+      assert.equal(await greetingFor(port, chained), "");
+      assert.match(String(rejections.at(-1)?.["error"]), /revoked/);
+      assert.equal(await greetingFor(port, member), "hello n1");
     }
   });
 
   it("trusts an intermediate CA without its root, also after the CA file was replaced", async () => {
     const { root, intermediate, leaf } = await threeLevels();
     const { port, source } = await listen({}, { ca: caFile(intermediate) });
-    assert.equal(await said(port, leaf), "hello leaf");
-    assert.equal(await said(port, await certificate("sibling", { issuer: root })), "");
+    assert.equal(await greetingFor(port, leaf), "hello leaf");
+    assert.equal(await greetingFor(port, await certificate("sibling", { issuer: root })), "");
     source.material = { ...source.material, ca: caFile(ca, intermediate), revoked: serialsOf(member) };
-    assert.equal(await said(port, leaf), "hello leaf");
+    assert.equal(await greetingFor(port, leaf), "hello leaf");
   });
 
   it("rejects a revoked intermediate CA that is preceded by an expired, forged intermediate", async () => {
@@ -146,18 +146,18 @@ describe("A listener with TLS", () => {
     };
     for (const trusted of [caFile(root), caFile(root, intermediate)]) {
       const { port, source } = await listen({}, { ca: trusted });
-      assert.equal(await said(port, chain), "hello leaf", "OpenSSL ignores the copy");
+      assert.equal(await greetingFor(port, chain), "hello leaf", "OpenSSL ignores the copy");
       source.material = { ...source.material, revoked: serialsOf(intermediate) };
-      assert.equal(await said(port, chain), "");
+      assert.equal(await greetingFor(port, chain), "");
     }
   });
 
   it("rejects a handshake that began before its CA was replaced", async () => {
     const { port, source } = await listen();
-    const next = { ...source.material, ca: caFile(await authority("next")) };
+    const next = { ...source.material, ca: caFile(await createCa("next")) };
     open[0]!.once("keylog", () => (source.material = next));
-    assert.equal(await said(port, member), "");
-    assert.match(String(refusals[0]?.["error"]), /no valid chain/);
+    assert.equal(await greetingFor(port, member), "");
+    assert.match(String(rejections[0]?.["error"]), /no valid chain/);
   });
 
   for (const isClientCertRequired of [true, false]) {
@@ -170,7 +170,7 @@ describe("A listener with TLS", () => {
     });
   }
 
-  it("gives nobody a ticket to come back without the certificates that would be looked at", async () => {
+  it("does not resume sessions if client certificates are required", async () => {
     const { port } = await listen({ versionMax: "TLSv1.2" });
     const first = connect({
       port,
@@ -193,19 +193,25 @@ describe("A listener with TLS", () => {
     assert.equal(again.isSessionReused(), false);
   });
 
-  it("shows its new certificate, and asks the new authority, from the next connection on; open ones stay", async () => {
+  it("uses a reloaded certificate and CA for new connections, and leaves open connections alone", async () => {
     const { port, source } = await listen();
     const server = open[0]!;
     server.removeAllListeners("secureConnection");
     const held: TLSSocket[] = [];
     server.on("secureConnection", (socket) => held.push(socket.on("error", () => {})));
-    const dial = async (pins: CertifiedKey, shown: CertifiedKey): Promise<TLSSocket> => {
-      const socket = connect({ port, host: "127.0.0.1", ca: pins.cert, servername: "localhost", ...shown });
+    const dial = async (pins: CertifiedKey, presented: CertifiedKey): Promise<TLSSocket> => {
+      const socket = connect({
+        port,
+        host: "127.0.0.1",
+        ca: pins.cert,
+        servername: "localhost",
+        ...presented,
+      });
       await once(socket, "secureConnect");
       return socket;
     };
     const old = await dial(ca, member);
-    const newCa = await authority("New CA");
+    const newCa = await createCa("New CA");
     source.material = { ...(await certificate("server", { issuer: newCa })), ca: Buffer.from(newCa.cert) };
     const now = await dial(newCa, await certificate("n1", { issuer: newCa }));
     await assert.rejects(dial(ca, member));
@@ -215,17 +221,17 @@ describe("A listener with TLS", () => {
     for (const socket of [old, now, ...held]) socket.destroy();
   });
 
-  it("speaks no cipher without forward secrecy and authentication, unless it is told to (GHSA-5x4g-q5rc-36jp)", async () => {
+  it("allows only AEAD cipher suites with forward secrecy unless configured otherwise (GHSA-5x4g-q5rc-36jp)", async () => {
     const old = {
       maxVersion: "TLSv1.2",
       ciphers: "ECDHE-ECDSA-AES128-SHA:ECDHE-ECDSA-AES128-SHA256",
     } as const;
-    assert.equal(await said((await listen()).port, member, old), "");
-    assert.equal(refusals[0]?.["error"], "tls: no shared cipher");
-    assert.equal(await said((await listen({ ciphers: old.ciphers })).port, member, old), "hello n1");
+    assert.equal(await greetingFor((await listen()).port, member, old), "");
+    assert.equal(rejections[0]?.["error"], "tls: no shared cipher");
+    assert.equal(await greetingFor((await listen({ ciphers: old.ciphers })).port, member, old), "hello n1");
   });
 
-  it("speaks the versions and ciphers that it is told", async () => {
+  it("uses the configured TLS versions and cipher suites", async () => {
     const { port } = await listen({ versionMax: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES256-GCM-SHA384" });
     const socket = connect({ port, host: "127.0.0.1", ca: ca.cert, servername: "localhost", ...member });
     await once(socket, "secureConnect");
@@ -235,18 +241,25 @@ describe("A listener with TLS", () => {
     );
     socket.destroy();
     const { port: modern } = await listen({ versionMin: "TLSv1.3" });
-    assert.equal(await said(modern, member, { maxVersion: "TLSv1.2" }), "");
-    assert.equal(refusals.at(-1)?.["error"], "tls: unsupported protocol");
+    assert.equal(await greetingFor(modern, member, { maxVersion: "TLSv1.2" }), "");
+    assert.equal(rejections.at(-1)?.["error"], "tls: unsupported protocol");
   });
 
-  /** What the server says to a client with this certificate; "" where it closes the connection. */
-  async function said(port: number, shown?: CertifiedKey, options: ConnectionOptions = {}): Promise<string> {
+  /**
+   * Connects with the given certificate and returns the server's greeting, or "" if the server rejects the
+   * connection.
+   */
+  async function greetingFor(
+    port: number,
+    presented?: CertifiedKey,
+    options: ConnectionOptions = {},
+  ): Promise<string> {
     const socket = connect({
       port,
       host: "127.0.0.1",
       ca: ca.cert,
       servername: "localhost",
-      ...shown,
+      ...presented,
       ...options,
     });
     let text = "";

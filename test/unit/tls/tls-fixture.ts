@@ -1,3 +1,5 @@
+/** Certificates, CRLs and handshake helpers for TLS tests. */
+
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
@@ -17,7 +19,7 @@ export function requireOpenssl(context: Mocha.Context): void {
 
 const DAY_MS = 86_400_000;
 
-/** A certificate of a day, made out to this computer. */
+/** Creates a certificate for localhost and 127.0.0.1 that is valid for one day. */
 export function certificate(name: string, request: Partial<CertificateRequest> = {}): Promise<CertifiedKey> {
   const startWallMs = Date.now() - 1_000;
   return generateCertificate({
@@ -26,10 +28,9 @@ export function certificate(name: string, request: Partial<CertificateRequest> =
   });
 }
 
-export const authority = (name: string): Promise<CertifiedKey> =>
-  certificate(name, { isCa: true, hosts: [] });
+export const createCa = (name: string): Promise<CertifiedKey> => certificate(name, { isCa: true, hosts: [] });
 
-/** A list of revoked certificates as openssl ca makes it, in PEM. Leaves files in `folder`. */
+/** Creates a CRL in PEM with `openssl ca`. It leaves its working files in `folder`. */
 export function revocationList(
   folder: string,
   ca: CertifiedKey,
@@ -40,8 +41,8 @@ export function revocationList(
   const files = { "crl-ca.pem": ca.cert, "crl-ca.key": ca.key, index, "crl.cnf": settings };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
   const signer = ["-cert", "crl-ca.pem", "-keyfile", "crl-ca.key", "-md", "sha256"];
-  const run = (...words: string[]): unknown =>
-    execFileSync("openssl", ["ca", "-config", "crl.cnf", ...signer, ...words], {
+  const run = (...args: string[]): unknown =>
+    execFileSync("openssl", ["ca", "-config", "crl.cnf", ...signer, ...args], {
       cwd: folder,
       stdio: "pipe",
     });
@@ -75,7 +76,7 @@ export async function canRenegotiate(port: number, client?: CertifiedKey): Promi
 
 /** Creates a root CA, an intermediate CA and a leaf. The leaf's `cert` includes the intermediate. */
 export async function threeLevels(): Promise<Record<"root" | "intermediate" | "leaf", CertifiedKey>> {
-  const root = await authority("root");
+  const root = await createCa("root");
   const intermediate = await certificate("intermediate", { issuer: root, isCa: true, hosts: [] });
   const { cert, key } = await certificate("leaf", { issuer: intermediate });
   return { root, intermediate, leaf: { cert: cert + intermediate.cert, key } };

@@ -3,11 +3,11 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { connect, createServer, type TLSSocket } from "node:tls";
 import { admitConnection, certificateOf, verifiedCommonName } from "../../../src/tls/index.ts";
-import { authority, certificate } from "./tls-fixture.ts";
+import { certificate, createCa } from "./tls-fixture.ts";
 
-describe("The certificate of the other side", () => {
-  it("is recorded only if it was verified, and remains available after the connection closes", async () => {
-    const ca = await authority("CA");
+describe("admitConnection", () => {
+  it("records the client's certificate only if it was verified, and keeps it available after the connection closes", async () => {
+    const ca = await createCa("CA");
     const material = { ca: Buffer.from(ca.cert) };
     const known = await certificate("known", { issuer: ca });
     const server = createServer({ ...known, ca: ca.cert, requestCert: true, rejectUnauthorized: false });

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../../src/client/index.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
 import { freePorts } from "../../../support/harness/index.ts";
-import { authority, certificate } from "../../../unit/tls/tls-fixture.ts";
+import { certificate, createCa } from "../../../unit/tls/tls-fixture.ts";
 import { until } from "../harness/index.ts";
 import { OperatedMember } from "./operated-member.ts";
 
@@ -68,7 +68,7 @@ describe("the certificates of members, as operators replace them", function () {
     });
 
   it("a new authority and new certificates come under load, without a restart and without a failed request", async () => {
-    const [old, now] = [await authority("Old"), await authority("New")];
+    const [old, now] = [await createCa("Old"), await createCa("New")];
     const endpoints = await three(old);
     const identityOf = async (ca: CertifiedKey): Promise<Identity> => {
       const { cert, key } = await certificate("client", { issuer: ca });

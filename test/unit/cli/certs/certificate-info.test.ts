@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { certificateRow, certificatesAt } from "../../../../src/cli/certs/certificate-info.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { authority, certificate } from "../../tls/tls-fixture.ts";
+import { certificate, createCa } from "../../tls/tls-fixture.ts";
 
 describe("certificate-info", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-facts-"));
@@ -15,7 +15,7 @@ describe("certificate-info", () => {
   };
 
   it("finds the certificates in a bundle, in a directory, and in a member's data directory", async () => {
-    const bundle = writeFixture("ca.pem", (await authority("old")).cert + (await authority("new")).cert);
+    const bundle = writeFixture("ca.pem", (await createCa("old")).cert + (await createCa("new")).cert);
     assert.deepEqual(
       (await certificatesAt(bundle)).map(({ name }) => name),
       ["old", "new"],

@@ -4,10 +4,10 @@ import { type ClientHttp2Session, connect, createSecureServer } from "node:http2
 import { GrpcProxy } from "../../../../src/cli/proxy/grpc-proxy.ts";
 import { ProxyUpstream } from "../../../../src/cli/proxy/proxy-upstream.ts";
 import { parseEndpoints } from "../../../../src/client/index.ts";
-import { authority, caFile, listenOnLoopback, threeLevels } from "../../tls/tls-fixture.ts";
+import { caFile, createCa, listenOnLoopback, threeLevels } from "../../tls/tls-fixture.ts";
 
 const { root, intermediate, leaf } = await threeLevels();
-const otherCa = await authority("other");
+const otherCa = await createCa("other");
 
 /** Returns the gRPC status of one call through the proxy. */
 async function statusOf(session: ClientHttp2Session): Promise<unknown> {

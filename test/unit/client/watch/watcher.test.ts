@@ -9,13 +9,13 @@ import { startFakeServer, stopFakeServers } from "../fake-server.ts";
 import { put, respond, scripted, type WatchCall } from "../fake-watch.ts";
 import { uncaughtBy } from "../uncaught.ts";
 
-/** Sends what a test says, to the watch of the key that it names. */
+/** A client and a fake server through which a test sends events to the watch on a given key. */
 interface Feed {
   readonly client: MetaStoreClient;
   send(key: string, ...revisions: number[]): void;
-  /** Keys of the watches created so far, cancelled ones too, with where they began. */
+  /** The key and start revision of every watch that was created, including cancelled ones. */
   readonly created: [key: string, startRevision: number][];
-  /** Keys of the watches that the client took back. */
+  /** The keys of the watches that the client has cancelled. */
   readonly cancelled: string[];
 }
 
@@ -67,7 +67,7 @@ async function take(watcher: Watcher, count: number): Promise<number[]> {
   return revisions;
 }
 
-describe("A watcher", () => {
+describe("Watcher", () => {
   let feed: Feed;
   beforeEach(async () => {
     feed = await startFeed();
@@ -77,7 +77,7 @@ describe("A watcher", () => {
     stopFakeServers();
   });
 
-  it("keeps events for a listener that comes after them", async () => {
+  it("buffers events for a listener that is added later", async () => {
     const watcher = feed.client.watch("a");
     await watcher.created;
     feed.send("a", 11, 12);
@@ -89,7 +89,7 @@ describe("A watcher", () => {
     assert.deepEqual(revisions, [11, 12, 13]);
   });
 
-  it("can be left while an iteration waits, also by a stream made of it", async () => {
+  it("can be closed while an iterator or a Readable is waiting for an event", async () => {
     const quiet = feed.client.watch("a");
     const iterator = quiet[Symbol.asyncIterator]();
     const next = iterator.next();
@@ -102,7 +102,7 @@ describe("A watcher", () => {
     await once(stream, "close");
   });
 
-  it("gives each event to one of the loops that iterate it", async () => {
+  it("delivers each event to exactly one of several iterators", async () => {
     const watcher = feed.client.watch("a");
     await watcher.created;
     const both = Promise.all([take(watcher, 2), take(watcher, 2)]);
@@ -110,7 +110,7 @@ describe("A watcher", () => {
     assert.deepEqual((await both).flat().sort(), [11, 12, 13, 14]);
   });
 
-  it("with a listener that throws: the process is told, and everybody else goes on", async () => {
+  it("raises a listener's exception as an uncaught exception, and continues other listeners and watches", async () => {
     const bad = feed.client.watch("a");
     const good = feed.client.watch("b");
     const seen: string[] = [];
@@ -129,7 +129,7 @@ describe("A watcher", () => {
     assert.deepEqual(seen, ["a11", "a12", "b13"]);
   });
 
-  it("that nobody listens to for errors tells the process why it ended", async () => {
+  it("raises a failure as an uncaught exception if there is an event listener but no error listener", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -154,7 +154,7 @@ describe("A watcher", () => {
     client.close();
   });
 
-  it("emits no event after it was cancelled by a listener", async () => {
+  it("emits no further event after a listener has cancelled it", async () => {
     const watcher = feed.client.watch("a");
     const revisions: number[] = [];
     watcher.on("event", ({ revision }) => {
@@ -168,10 +168,10 @@ describe("A watcher", () => {
   });
 });
 
-describe("A slow reader", () => {
+describe("Watcher backpressure", () => {
   afterEach(stopFakeServers);
 
-  it("holds up no other watch, keeps few bytes, and misses nothing", async () => {
+  it("pauses the watch of a slow consumer without delaying other watches or losing events", async () => {
     const feed = await startFeed(1_000_000);
     const slow = feed.client.watch("slow");
     const quick = feed.client.watch("quick");
@@ -185,10 +185,11 @@ describe("A slow reader", () => {
     assert.deepEqual(feed.cancelled, ["slow"]);
     feed.send("quick", 100);
     assert.deepEqual(await take(quick, 1), [100]);
-    // With room again, the server gets the watch anew from where it was: what it sent in between comes again.
+    // When the buffer has drained, the watch is recreated at its resume revision, and the server sends the
+    // later events again.
     slow.on("created", () => {
       const start = feed.created.at(-1)![1];
-      assert.ok(start > 20, `made anew from ${start}`);
+      assert.ok(start > 20, `recreated from revision ${start}`);
       for (let revision = start; revision <= last; revision++) feed.send("slow", revision);
     });
     assert.deepEqual(
@@ -198,7 +199,7 @@ describe("A slow reader", () => {
     feed.client.close();
   });
 
-  it("may send its client elsewhere while events come", async () => {
+  it("allows a listener to call setEndpoints() while the buffer is over its limit", async () => {
     const [feed, other] = [await startFeed(1_000_000), await startFeed()];
     const watcher = feed.client.watch("a");
     await watcher.created;
@@ -214,7 +215,7 @@ describe("A slow reader", () => {
     other.client.close();
   });
 
-  it("of one large history is given the whole revisions of its parts, and the server keeps the rest", async () => {
+  it("delivers the complete revisions of a large fragmented response, and pauses before buffering all of it", async () => {
     const starts: number[] = [];
     const hasEnough = createDeferred<void>();
     const value = fromUtf8("x".repeat(1_000_000));
@@ -231,7 +232,7 @@ describe("A slow reader", () => {
           starts.push(request.request.startRevision);
           respond(call, 100, { created: true, watchId: starts.length });
           if (starts.length > 1) return;
-          // The parts end in the middle of revisions 12, 14, 16, ...
+          // The fragments end in the middle of revisions 12, 14, 16, and so on.
           for (let part = 0; part < 20; part++) {
             const revision = 12 + 2 * part;
             const events = [large(revision - 2), large(revision - 1), large(revision)];
@@ -250,7 +251,7 @@ describe("A slow reader", () => {
       await sleep(5);
     }
     assert.deepEqual(taken.slice(0, 8), [10, 11, 12, 12, 13, 14, 14, 15]);
-    assert.ok(starts[1]! > 18 && starts[1]! < 30, `made anew from ${starts[1]}`);
+    assert.ok(starts[1]! > 18 && starts[1]! < 30, `recreated from revision ${starts[1]}`);
     client.close();
   });
 });

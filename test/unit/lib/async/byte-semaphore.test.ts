@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { ByteSemaphore } from "../../../../src/lib/async/byte-semaphore.ts";
 
-describe("A budget of bytes", () => {
-  it("is given in the order of asking, and never more of it than there is", async () => {
+describe("ByteSemaphore", () => {
+  it("grants requests in order and never exceeds its limit", async () => {
     const budget = new ByteSemaphore(100);
     const given: string[] = [];
     const take = (name: string, bytes: number) => void budget.acquire(bytes).then(() => given.push(name));
@@ -18,7 +18,7 @@ describe("A budget of bytes", () => {
     assert.equal(budget.acquiredBytes, 100);
   });
 
-  it("lets one alone have more than all of it", async () => {
+  it("grants a request above the limit if nothing else is reserved", async () => {
     const budget = new ByteSemaphore(100);
     await budget.acquire(500);
     const next = budget.acquire(1);

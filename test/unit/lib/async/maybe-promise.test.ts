@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { andThen, flatMap } from "../../../../src/lib/async/maybe-promise.ts";
 
 describe("andThen", () => {
-  it("goes on at once with a value that is there, and later with one that will be", async () => {
+  it("calls the function synchronously for a value and asynchronously for a promise", async () => {
     assert.equal(
       andThen(1, (value) => value + 1),
       2,
@@ -17,12 +17,12 @@ describe("andThen", () => {
 describe("flatMap", () => {
   const twice = (item: number): number[] => [item, item];
 
-  it("of items that are there is there, in order, with the rest at the end", () => {
+  it("maps a synchronous sequence synchronously and in order, followed by the final items", () => {
     const items = flatMap([1, 2], twice, () => [9]);
     assert.deepEqual([...(items as Iterable<number>)], [1, 1, 2, 2, 9]);
   });
 
-  it("of items that come later comes later", async () => {
+  it("returns an asynchronous sequence for an asynchronous source", async () => {
     const items = flatMap(later([1, 2]), twice, () => [9]);
     assert.ok(!(Symbol.iterator in items));
     const seen: number[] = [];
@@ -30,7 +30,7 @@ describe("flatMap", () => {
     assert.deepEqual(seen, [1, 1, 2, 2, 9]);
   });
 
-  it("given up in the middle, gives the items up", async () => {
+  it("closes the source if the iteration is left early", async () => {
     for (const source of [now, later]) {
       let isOver = false;
       for await (const _ of flatMap(

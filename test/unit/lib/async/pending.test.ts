@@ -1,77 +1,77 @@
 import assert from "node:assert/strict";
 import { Pending } from "../../../../src/lib/async/pending.ts";
 
-/** Listens, and gives what was heard. */
-function heardOf<T>(pending: Pending<T>): unknown[] {
-  const heard: unknown[] = [];
-  pending.listen({ onValue: (value) => heard.push(value), onError: (error) => heard.push(error) });
-  return heard;
+/** Registers a listener and returns the array in which it records values and errors. */
+function record<T>(pending: Pending<T>): unknown[] {
+  const outcomes: unknown[] = [];
+  pending.listen({ onValue: (value) => outcomes.push(value), onError: (error) => outcomes.push(error) });
+  return outcomes;
 }
 
 describe("Pending", () => {
-  it("tells its listener within settle or abandon, or at once where that was before", () => {
+  it("calls its listener synchronously from resolve() or reject(), or from listen() if it is already settled", () => {
     const error = new Error("no");
     for (const isEarly of [false, true]) {
-      const [answered, failed] = [new Pending<number>(), new Pending<number>()];
+      const [resolved, failed] = [new Pending<number>(), new Pending<number>()];
       const end = (): void => {
-        answered.resolve(7);
+        resolved.resolve(7);
         failed.reject(error);
       };
       if (isEarly) end();
-      const heard = [heardOf(answered), heardOf(failed)];
+      const outcomes = [record(resolved), record(failed)];
       if (!isEarly) {
-        assert.deepEqual(heard, [[], []]);
+        assert.deepEqual(outcomes, [[], []]);
         end();
       }
-      assert.deepEqual(heard, [[7], [error]]);
+      assert.deepEqual(outcomes, [[7], [error]]);
     }
   });
 
-  it("counts only its first end", () => {
+  it("ignores resolve() and reject() after it has settled", () => {
     const pending = new Pending<number>();
-    const heard = heardOf(pending);
+    const outcomes = record(pending);
     pending.resolve(1);
     pending.resolve(2);
     pending.reject(new Error("late"));
-    assert.deepEqual(heard, [1]);
+    assert.deepEqual(outcomes, [1]);
   });
 
-  it("has one listener", () => {
+  it("throws if a second listener is registered", () => {
     const pending = new Pending<number>();
-    heardOf(pending);
-    assert.throws(() => heardOf(pending), { name: "AssertionError" });
+    record(pending);
+    assert.throws(() => record(pending), { name: "AssertionError" });
   });
 
-  it("gives what its conversion makes of the value, before and after that is there", () => {
+  it("applies map() to the value, whether it is resolved before or after", () => {
     for (const isEarly of [false, true]) {
       const pending = new Pending<number>();
       if (isEarly) pending.resolve(7);
-      const heard = heardOf(pending.map((value) => `${value}`));
+      const outcomes = record(pending.map((value) => `${value}`));
       pending.resolve(7);
-      assert.deepEqual(heard, ["7"]);
+      assert.deepEqual(outcomes, ["7"]);
     }
   });
 
-  it("fails with what its conversion throws, and does not convert an error", () => {
+  it("fails if the map() function throws, and does not call that function for an error", () => {
     const error = new Error("not to be converted");
-    const refuse = (): never => {
+    const fail = (): never => {
       throw error;
     };
     const pending = new Pending<number>();
-    const heard = heardOf(pending.map(refuse));
+    const outcomes = record(pending.map(fail));
     pending.resolve(7);
-    assert.deepEqual(heard, [error]);
+    assert.deepEqual(outcomes, [error]);
     const other = new Error("refused");
-    const abandoned = new Pending<number>();
-    const alsoHeard = heardOf(abandoned.map(refuse));
-    abandoned.reject(other);
-    assert.deepEqual(alsoHeard, [other]);
+    const rejected = new Pending<number>();
+    const otherOutcomes = record(rejected.map(fail));
+    rejected.reject(other);
+    assert.deepEqual(otherOutcomes, [other]);
   });
 
-  it("can be awaited, and an error that nobody listens to disturbs nobody", async () => {
-    const [answered, failed] = [new Pending<number>(), new Pending<number>()];
-    setImmediate(() => answered.resolve(7));
-    assert.equal(await answered, 7);
+  it("can be awaited, and raises no unhandled rejection if it fails without a listener", async () => {
+    const [resolved, failed] = [new Pending<number>(), new Pending<number>()];
+    setImmediate(() => resolved.resolve(7));
+    assert.equal(await resolved, 7);
     failed.reject(new Error("no"));
     await new Promise((resolve) => setImmediate(resolve));
     await assert.rejects(failed.promise(), /no/);

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { pauseAfterWork } from "../../../../src/lib/async/throttle.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 
-/** How long the rest after 5 ms of work is, by its factor and limit. */
-async function restMs(factor: number, restMsMax?: number, isHurried = false): Promise<number> {
+/** Returns the length of the pause after 5 ms of work, in milliseconds. */
+async function measurePauseMs(factor: number, pauseMsMax?: number, isUrgent = false): Promise<number> {
   const clock = new SimClock();
   clock.advance(5);
   let isOver = false;
-  void pauseAfterWork({ clock, isUrgent: () => isHurried }, 0, factor, restMsMax).then(() => {
+  void pauseAfterWork({ clock, isUrgent: () => isUrgent }, 0, factor, pauseMsMax).then(() => {
     isOver = true;
   });
   for (let ms = 0; ; ms++) {
@@ -17,13 +17,16 @@ async function restMs(factor: number, restMsMax?: number, isHurried = false): Pr
   }
 }
 
-describe("A rest", () => {
-  it("is as many times as long as the work, up to its limit", async () => {
-    assert.deepEqual([await restMs(1), await restMs(4), await restMs(4, 12)], [5, 20, 12]);
+describe("pauseAfterWork", () => {
+  it("pauses for a multiple of the work's duration, up to the limit", async () => {
+    assert.deepEqual(
+      [await measurePauseMs(1), await measurePauseMs(4), await measurePauseMs(4, 12)],
+      [5, 20, 12],
+    );
   });
 
-  it("is left out when somebody waits for the end, and where the work took no time", async () => {
-    assert.equal(await restMs(4, undefined, true), 0);
+  it("does not pause if the work is urgent or took no time", async () => {
+    assert.equal(await measurePauseMs(4, undefined, true), 0);
     const clock = new SimClock();
     await pauseAfterWork({ clock, isUrgent: () => false }, clock.nowMs(), 4);
   });

@@ -1,31 +1,31 @@
 import assert from "node:assert/strict";
 import { runSliced, runSync, type Steps } from "../../../../src/lib/async/time-slicing.ts";
 
-function* counted(bites: number, seen: string[]): Steps<string> {
-  for (let bite = 1; bite <= bites; bite++) {
-    if (bite > 1) yield;
-    seen.push(`bite ${bite}`);
+function* counted(slices: number, seen: string[]): Steps<string> {
+  for (let slice = 1; slice <= slices; slice++) {
+    if (slice > 1) yield;
+    seen.push(`slice ${slice}`);
   }
   return "done";
 }
 
-describe("Steps", () => {
-  it("run to their end at once, or with a turn between two of them", async () => {
+describe("runSync and runSliced", () => {
+  it("run all slices, with runSliced awaiting its callback between them", async () => {
     const seen: string[] = [];
     assert.equal(runSync(counted(2, seen)), "done");
-    const later = runSliced(counted(3, seen), async () => void seen.push("turn"));
+    const later = runSliced(counted(3, seen), async () => void seen.push("yield"));
     assert.equal(await later, "done");
-    assert.deepEqual(seen.slice(2), ["bite 1", "turn", "bite 2", "turn", "bite 3"]);
+    assert.deepEqual(seen.slice(2), ["slice 1", "yield", "slice 2", "yield", "slice 3"]);
   });
 
-  it("need no promise when there is one bite, and throw at once what that throws", async () => {
-    const noTurn = (): never => assert.fail("there is nothing to wait for");
-    assert.equal(runSliced(counted(1, []), noTurn), "done");
-    function* failing(afterBites: number): Steps<void> {
-      for (let bite = 0; bite < afterBites; bite++) yield;
+  it("runSliced returns or throws synchronously if there is only one slice", async () => {
+    const noYield = (): never => assert.fail("the callback must not be called");
+    assert.equal(runSliced(counted(1, []), noYield), "done");
+    function* failing(afterSlices: number): Steps<void> {
+      for (let slice = 0; slice < afterSlices; slice++) yield;
       throw new Error("no");
     }
-    assert.throws(() => runSliced(failing(0), noTurn), /no/);
+    assert.throws(() => runSliced(failing(0), noYield), /no/);
     await assert.rejects(async () => runSliced(failing(1), async () => {}), /no/);
   });
 });

@@ -4,19 +4,19 @@ import { IntMap } from "../../../../src/lib/collections/int-map.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 
 describe("IntMap", () => {
-  it("equals a Map after any sequence of changes", () => {
+  it("matches a built-in Map after random insertions and deletions", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
       const map = new IntMap<string>(prng.below(2 ** 32));
       const model = new Map<number, string>();
       const span = [10, 100, 5_000][seed % 3] as number;
-      // Above 2^32 as well: sequence numbers grow for as long as a process lives.
+      // Test keys above 2^32 too, because sequence numbers grow for the lifetime of a process.
       const base = seed % 2 === 0 ? 1 : 2 ** 40;
       for (let i = 0; i < 4_000; i++) {
         const key = base + prng.below(span);
         const [expected, hadIt] = [model.get(key), model.has(key)];
         assert.equal(map.get(key), expected, `seed ${seed}`);
-        // Grows at first, shrinks at the end.
+        // Insertions dominate at first and deletions at the end.
         if (prng.below(4_000) > i) {
           map.set(key, `${i}`);
           model.set(key, `${i}`);
@@ -32,7 +32,7 @@ describe("IntMap", () => {
     }
   });
 
-  it("finds all when keys follow each other and the oldest goes, as those of requests do", () => {
+  it("finds every key when ascending keys are added and the oldest are removed, as with request ids", () => {
     const map = new IntMap<number>();
     map.set(1, 1);
     for (let key = 3; key < 20_001; key += 2) {
@@ -44,7 +44,7 @@ describe("IntMap", () => {
     assert.equal(map.size, 21);
   });
 
-  it("has its keys in places that only those can tell who know its secret", () => {
+  it("assigns slots that depend on the secret seed", () => {
     const keys = Array.from({ length: 100 }, (_, i) => 2 * i + 1);
     const places = (secret: number): number[] => {
       const map = new IntMap<number>(secret);
@@ -55,7 +55,7 @@ describe("IntMap", () => {
     assert.notDeepEqual(places(7), places(8));
   });
 
-  it("does not keep what has left it, however old the map itself is", () => {
+  it("does not retain deleted values after the map has moved to V8's old generation", () => {
     const oldBytes = (): number => {
       const spaces = getHeapSpaceStatistics();
       return spaces.find(({ space_name }) => space_name === "old_space")!.space_used_size;
@@ -63,12 +63,13 @@ describe("IntMap", () => {
     const text = (key: number): string => `${key}`.padStart(180, "x");
     const map = new IntMap<{ readonly text: string }>();
     for (let key = 1; key <= 10; key++) map.set(key, { text: text(key) });
-    // The young part of the heap is collected some times meanwhile: what the map is made of grows old.
+    // Allocate garbage to trigger several minor collections, which promote the map to the old generation.
     const garbage = { text: "" };
     for (let i = 0; i < 400_000; i++) garbage.text = text(i);
     const before = oldBytes();
     let most = before;
-    // 80 MB of requests, ten of them open at a time. With a Map of V8 the old part grows by 20 MB and more.
+    // Simulate 80 MB of requests, ten at a time. With a built-in Map, the old generation grows by more than
+    // 20 MB.
     for (let key = 11; key <= 400_000; key++) {
       map.set(key, { text: text(key) });
       map.delete(key - 10);
@@ -77,7 +78,7 @@ describe("IntMap", () => {
     assert.ok(most - before < 8_000_000, `${most - before} bytes`);
   });
 
-  it("has nothing left after clear, and takes all again", () => {
+  it("is empty and reusable after clear()", () => {
     const map = new IntMap<number>();
     for (let key = 1; key <= 1_000; key++) map.set(key, key);
     map.clear();

@@ -13,7 +13,10 @@ function entriesFrom(map: SortedMap<number>, start: ByteString): [string, number
   return entries;
 }
 
-/** Every promise of the map against an array that is sorted anew each time. */
+/**
+ * Compares the size, iteration order, lookups and ranks of the map with a sorted array of the model's
+ * entries.
+ */
 function assertSame(map: SortedMap<number>, model: Map<ByteString, number>, probes: ByteString[]): void {
   const sorted = [...model].sort((a, b) => (a[0] < b[0] ? -1 : 1));
   assert.equal(map.size, sorted.length);
@@ -29,7 +32,7 @@ function assertSame(map: SortedMap<number>, model: Map<ByteString, number>, prob
 }
 
 describe("SortedMap", () => {
-  it("an empty map holds nothing and every rank is 0", () => {
+  it("has no entries and returns rank 0 when it is empty", () => {
     const map = new SortedMap<number>();
     assert.equal(map.size, 0);
     assert.equal(map.get(key(1)), undefined);
@@ -38,7 +41,7 @@ describe("SortedMap", () => {
     assert.equal(map.seek(key(1)).isDone, true);
   });
 
-  it("set says whether the key is new and replaces the value when it is not", () => {
+  it("set() returns whether the key is new, and replaces an existing value", () => {
     const map = new SortedMap<number>();
     assert.equal(map.set(key(1), 1), true);
     assert.equal(map.set(key(1), 2), false);
@@ -46,7 +49,7 @@ describe("SortedMap", () => {
     assert.equal(map.size, 1);
   });
 
-  it("keys come out in byte order, with bytes above 0x7f after those below", () => {
+  it("iterates in byte order, including bytes above 0x7f", () => {
     const map = new SortedMap<number>();
     const keys = ["\xff", "", "\0", "a", "\x80", "ab", "a\0", "A"] as ByteString[];
     for (const [i, k] of keys.entries()) map.set(k, i);
@@ -61,7 +64,7 @@ describe("SortedMap", () => {
     ["descending", (i: number) => 20_000 - i],
     ["scattered", (i: number) => (i * 7919) % 20_011],
   ] as const) {
-    it(`20,000 keys inserted in ${name} order keep order and ranks, and go again one by one`, () => {
+    it(`keeps order and ranks while 20,000 keys are inserted and deleted in ${name} order`, () => {
       const map = new SortedMap<number>();
       const model = new Map<ByteString, number>();
       for (let i = 0; i < 20_000; i++) {
@@ -79,7 +82,7 @@ describe("SortedMap", () => {
     });
   }
 
-  it("a queue that grows at one end and shrinks at the other does not leave empty nodes behind", () => {
+  it("stays correct as a sliding window that grows at one end and shrinks at the other", () => {
     const map = new SortedMap<number>();
     for (let i = 0; i < 50_000; i++) {
       map.set(key(i), i);
@@ -90,7 +93,7 @@ describe("SortedMap", () => {
     assert.equal(map.rank(key(49_950)), 50);
   });
 
-  it("clear makes it as new", () => {
+  it("is empty and reusable after clear()", () => {
     const map = new SortedMap<number>();
     for (let i = 0; i < 1_000; i++) map.set(key(i), i);
     map.clear();
@@ -99,7 +102,7 @@ describe("SortedMap", () => {
     assertSame(map, new Map([[key(5), 5]]), [key(1), key(9)]);
   });
 
-  it("equals a sorted array after any sequence of sets and deletes", () => {
+  it("matches a sorted array after any sequence of sets and deletes", () => {
     const run = fc.record({
       isSet: fc.boolean(),
       from: fc.integer({ min: 0, max: 3_000 }),
@@ -129,7 +132,7 @@ describe("SortedMap", () => {
     );
   });
 
-  it("is the same made of ascending entries at once as made one by one, and goes on as that does", () => {
+  it("supports lookups, ranks and later changes after a bulk load with SortedMapBuilder", () => {
     for (const count of [0, 1, 2, 47, 48, 49, 96, 97, 2_304, 2_305, 5_000, 120_000]) {
       const keys = Array.from({ length: count }, (_, i) => String(2 * i).padStart(7, "0") as ByteString);
       const builder = new SortedMapBuilder<number>();

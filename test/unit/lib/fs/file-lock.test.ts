@@ -19,7 +19,7 @@ import { DirectoryLocked, errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts
 import { inPidNamespace, pidNamespaceSkipReason } from "../../../contract/pid-namespace.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
-describe("A lock of the real file system", () => {
+describe("The directory lock of NodeFs", () => {
   const fs = new NodeFs();
   let directory: string;
   let path: string;
@@ -34,7 +34,10 @@ describe("A lock of the real file system", () => {
     rmSync(directory, { recursive: true });
   });
 
-  /** A process that takes the lock, under `command` if there is one; it says "locked", or whose the lock is. */
+  /**
+   * Starts a process that tries to take the lock, wrapped in `command` if it is given. The process prints
+   * "locked" or the error's name.
+   */
   async function startHolder(...command: string[]) {
     const source = pathToFileURL(join(import.meta.dirname, "../../../../src/lib/fs/fs.ts")).href;
     const program = `
@@ -46,17 +49,17 @@ describe("A lock of the real file system", () => {
     const [first = "", ...rest] = [...command, ...node];
     const holder = spawn(first, rest, { stdio: ["ignore", "pipe", "inherit"] });
     holders.push(holder);
-    const [said] = await once(holder.stdout, "data");
+    const [output] = await once(holder.stdout, "data");
     const kill = async (): Promise<void> => {
-      // Its output is closed when the processes below it have ended too.
+      // The "close" event also waits for child processes, because they share the output pipe.
       const closed = once(holder, "close");
       holder.kill("SIGKILL");
       await closed;
     };
-    return { pid: holder.pid, said: String(said).trim(), kill };
+    return { pid: holder.pid, output: String(output).trim(), kill };
   }
 
-  it("is refused while another process holds it, and free at once after kill -9", async function () {
+  it("cannot be taken while another process holds it, and is free immediately after kill -9", async function () {
     this.timeout(30_000);
     const holder = await startHolder();
     await assert.rejects(
@@ -72,22 +75,30 @@ describe("A lock of the real file system", () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  it("is refused to a process with pids of its own, as in another container, until its holder was killed", async function () {
+  it("excludes processes in other PID namespaces (containers) until its holder is killed", async function () {
     skipIf(this, pidNamespaceSkipReason);
     this.timeout(60_000);
-    // Too long for the address of a socket.
+    // This path is too long for a socket address.
     const deep = join(directory, "d".repeat(120));
     mkdirSync(deep);
     path = join(deep, "lock");
     const first = await startHolder(...inPidNamespace);
-    assert.equal(first.said, "locked");
+    assert.equal(first.output, "locked");
     const second = await startHolder(...inPidNamespace);
-    assert.equal(second.said, "DirectoryLocked");
-    await assert.rejects(fs.lock(path), DirectoryLocked, "nor to one outside");
+    assert.equal(second.output, "DirectoryLocked");
+    await assert.rejects(
+      fs.lock(path),
+      DirectoryLocked,
+      "a holder inside a namespace must exclude a process outside",
+    );
     await Promise.all([first.kill(), second.kill()]);
     const lock = await fs.lock(path);
     const third = await startHolder(...inPidNamespace);
-    assert.equal(third.said, "DirectoryLocked", "nor to one inside, while one outside holds it");
+    assert.equal(
+      third.output,
+      "DirectoryLocked",
+      "a holder outside must exclude a process inside a namespace",
+    );
     await third.kill();
     await lock.release();
     assert.deepEqual(readdirSync(deep), []);
@@ -143,7 +154,7 @@ describe("A lock of the real file system", () => {
   });
 
   for (const platform of ["linux", "darwin", "win32"] as const) {
-    it(`goes to exactly one of several concurrent callers with the method for ${platform}`, async function () {
+    it(`is granted to exactly one of several concurrent callers with the implementation for ${platform}`, async function () {
       skipIf(this, platform === "linux" && process.platform !== "linux" && "needs /proc");
       this.timeout(30_000);
       directory = join(directory, "d".repeat(120));
@@ -172,7 +183,7 @@ describe("A lock of the real file system", () => {
     await successor.release();
   });
 
-  it("cannot be taken where there is no directory", async () => {
+  it("fails with ENOENT if the directory does not exist", async () => {
     await assert.rejects(fs.lock(join(directory, "none", "lock")), (error) => errorCode(error) === "ENOENT");
     assert.equal(errorCode("text"), undefined);
     assert.equal(errorCode(new Error("plain")), undefined);

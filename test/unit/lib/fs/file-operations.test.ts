@@ -6,14 +6,14 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const MIB = 1024 * 1024;
 
-/** A file of that size at /a, and what is done to it from now on. */
+/** Creates the file /a with the given size, and records the later operations in `done`. */
 async function setUp(sizeBytes: number): Promise<{ fs: Fs; done: string[] }> {
   const fs = new SimFs({ seed: 1 });
   const created = await fs.open("/a", { access: "create" });
   await writeFully(created, [Buffer.alloc(sizeBytes, 1)], 0);
   await created.close();
   const done: string[] = [];
-  const note = (target: object, name: string): void => {
+  const record = (target: object, name: string): void => {
     const methods = target as Record<string, (...args: unknown[]) => unknown>;
     const method = methods[name]!;
     methods[name] = (...args) => {
@@ -21,18 +21,18 @@ async function setUp(sizeBytes: number): Promise<{ fs: Fs; done: string[] }> {
       return method.apply(target, args);
     };
   };
-  for (const name of ["rename", "syncDirectory", "unlink"]) note(fs, name);
+  for (const name of ["rename", "syncDirectory", "unlink"]) record(fs, name);
   const open = fs.open.bind(fs);
   fs.open = async (...args) => {
     const file = await open(...args);
-    for (const name of ["truncate", "sync"]) note(file, name);
+    for (const name of ["truncate", "sync"]) record(file, name);
     return file;
   };
   return { fs, done };
 }
 
-describe("Files that nothing needs any more", () => {
-  it("are out of use durably before anything of them goes", async () => {
+describe("retire and freeInSteps", () => {
+  it("rename the file durably before any of it is freed", async () => {
     const { fs, done } = await setUp(10);
     assert.equal(await retire(fs, "/a"), "/a.tmp");
     assert.deepEqual(done, ["rename /a /a.tmp", "syncDirectory /"]);
@@ -40,14 +40,14 @@ describe("Files that nothing needs any more", () => {
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 
-  it("are freed four mebibytes at a time, each durably before the next", async () => {
+  it("truncate the file by 4 MiB at a time, with a sync after each step", async () => {
     const { fs, done } = await setUp(9 * MIB);
     await freeInSteps(fs, "/a");
     assert.deepEqual(done, [...[`truncate ${5 * MIB}`, "sync", `truncate ${MIB}`, "sync"], "unlink /a"]);
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 
-  it("leave the disk to others four times as long as a step took, and no longer once somebody waits", async () => {
+  it("pause for four times the duration of each step, and stop pausing once the work is urgent", async () => {
     const { fs, done } = await setUp(13 * MIB);
     const clock = new SimClock();
     const open = fs.open.bind(fs);
@@ -60,8 +60,8 @@ describe("Files that nothing needs any more", () => {
       };
       return file;
     };
-    let isHurried = false;
-    const freed = freeInSteps(fs, "/a", { clock, isUrgent: () => isHurried });
+    let isUrgent = false;
+    const freed = freeInSteps(fs, "/a", { clock, isUrgent: () => isUrgent });
     const stepsAfter = async (ms: number): Promise<number> => {
       clock.advance(ms);
       for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));
@@ -69,7 +69,7 @@ describe("Files that nothing needs any more", () => {
     };
     assert.equal(await stepsAfter(0), 1);
     assert.equal(await stepsAfter(19), 1);
-    isHurried = true;
+    isUrgent = true;
     assert.equal(await stepsAfter(1), 3);
     await freed;
     assert.deepEqual(await fs.readDirectory("/"), []);

@@ -9,8 +9,8 @@ import { writeFully } from "../../../../src/lib/fs/file-operations.ts";
 import { errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
-describe("The real file system without file descriptors", () => {
-  it("still opens, lists and syncs what the log and a snapshot need at a time, again and again", async function () {
+describe("NodeFs with no free file descriptors", () => {
+  it("repeatedly opens, lists and syncs as many files as the WAL and snapshots need, using its reserve", async function () {
     skipIf(this, process.platform === "win32" && "does not apply to Windows");
     this.timeout(60_000);
     const directory = mkdtempSync(join(tmpdir(), "metastore-descriptors-"));
@@ -24,7 +24,7 @@ describe("The real file system without file descriptors", () => {
       for (let round = 0; round < 3; round++) {
         const taken = [];
         const takeAll = () => { try { for (;;) taken.push(openSync("/dev/null", "r")); } catch {} };
-        // Whatever is free at any moment, a connection takes.
+        // Simulate connections that take every descriptor as soon as it is free.
         const greedy = setInterval(takeAll, 1);
         takeAll();
         const files = [];
@@ -50,7 +50,7 @@ describe("The real file system without file descriptors", () => {
   });
 });
 
-describe("A directory of the real file system", () => {
+describe("NodeFs.createDirectory", () => {
   const fs = new NodeFs();
   let root: string;
   beforeEach(() => {
@@ -58,7 +58,7 @@ describe("A directory of the real file system", () => {
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
-  it("is made with those above it, for its owner alone, also by several at once", async () => {
+  it("creates missing parents with mode 0700, even if it is called concurrently", async () => {
     const path = join(root, "a", "b", "c");
     await Promise.all(
       [path, `${path}/`, join(root, "a", "d", "..", "b"), path].map((each) => fs.createDirectory(each)),
@@ -69,7 +69,7 @@ describe("A directory of the real file system", () => {
     }
   });
 
-  it("is refused where there can be none, and not tried for ever", async () => {
+  it("fails instead of looping if the directory cannot be created", async () => {
     writeFileSync(join(root, "file"), "");
     const codeAt = (path: string): Promise<string | undefined> =>
       fs.createDirectory(path).then(() => "", errorCode);

@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freeSocketPath } from "../../../../src/lib/fs/socket-path.ts";
 
-describe("The path of a unix socket", () => {
-  it("keeps what somebody listens on, and a file that is no socket", async () => {
+describe("freeSocketPath", () => {
+  it("keeps a socket that is listening and a regular file, and ignores a missing path", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-socket-"));
     const [live, file] = [join(folder, "live"), join(folder, "file")];
     writeFileSync(file, "text");

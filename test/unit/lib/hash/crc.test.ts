@@ -4,7 +4,7 @@ import type { Crc } from "../../../../src/lib/hash/crc.ts";
 import { crc32 } from "../../../../src/lib/hash/crc32.ts";
 import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
 
-/** Bit by bit, as the polynomial says. */
+/** A bit-by-bit reference implementation. */
 function slowCrc(bytes: Uint8Array, polynomial: number): number {
   let crc = 0xffff_ffff;
   for (const byte of bytes) {
@@ -33,13 +33,13 @@ const checksums: [name: string, crc: Crc, polynomial: number, known: [Buffer, nu
 
 for (const [name, crc, polynomial, known] of checksums) {
   describe(name, () => {
-    it("matches its check values, and changes nothing for no bytes", () => {
+    it("matches the published check values, and returns the initial value for empty input", () => {
       for (const [bytes, expected] of known) assert.equal(crc(bytes), expected);
       assert.equal(crc(Buffer.alloc(0)), 0);
       assert.equal(crc(Buffer.alloc(0), 7), 7);
     });
 
-    it("equals the bit-by-bit definition, short and long, in one go, in pieces and over a part", () => {
+    it("matches the bit-by-bit reference for whole inputs, incremental updates and subranges", () => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 800, size: "max" }), fc.nat(800), (bytes, at) => {
           const cut = Math.min(at, bytes.length);

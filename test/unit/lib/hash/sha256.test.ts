@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { createDigest, digestBytes } from "../../../../src/lib/hash/sha256.ts";
 import { secretUint32 } from "../../../../src/lib/secure-random.ts";
 
-describe("A digest", () => {
-  it("is the SHA-256 of all pieces", () => {
+describe("createDigest", () => {
+  it("returns the SHA-256 of all updates", () => {
     const digest = createDigest();
     digest.update(Buffer.from("a"));
     digest.update(Buffer.from("bc"));
@@ -16,8 +16,8 @@ describe("A digest", () => {
   });
 });
 
-describe("A secret number", () => {
-  it("has 32 bits and differs from call to call", () => {
+describe("secretUint32", () => {
+  it("returns varying unsigned 32-bit integers", () => {
     const drawn = new Set(Array.from({ length: 100 }, secretUint32));
     assert.ok(drawn.size > 90);
     for (const value of drawn) assert.ok(Number.isInteger(value) && value >= 0 && value < 2 ** 32);

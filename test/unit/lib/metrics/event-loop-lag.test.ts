@@ -9,8 +9,8 @@ function block(durationMs: number): void {
   while (performance.now() < end);
 }
 
-describe("The event-loop lag", () => {
-  it("sees a blocked loop, and forgets it with the window", async () => {
+describe("EventLoopLag", () => {
+  it("reports a blocked event loop until the 30 s window is reset", async () => {
     let skippedMs = 0;
     const system = new SystemClock();
     const clock: Clock = Object.assign(new SystemClock(), { nowMs: () => system.nowMs() + skippedMs });
@@ -22,7 +22,7 @@ describe("The event-loop lag", () => {
       const blocked = lag.read();
       assert.ok(blocked.max > 0.08 && blocked.max < 5, String(blocked.max));
       assert.ok(blocked.p50 <= blocked.p99 && blocked.p99 <= blocked.p999 && blocked.p999 <= blocked.max);
-      assert.ok(lag.read().max > 0.08, "a second scraper sees it too");
+      assert.ok(lag.read().max > 0.08, "a second read must report the same maximum");
       skippedMs = 31_000;
       lag.read();
       assert.ok(lag.read().max < blocked.max);

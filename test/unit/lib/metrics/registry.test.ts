@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { exponentialBuckets, MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
-describe("The metrics registry", () => {
+describe("MetricsRegistry", () => {
   let registry: MetricsRegistry;
   beforeEach(() => {
     registry = new MetricsRegistry();
   });
 
-  it("exposes counters from the start and counts what is added to their cells", async () => {
+  it("exposes a counter at zero from the start, and reflects additions to its cell", async () => {
     const { value } = registry.counter({ name: "a_total", help: "A." }).cell();
     assert.equal(value, 0);
     assert.match(await registry.render(), /# HELP a_total A\.\n# TYPE a_total counter\na_total 0\n/);
@@ -17,7 +17,7 @@ describe("The metrics registry", () => {
     assert.match(await registry.render(), /\nb_total 3\n/);
   });
 
-  it("gives the same cell for the same labels in any order", () => {
+  it("returns the same cell for the same labels in any order", () => {
     const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["x", "y"] });
     assert.equal(family.cell({ x: "1", y: "2" }), family.cell({ y: "2", x: "1" }));
     assert.notEqual(family.cell({ x: "1", y: "2" }), family.cell({ x: "2", y: "1" }));
@@ -29,7 +29,7 @@ describe("The metrics registry", () => {
     assert.match(await registry.render(), /a_total\{a="1",z="q\\"\\n"\} 7/);
   });
 
-  it("asks pulled families at each scrape and forgets series that are gone", async () => {
+  it("reads pulled metrics on each scrape, and drops series that are no longer returned", async () => {
     let samples = [{ labels: { id: "1" }, value: 1 }];
     registry.pulledGauge({ name: "g", help: "G.", labelNames: ["id"] }, () => samples);
     let total = 5;
@@ -60,7 +60,7 @@ describe("The metrics registry", () => {
     }
   });
 
-  it("takes exactly the labels of the family", () => {
+  it("throws unless exactly the family's labels are given", () => {
     const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["x"] });
     assert.throws(() => family.cell(), /takes the labels x/);
     assert.throws(() => family.cell({ y: "1" }), /needs a value for its label x/);
@@ -74,7 +74,7 @@ describe("The metrics registry", () => {
     await assert.rejects(registry.render(), /stopped/);
   });
 
-  it("tells the file descriptors under both of their names, where the system does", async function () {
+  it("exposes the file descriptor gauges under etcd's os_fd_* names too", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
     registry.collectProcessMetrics();
     const text = await registry.render();
@@ -85,14 +85,14 @@ describe("The metrics registry", () => {
     assert.equal(gaugeOf("os_fd_limit"), gaugeOf("process_max_fds"));
   });
 
-  it("names each family once", () => {
+  it("lists family names in order, and rejects a duplicate name", () => {
     registry.counter({ name: "b_total", help: "B." });
     registry.counter({ name: "a_total", help: "A." });
     assert.deepEqual(registry.names(), ["a_total", "b_total"]);
     assert.throws(() => registry.counter({ name: "a_total", help: "A." }), /already been registered/);
   });
 
-  it("makes buckets without the dust of binary fractions", () => {
+  it("exponentialBuckets rounds away floating-point error", () => {
     assert.deepEqual(exponentialBuckets(0.1, 2, 4), [0.1, 0.2, 0.4, 0.8]);
     assert.deepEqual(exponentialBuckets(0.001, 2, 14).at(-1), 8.192);
   });

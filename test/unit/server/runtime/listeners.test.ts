@@ -21,7 +21,7 @@ import { type Listeners, openListeners } from "../../../../src/server/runtime/li
 import { openMemberTls } from "../../../../src/server/secrets/member-tls.ts";
 import { freePorts } from "../../../support/harness/ports.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
-import { authority, certificate } from "../../tls/tls-fixture.ts";
+import { certificate, createCa } from "../../tls/tls-fixture.ts";
 import { FakeNode } from "../api/fake-node.ts";
 import { load } from "../config/config-fixture.ts";
 import { tlsFile } from "../server-fixture.ts";
@@ -140,7 +140,7 @@ describe("openListeners", () => {
   });
 
   it("rejects gateway requests with a client certificate once authentication is enabled (CVE-2018-16886)", async () => {
-    const ca = await authority("CA");
+    const ca = await createCa("CA");
     const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
     const caFile = join(folder, "ca.crt");
     writeFileSync(caFile, ca.cert);

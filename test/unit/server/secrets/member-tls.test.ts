@@ -11,9 +11,9 @@ import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
 import { freePorts } from "../../../support/harness/index.ts";
 import {
-  authority,
   canRenegotiate,
   certificate,
+  createCa,
   requireOpenssl,
   revocationList,
 } from "../../tls/tls-fixture.ts";
@@ -51,7 +51,7 @@ describe("Member with TLS on all ports", () => {
 
   before(async function () {
     requireOpenssl(this);
-    ca = await authority("CA");
+    ca = await createCa("CA");
     good = await certificate("good", { issuer: ca });
     revoked = await certificate("revoked", { issuer: ca });
     const texts = { ...(await certificate("member", { issuer: ca })), ca: ca.cert };

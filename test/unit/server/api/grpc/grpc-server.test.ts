@@ -21,7 +21,7 @@ import type { CertifiedKey } from "../../../../../src/tls/index.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { describeTransport } from "../../../../contract/transport-suite.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
-import { authority, certificate } from "../../../tls/tls-fixture.ts";
+import { certificate, createCa } from "../../../tls/tls-fixture.ts";
 
 const run = promisify(execFile);
 
@@ -90,7 +90,7 @@ describe("GrpcServer on a port that also serves HTTP/1.1", () => {
 
 describe("GrpcServer with client certificates", () => {
   it("passes the certificate's common name to handlers only if client certificates are required", async () => {
-    const [ca, other] = [await authority("CA"), await certificate("alice")];
+    const [ca, other] = [await createCa("CA"), await certificate("alice")];
     const pair = await certificate("server", { issuer: ca });
     const names: (string | undefined)[] = [];
     const handle = (request: Buffer, { commonName }: CallContext): Buffer => {

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { connect, type PeerCertificate } from "node:tls";
 import { credentialOf, isCertificateOf } from "../../../../../src/server/peer/admission/certificate-check.ts";
 import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
-import { authority, certificate } from "../../../tls/tls-fixture.ts";
+import { certificate, createCa } from "../../../tls/tls-fixture.ts";
 import { introduce, PeerWorld, streamRequest, type TestMember, until } from "../peer-fixture.ts";
 
 describe("The certificate of a member", () => {
@@ -110,7 +110,7 @@ describe("The certificate of a member", () => {
     }
 
     it("does not let a client certificate of the same CA connect, stop the member or make it dial", async () => {
-      const ca = await authority("CA");
+      const ca = await createCa("CA");
       const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
       let [marks, dials] = [0, 0];
       const member = await world.member(1n, {
