@@ -10,7 +10,7 @@ export interface LocalClusterOptions {
   readonly firstPort: number;
   readonly program: Program;
   /** Called when a member's process exits. `isExpected` is true if the playground stopped or killed it. */
-  readonly onExit: (name: string, end: ExitStatus, isExpected: boolean) => void;
+  readonly onExit: (name: string, status: ExitStatus, isExpected: boolean) => void;
 }
 
 /**
@@ -42,7 +42,7 @@ export class LocalCluster {
             token: basename(this.folder),
           },
           options.program,
-          (end) => options.onExit(names[i]!, end, this.#expectedExits.delete(names[i]!)),
+          (status) => options.onExit(names[i]!, status, this.#expectedExits.delete(names[i]!)),
         ),
     );
     process.on("exit", this.#onProcessExit);

@@ -28,7 +28,7 @@ export interface CertificateOwner {
 export interface IssuedCertificate extends CertificateOwner {
   readonly certPath: string;
   readonly keyPath: string;
-  readonly endsWallMs: number;
+  readonly expiresWallMs: number;
 }
 
 export interface CertificateDirectoryOptions {
@@ -69,7 +69,7 @@ export interface IssuedCa extends IssuedCertificate {
 }
 
 /** A certificate and its key, with the paths to write them to. */
-type Issued<Made> = { readonly place: Made; readonly pair: CertifiedKey };
+type Issued<Made> = { readonly files: Made; readonly pair: CertifiedKey };
 
 /**
  * Creates the certificates of `owners`. Every owner gets NAME.pem, signed by the client CA in ca.pem. A member also gets NAME-peer.pem,
@@ -81,10 +81,10 @@ export async function makeCertificates(
   owners: readonly CertificateOwner[],
   { folder, days, isOverwriting }: CertificateDirectoryOptions,
 ): Promise<{
-  readonly authority: IssuedCa;
+  readonly ca: IssuedCa;
   /** Undefined if none of the owners is a member. */
   readonly peerCa: IssuedCa | undefined;
-  readonly made: IssuedCertificate[];
+  readonly certificates: IssuedCertificate[];
 }> {
   const members = owners.filter(({ hosts }) => hosts.length > 0);
   const files = [...owners.map(({ name }) => name), ...members.map(({ name }) => `${name}-peer`)];
@@ -97,14 +97,14 @@ export async function makeCertificates(
     file: string,
     ca: Issued<IssuedCa>,
   ): Promise<Issued<IssuedCertificate>> => {
-    const endWallMs = Math.min(Date.now() + days * DAY_MS, ca.place.endsWallMs);
+    const endWallMs = Math.min(Date.now() + days * DAY_MS, ca.files.expiresWallMs);
     const pair = await generateCertificate({
       ...owner,
       startWallMs: Date.now() - BACKDATED_MS,
       endWallMs,
       issuer: ca.pair,
     });
-    return { pair, place: { ...owner, ...pathsOf(folder, file), endsWallMs: endWallMs } };
+    return { pair, files: { ...owner, ...pathsOf(folder, file), expiresWallMs: endWallMs } };
   };
   const issued: Issued<IssuedCertificate>[] = [];
   for (const owner of owners) {
@@ -113,9 +113,9 @@ export async function makeCertificates(
       issued.push(await issue(owner, `${owner.name}-peer`, peerCa));
   }
   await createDirectory(folder);
-  for (const ca of [clientCa, peerCa]) if (ca?.place.isNew) await writePair(ca.place, ca.pair, false);
-  for (const { place, pair } of issued) await writePair(place, pair, isOverwriting);
-  return { authority: clientCa.place, peerCa: peerCa?.place, made: issued.map(({ place }) => place) };
+  for (const ca of [clientCa, peerCa]) if (ca?.files.isNew) await writePair(ca.files, ca.pair, false);
+  for (const { files, pair } of issued) await writePair(files, pair, isOverwriting);
+  return { ca: clientCa.files, peerCa: peerCa?.files, certificates: issued.map(({ files }) => files) };
 }
 
 function pathsOf(folder: string, file: string): { certPath: string; keyPath: string } {
@@ -133,7 +133,7 @@ async function openCa(folder: string, file: string, name: string): Promise<Issue
   const pair = found ?? (await generateCertificate({ name, hosts: [], isCa: true, ...validity }));
   return {
     pair,
-    place: { name, hosts: [], ...paths, endsWallMs: expiryOf(pair.cert), isNew: found === undefined },
+    files: { name, hosts: [], ...paths, expiresWallMs: expiryOf(pair.cert), isNew: found === undefined },
   };
 }
 

@@ -18,7 +18,7 @@ export interface CertificateInfo {
   /** The common name, or the whole subject if there is no common name. */
   readonly name: string;
   readonly hosts: readonly string[];
-  readonly endsWallMs: number;
+  readonly expiresWallMs: number;
 }
 
 /**
@@ -79,12 +79,15 @@ function parse(pem: string, path: string): X509Certificate {
 
 export const certificateHeaders = ["FILE", "NAME", "HOSTS", "EXPIRES", "REMAINING"] as const;
 
-export function certificateRow({ path, name, hosts, endsWallMs }: CertificateInfo, wallMs: number): string[] {
-  const days = Math.floor((endsWallMs - wallMs) / DAY_MS);
-  const left = endsWallMs <= wallMs ? "expired" : countText(days, "day");
-  return [path, name, hosts.join(",") || "-", new Date(endsWallMs).toISOString().slice(0, 10), left];
+export function certificateRow(
+  { path, name, hosts, expiresWallMs }: CertificateInfo,
+  wallMs: number,
+): string[] {
+  const days = Math.floor((expiresWallMs - wallMs) / DAY_MS);
+  const left = expiresWallMs <= wallMs ? "expired" : countText(days, "day");
+  return [path, name, hosts.join(",") || "-", new Date(expiresWallMs).toISOString().slice(0, 10), left];
 }
 
-export function certificateRecord({ path, name, hosts, endsWallMs }: CertificateInfo): JsonRecord {
-  return { file: path, name, hosts: [...hosts], ends: new Date(endsWallMs).toISOString() };
+export function certificateRecord({ path, name, hosts, expiresWallMs }: CertificateInfo): JsonRecord {
+  return { file: path, name, hosts: [...hosts], ends: new Date(expiresWallMs).toISOString() };
 }

@@ -47,7 +47,11 @@ Running members reload their certificates automatically. To renew certificates, 
     const { argv, flags } = await this.parse(CertInit);
     const out = this.outputFor(flags);
     const owners = (argv as string[]).map(parseOwner);
-    const { authority, peerCa, made } = await makeCertificates(owners, {
+    const {
+      ca: authority,
+      peerCa,
+      certificates,
+    } = await makeCertificates(owners, {
       ...{ folder: flags.dir, days: flags.days, isOverwriting: flags.overwrite },
     });
     const dateOf = ({ endsWallMs }: { readonly endsWallMs: number }): string =>
@@ -57,7 +61,7 @@ Running members reload their certificates automatically. To renew certificates, 
       await out.json({
         authority: recordOf(authority),
         ...(peerCa && { peerAuthority: recordOf(peerCa) }),
-        certificates: made.map((each) => ({
+        certificates: certificates.map((each) => ({
           ...{ name: each.name, hosts: [...each.hosts], cert: each.certPath, key: each.keyPath },
           ends: dateOf(each),
         })),
@@ -65,7 +69,7 @@ Running members reload their certificates automatically. To renew certificates, 
       return;
     }
     const cas = peerCa === undefined ? [authority] : [authority, peerCa];
-    const written = [...cas.filter(({ isNew }) => isNew), ...made];
+    const written = [...cas.filter(({ isNew }) => isNew), ...certificates];
     const rows = written.map((each) => [
       each.certPath,
       each.keyPath,

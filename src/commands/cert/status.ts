@@ -40,7 +40,7 @@ export default class CertStatus extends BaseCommand {
     const warnMs = parseDuration(flags.within);
     const paths = argv.length === 0 ? ["."] : (argv as string[]);
     const found = (await Promise.all(paths.map(certificatesAt))).flat();
-    found.sort((left, right) => left.endsWallMs - right.endsWallMs);
+    found.sort((left, right) => left.expiresWallMs - right.expiresWallMs);
     const nowMs = Date.now();
     if (out.isJson) await out.json({ certificates: found.map(certificateRecord) });
     else
@@ -48,6 +48,7 @@ export default class CertStatus extends BaseCommand {
         certificateHeaders,
         found.map((info) => certificateRow(info, nowMs)),
       );
-    if (found.some(({ endsWallMs }) => endsWallMs <= nowMs + warnMs)) throw new ExitWith(exitCode.expiring);
+    if (found.some(({ expiresWallMs }) => expiresWallMs <= nowMs + warnMs))
+      throw new ExitWith(exitCode.expiring);
   }
 }

@@ -13,7 +13,7 @@ export default class MemberAdd extends ConnectedCommand {
   static override description =
     `Prints how to start the new member, both as etcdctl's environment variables and as a command line. Start it promptly, because a voting member counts toward the quorum as soon as it is added. It is safer to use --learner: a learner receives the data first, and votes only after it is promoted.
 
-The second member of a cluster always joins as a learner, so that the cluster stays available if it cannot be reached. Without --learner, it is promoted automatically.
+If the cluster has a single voting member, the new member always joins as a learner, so that the cluster stays available even if the new member is unreachable. Without --learner, it is promoted automatically.
 
 Add one member at a time, and only to a healthy cluster. Unsafe changes are rejected.`;
   static override examples = [

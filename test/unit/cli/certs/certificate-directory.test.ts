@@ -45,7 +45,7 @@ describe("makeCertificates", () => {
   });
 
   it("creates a CA, certificates signed by it, and keys that only their owner can read", async () => {
-    const { made, authority } = await make(["n1=10.0.0.1,::1,n1.example", "admin"]);
+    const { certificates, ca } = await make(["n1=10.0.0.1,::1,n1.example", "admin"]);
     assert.deepEqual(
       readdirSync(folder),
       ["admin", "ca", "n1-peer", "n1", "peer-ca"].flatMap((name) => [`${name}.key`, `${name}.pem`]),
@@ -54,10 +54,10 @@ describe("makeCertificates", () => {
       assert.equal(statSync(join(folder, `${name}.key`)).mode & 0o777, 0o600);
       assert.ok(isSignedBy(`${name}.pem`, read("ca.pem")));
     }
-    assert.equal(authority.isNew, true);
+    assert.equal(ca.isNew, true);
     const byName = Object.fromEntries((await certificatesAt(folder)).map((info) => [info.name, info]));
     assert.deepEqual(byName["n1"]?.hosts, ["10.0.0.1", "0:0:0:0:0:0:0:1", "n1.example"]);
-    assert.equal(Math.round((made[0]!.endsWallMs - Date.now()) / 86_400_000), 10);
+    assert.equal(Math.round((certificates[0]!.expiresWallMs - Date.now()) / 86_400_000), 10);
   });
 
   it("signs peer certificates with a separate CA that signs no client certificate", async () => {
@@ -113,7 +113,7 @@ describe("makeCertificates", () => {
   it("reuses an existing CA to sign later certificates", async () => {
     await make(["n1=a"]);
     const ca = read("ca.pem");
-    assert.equal((await make(["n2=b"])).authority.isNew, false);
+    assert.equal((await make(["n2=b"])).ca.isNew, false);
     assert.equal(read("ca.pem"), ca);
     assert.ok(isSignedBy("n2.pem", ca));
   });
