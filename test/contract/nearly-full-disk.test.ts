@@ -8,22 +8,22 @@ describe("A RocksDB member on a nearly full disk", () => {
   it("starts without the requested defragmentation, rejects Defragment, and accepts writes", async function () {
     skipIf(this, rocksSkipReason);
     this.timeout(60_000);
-    const world = new ServerFixture();
+    const fixture = new ServerFixture();
     const { freeBytes } = NodeFs.prototype;
     try {
-      const first = await world.start({ storage: "rocksdb", "log-format": "json" });
+      const first = await fixture.start({ storage: "rocksdb", "log-format": "json" });
       // RocksDB stores the newest value twice, so the files are larger than the data by more than the threshold.
-      for (const key of ["a", "b"]) await world.connect(first).kv.put(key, "v".repeat(1_000_000));
+      for (const key of ["a", "b"]) await fixture.connect(first).kv.put(key, "v".repeat(1_000_000));
       await first.close();
       NodeFs.prototype.freeBytes = async () => 15_000_000;
       const flags = { storage: "rocksdb", "bootstrap-defrag-threshold-megabytes": 1, "log-format": "json" };
-      const client = world.connect(await world.start(flags));
-      assert.match(world.logged().join("\n"), /not enough disk space to rewrite/);
+      const client = fixture.connect(await fixture.start(flags));
+      assert.match(fixture.logged().join("\n"), /not enough disk space to rewrite/);
       await assert.rejects(client.maintenance.defragment(), /not enough disk space to rewrite/);
       await client.kv.put("c", "1");
     } finally {
       NodeFs.prototype.freeBytes = freeBytes;
-      await world.end();
+      await fixture.end();
     }
   });
 });

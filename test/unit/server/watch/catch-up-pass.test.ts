@@ -95,7 +95,7 @@ describe("CatchUpPass", () => {
       ],
     );
     assert.deepEqual(revisionsOf(deliveries), [[2], [], [3, 3]]);
-    assert.match(deliveries[1]?.cancelReason ?? "", /revision 3 .* from revision 4 on/);
+    assert.match(deliveries[1]?.cancelReason ?? "", /revision 3 .* watch from revision 4$/);
     assert.equal(fixture.hub.metrics().watchers, 1);
   });
 

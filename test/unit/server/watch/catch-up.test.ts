@@ -139,7 +139,7 @@ describe("CatchUp with pages that load asynchronously", () => {
   function createSlowFixture(commits: number, limits: ConstructorParameters<typeof WatchFixture>[0] = {}) {
     const fixture = new WatchFixture(limits, new SlowDiskSource());
     for (let i = 0; i < commits; i++) fixture.put("a");
-    return { world: fixture, source: fixture.source, clock: fixture.clock, ...fixture.open() };
+    return { fixture, source: fixture.source, clock: fixture.clock, ...fixture.open() };
   }
 
   const revisionsOf = ({ sink }: ReturnType<typeof createSlowFixture>): number[] =>
@@ -163,7 +163,7 @@ describe("CatchUp with pages that load asynchronously", () => {
 
   it("catches up even if commits arrive as fast as pages", async () => {
     const slow = createSlowFixture(5, { pageRecordsMax: 2, timeSliceMs: 0, stepsPerTimeCheck: 1 });
-    const { world: fixture, source, clock, stream } = slow;
+    const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
     for (let i = 0; i < 60; i++) {
       clock.advance(100);
@@ -186,7 +186,7 @@ describe("CatchUp with pages that load asynchronously", () => {
 
   it("delivers each commit once, including commits that arrive while buffered commits are being matched", async () => {
     const slow = createSlowFixture(1, { timeSliceMs: 0, stepsPerTimeCheck: 1 });
-    const { world: fixture, source, clock, stream } = slow;
+    const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
     clock.runNext();
     fixture.put("a");
@@ -206,7 +206,7 @@ describe("CatchUp with pages that load asynchronously", () => {
 
   it("reads concurrent commits from history if they overflow the buffer", async () => {
     const slow = createSlowFixture(3, { batchBytesMax: 20 });
-    const { world: fixture, source, clock, stream } = slow;
+    const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
     clock.advance(0);
     for (let i = 0; i < 10; i++) fixture.put("a");
@@ -224,7 +224,7 @@ describe("CatchUp with pages that load asynchronously", () => {
 
   it("counts previous values toward the size of the commit buffer", async () => {
     const slow = createSlowFixture(1, { batchBytesMax: 100 });
-    const { world: fixture, source, clock, stream } = slow;
+    const { fixture, source, clock, stream } = slow;
     fixture.commit({ kind: "put", key: "a", value: "x".repeat(200) });
     stream.create(createRequest({ ...everything, startRevision: 1, prevKv: true }));
     clock.advance(0);
@@ -240,7 +240,7 @@ describe("CatchUp with pages that load asynchronously", () => {
   it("loads previous values only if a watcher wants them and they can exist", async () => {
     for (const prevKv of [false, true]) {
       const slow = createSlowFixture(5);
-      slow.world.source.compact(3);
+      slow.fixture.source.compact(3);
       slow.stream.create(createRequest({ ...everything, startRevision: 3, prevKv }));
       for (let i = 0; i < 3; i++) {
         slow.clock.advance(100);
@@ -261,7 +261,7 @@ describe("CatchUp with pages that load asynchronously", () => {
   it("ignores a pending page of a replaced history, whether it arrives or fails", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
-      const { world: fixture, source, clock, stream } = slow;
+      const { fixture, source, clock, stream } = slow;
       stream.create(fromTheStart);
       clock.advance(0);
       assert.equal(source.pagesAwaited, 1);
@@ -286,7 +286,7 @@ describe("CatchUp with pages that load asynchronously", () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { source, clock, stream } = slow;
-      const other = slow.world.open();
+      const other = slow.fixture.open();
       stream.create(fromTheStart);
       other.stream.create(fromTheStart);
       clock.advance(0);
@@ -329,7 +329,7 @@ describe("CatchUp with pages that load asynchronously", () => {
       const { source, clock, stream, sink } = slow;
       stream.create(fromTheStart);
       clock.advance(0);
-      slow.world.hub.close();
+      slow.fixture.hub.close();
       sink.take();
       assert.equal(source.openCursors, 1, "the cursor must stay open until the page has arrived");
       if (isFailing) await source.fail(new Error("closed"));

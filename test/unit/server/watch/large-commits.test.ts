@@ -34,7 +34,7 @@ function createFixtureWithDeferredEvents() {
     fixture.clock.advance(10_000);
     return sink.take().flatMap(describeEvents);
   };
-  return { world: fixture, eventsInTheEnd };
+  return { fixture, eventsInTheEnd };
 }
 
 describe("LargeCommits", () => {
@@ -106,7 +106,7 @@ describe("LargeCommits", () => {
   });
 
   it("loses no deferred event that is compacted before another large commit arrives", () => {
-    const { world: fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
+    const { fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
     fixture.put("a", "b", "c");
     assert.deepEqual(eventsInTheEnd(), ["put w@3", "put w@4"]);
     assert.deepEqual(
@@ -117,7 +117,7 @@ describe("LargeCommits", () => {
   });
 
   it("loses no deferred event that is compacted before a commit arrives without its records", () => {
-    const { world: fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
+    const { fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
     fixture.source.apply(["a", "b", "c"].map((key) => ({ kind: "delete", key }) as const));
     fixture.hub.notify(5, undefined);
     assert.deepEqual(eventsInTheEnd(), ["put w@3", "put w@4"]);
