@@ -6,7 +6,7 @@ import { MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
 import { bytes, createStore, putOf, recordsOf, StoreDriver, yieldControl } from "./store-fixture.ts";
 
-/** An engine with `count` versions of one key, at revisions 2 and up. */
+/** Returns an engine with `count` versions of one key, starting at revision 2. */
 function createEngine(count: number): MemoryEngine {
   const engine = new MemoryEngine();
   for (let modRevision = 2; modRevision < count + 2; modRevision++) {
@@ -25,48 +25,48 @@ function createEngine(count: number): MemoryEngine {
   return engine;
 }
 
-/** Rests that end in a later turn, counted. */
-function countedRests() {
-  const rests = { count: 0 };
-  const rest = (): Promise<void> => {
-    rests.count++;
+/** Returns a pause function that yields to the event loop, and a count of its calls. */
+function countedPauses() {
+  const pauses = { count: 0 };
+  const countingPause = (): Promise<void> => {
+    pauses.count++;
     return yieldControl();
   };
-  return { rests, rest };
+  return { rests: pauses, rest: countingPause };
 }
 
-/** For those who write nothing meanwhile. */
+/** The `recordsWritten` option for tests that do not write during a compaction. */
 const recordsWritten = (): number => 0;
 
 describe("Compactor", () => {
-  it("removes in bites with a rest after each, never within the turn of the request", async () => {
+  it("removes records in batches with pauses between them, and none synchronously in schedule()", async () => {
     const engine = createEngine(5_000);
-    const { rests, rest: pause } = countedRests();
+    const { rests: pauses, rest: pause } = countedPauses();
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
     compactor.schedule(5_001);
     assert.equal(engine.stats().records, 5_000);
     await compactor.finished();
     assert.equal(engine.stats().records, 1);
-    assert.ok(rests.count >= 4, `${rests.count} rests`);
+    assert.ok(pauses.count >= 4, `${pauses.count} pauses`);
     assert.equal(compactor.finishedRevision, 5_001);
   });
 
-  it("tells the rest after a bite that it is behind, once half as much as it removes is waiting", async () => {
+  it("passes isBehind to pause() once the backlog exceeds half of the running compaction", async () => {
     const engine = createEngine(6_000);
-    const said: boolean[] = [];
-    const pause = (_biteMs: number, isBehind: boolean): Promise<void> => {
-      said.push(isBehind);
-      if (said.length === 2) compactor.schedule(3_999);
-      if (said.length === 4) compactor.schedule(4_600);
+    const flags: boolean[] = [];
+    const pause = (_batchMs: number, isBehind: boolean): Promise<void> => {
+      flags.push(isBehind);
+      if (flags.length === 2) compactor.schedule(3_999);
+      if (flags.length === 4) compactor.schedule(4_600);
       return yieldControl();
     };
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
     compactor.schedule(3_001);
     await compactor.finished();
-    assert.deepEqual(said, [false, false, false, false, true, true, false, false, false]);
+    assert.deepEqual(flags, [false, false, false, false, true, true, false, false, false]);
   });
 
-  it("tells the rest after a bite how long the bite took", async () => {
+  it("passes the duration of each batch to pause()", async () => {
     let nowMs = 0;
     const engine = createEngine(3_000);
     const { compactStep } = engine;
@@ -74,9 +74,9 @@ describe("Compactor", () => {
       nowMs += 7;
       return compactStep.apply(engine, args);
     };
-    const bitesMs: number[] = [];
-    const pause = (biteMs: number): Promise<void> => {
-      bitesMs.push(biteMs);
+    const batchesMs: number[] = [];
+    const pause = (batchMs: number): Promise<void> => {
+      batchesMs.push(batchMs);
       return yieldControl();
     };
     const observer = { compactionPaused: () => undefined, compactionFinished: () => undefined };
@@ -84,19 +84,19 @@ describe("Compactor", () => {
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause, observed }, -1);
     compactor.schedule(3_001);
     await compactor.finished();
-    assert.ok(bitesMs.length >= 2);
-    assert.deepEqual([...new Set(bitesMs)], [7]);
+    assert.ok(batchesMs.length >= 2);
+    assert.deepEqual([...new Set(batchesMs)], [7]);
   });
 
   for (const { why, error } of [
-    { why: "its disk fails", error: new StorageFailure("the disk is gone", "Check it.") },
-    { why: "it is closed under a compaction", error: new RequestError("stopped") },
+    { why: "reports a disk failure", error: new StorageFailure("the disk is gone", "Check it.") },
+    { why: "is closed during a compaction", error: new RequestError("stopped") },
   ]) {
-    it(`stops without a word when the engine has told: ${why}`, async () => {
+    it(`stops silently and does not retry if the engine ${why}`, async () => {
       const engine = createEngine(3_000);
-      let asked = 0;
+      let calls = 0;
       engine.compactStep = (() => {
-        asked++;
+        calls++;
         return Promise.reject(error);
       }) as unknown as typeof engine.compactStep;
       const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
@@ -104,22 +104,22 @@ describe("Compactor", () => {
       for (let i = 0; i < 20; i++) await yieldControl();
       compactor.schedule(2_500);
       for (let i = 0; i < 20; i++) await yieldControl();
-      assert.equal(asked, 1);
+      assert.equal(calls, 1);
       assert.equal(compactor.finishedRevision, -1);
     });
   }
 
-  it("tells its observer of each bite, and of the whole with the records that it removed", async () => {
+  it("reports each batch, and the total duration and number of removed records, to its observer", async () => {
     let nowMs = 0;
     const clock = { nowMs: () => nowMs++ };
-    const bites: number[] = [];
+    const batches: number[] = [];
     const finished: [number, number][] = [];
     const observer = {
-      compactionPaused: (durationMs: number) => bites.push(durationMs),
+      compactionPaused: (durationMs: number) => batches.push(durationMs),
       compactionFinished: (durationMs: number, removed: number) => finished.push([durationMs, removed]),
     };
     const engine = createEngine(5_000);
-    // What is written meanwhile does not count.
+    // Concurrent writes must not change the number of removed records.
     let written = 0;
     const write = (): Promise<void> => {
       const [record] = recordsOf(createEngine(1));
@@ -140,11 +140,11 @@ describe("Compactor", () => {
     compactor.schedule(4_000);
     await compactor.finished();
     assert.ok(written > 4, `${written} written`);
-    assert.ok(bites.length >= 4 && bites.every((durationMs) => durationMs === 1), bites.join());
-    assert.deepEqual(finished, [[2 * bites.length + 1, 3_998]]);
+    assert.ok(batches.length >= 4 && batches.every((durationMs) => durationMs === 1), batches.join());
+    assert.deepEqual(finished, [[2 * batches.length + 1, 3_998]]);
   });
 
-  it("has finished at once when nothing is under way", async () => {
+  it("resolves finished() immediately if nothing is scheduled", async () => {
     const compactor = new Compactor(
       { recordsWritten, engine: createEngine(1), yieldControl, pause: yieldControl },
       -1,
@@ -152,7 +152,7 @@ describe("Compactor", () => {
     await compactor.finished();
   });
 
-  it("requests that come while one is worked on are done together, up to the highest", async () => {
+  it("merges requests that arrive during a compaction into one at the highest revision", async () => {
     const compactor = new Compactor(
       { recordsWritten, engine: createEngine(3_000), yieldControl, pause: yieldControl },
       -1,
@@ -171,7 +171,7 @@ describe("Compactor", () => {
     );
   });
 
-  it("a request that goes back is a programmer's error", () => {
+  it("fails an assertion if the compact revision does not increase", () => {
     const compactor = new Compactor(
       { recordsWritten, engine: createEngine(10), yieldControl, pause: yieldControl },
       5,
@@ -179,7 +179,7 @@ describe("Compactor", () => {
     assert.throws(() => compactor.schedule(5), { name: "AssertionError" });
   });
 
-  it("waits for the pins below its revision, and for no others", async () => {
+  it("waits only for pins below the compaction's revision", async () => {
     const engine = createEngine(1_000);
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
     const unpins = [compactor.pin(-1), compactor.pin(499), compactor.pin(500)];
@@ -213,7 +213,7 @@ describe("Compactor", () => {
     await assert.rejects(store.hashKv(3), { code: "compacted" });
   });
 
-  it("leaves no hash of more than ten thousand records, and HashKV answers all the same", async () => {
+  it("remembers no hash for a store with more than 10,000 records, but HashKV still works", async () => {
     for (const [records, isLeft] of [
       [10_000, true],
       [10_001, false],
@@ -228,28 +228,28 @@ describe("Compactor", () => {
     }
   });
 
-  it("the hash of a compaction is that of the history before it, as any member could compute it", async () => {
+  it("remembers the hash that HashKV gives for the same revision before the compaction", async () => {
     const { store } = createStore();
-    const twin = createStore().store;
-    for (const each of [store, twin]) {
+    const replica = createStore().store;
+    for (const each of [store, replica]) {
       for (let i = 0; i < 50; i++) each.put(putOf(`k${i % 7}`, String(i)));
       each.compact(20);
       await each.compactionFinished();
     }
-    const before = await twin.hashKv(40);
+    const before = await replica.hashKv(40);
     store.compact(40);
     await store.compactionFinished();
     assert.deepEqual(await store.hashKv(40), before);
   });
 
-  it("a reset stops the work on the old content, wherever it stands", async () => {
-    for (const turns of [0, 1, 2, 3, 5, 8]) {
+  it("cancels a compaction at any stage on reset()", async () => {
+    for (const iterations of [0, 1, 2, 3, 5, 8]) {
       const engine = createEngine(5_000);
       const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
-      const unpin = turns === 0 ? compactor.pin(-1) : undefined;
+      const unpin = iterations === 0 ? compactor.pin(-1) : undefined;
       compactor.schedule(5_000);
       const finished = compactor.finished();
-      for (let i = 0; i < turns; i++) await yieldControl();
+      for (let i = 0; i < iterations; i++) await yieldControl();
       compactor.reset(-1);
       await finished;
       const replacement = engine.beginReplacement();
@@ -258,7 +258,7 @@ describe("Compactor", () => {
       replacement.commit();
       unpin?.();
       for (let i = 0; i < 10; i++) await yieldControl();
-      assert.equal(engine.stats().records, 100, `after ${turns} turns`);
+      assert.equal(engine.stats().records, 100, `after ${iterations} iterations`);
       assert.equal(compactor.finishedRevision, -1);
       compactor.schedule(50);
       await compactor.finished();
@@ -266,7 +266,7 @@ describe("Compactor", () => {
     }
   });
 
-  it("over an engine that must load, removes as much, counts what it removed, and leaves a hash", async () => {
+  it("removes, counts and hashes records with an engine that has a loader", async () => {
     const finished: number[] = [];
     const observer = {
       hashed: () => {},
@@ -285,18 +285,18 @@ describe("Compactor", () => {
     assert.equal(store.compactionHashes.length, 1);
   });
 
-  it("over an engine that must load, a restore in the middle of a step stops the work on the old content", async () => {
-    for (let turns = 0; turns < 10; turns++) {
+  it("cancels a compaction if the store is restored during a batch of an engine with a loader", async () => {
+    for (let iterations = 0; iterations < 10; iterations++) {
       const { engine, close } = createLoadingEngine();
       const driver = new StoreDriver(engine);
       for (let i = 0; i < 2_000; i++) await driver.put(putOf("a"));
       driver.store.compact(1_990);
-      for (let i = 0; i < turns; i++) await yieldControl();
+      for (let i = 0; i < iterations; i++) await yieldControl();
       const other = createStore();
       for (let i = 0; i < 100; i++) other.store.put(putOf("b"));
       await driver.restore(other.store.openSnapshot());
       await engine.settled();
-      assert.equal(engine.stats().records, 100, `after ${turns} turns`);
+      assert.equal(engine.stats().records, 100, `after ${iterations} iterations`);
       driver.store.compact(51);
       await driver.store.compactionFinished();
       assert.equal(engine.stats().records, 51);

@@ -22,8 +22,8 @@ import {
   yieldControl,
 } from "./store-fixture.ts";
 
-/** Tells how many values of more than 10,000 bytes were looked up, and how many at once. */
-class LookUps extends PlainDiskDatabase {
+/** A database that counts lookups of values over 10,000 bytes: in total, and the most in one call. */
+class CountingDatabase extends PlainDiskDatabase {
   lookedUp = 0;
   largest = 0;
 
@@ -36,20 +36,23 @@ class LookUps extends PlainDiskDatabase {
   }
 }
 
-/** Each call ends some turns later. */
+/** Returns a database whose calls take a random number of event-loop iterations. */
 function slowDatabase(seed: number): SimDiskDatabase {
   const prng = createPrng(seed);
   const delay = async (): Promise<void> => {
-    for (let turns = prng.below(4); turns > 0; turns--) await yieldControl();
+    for (let iterations = prng.below(4); iterations > 0; iterations--) await yieldControl();
   };
   return new SimDiskDatabase({ seed, delay });
 }
 
-/** A store over the engine on disk, which deletes three keys in a turn and writes them down at once. */
+/**
+ * Opens a store on the disk engine. By default it deletes three keys per time slice, and it writes each slice
+ * to the database.
+ */
 async function openStore(
   seed: number,
   database = slowDatabase(seed),
-  pace: ConstructorParameters<typeof StoreDriver>[1] = { deletesPerSliceMax: 3 },
+  options: ConstructorParameters<typeof StoreDriver>[1] = { deletesPerSliceMax: 3 },
 ): Promise<StoreDriver> {
   const engine = await DiskEngine.open({
     database,
@@ -58,21 +61,21 @@ async function openStore(
     yieldControl,
     onFailure: (error) => assert.fail(error),
   });
-  return new StoreDriver(engine, pace);
+  return new StoreDriver(engine, options);
 }
 
-/** Between two pages whoever writes down a layer, or removes what is compacted, comes to an end. */
-async function* unhurried<T>(pages: Iterable<T> | AsyncIterable<T>): AsyncGenerator<T> {
+/** Pauses after each page for long enough that a flush or a compaction batch can finish. */
+async function* withPauses<T>(pages: Iterable<T> | AsyncIterable<T>): AsyncGenerator<T> {
   for await (const page of pages) {
     yield page;
-    for (let turns = 0; turns < 60; turns++) await yieldControl();
+    for (let iterations = 0; iterations < 60; iterations++) await yieldControl();
   }
 }
 
 const all = rangeOf("\0", { rangeEnd: "\0" });
 
-describe("A store whose records are on disk", () => {
-  it("gives a snapshot of one moment, also one that begins while a compaction takes its first bite", async () => {
+describe("Store with the disk engine", () => {
+  it("gives a consistent snapshot even if it is opened during the first batch of a compaction", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const driver = await openStore(seed);
       const engine = driver.engine as DiskEngine;
@@ -81,10 +84,10 @@ describe("A store whose records are on disk", () => {
       await driver.deleteRange(deleteOf("gone"));
       for (let i = 0; i < 50; i++) await driver.put(putOf(`k${i}`));
       driver.store.compact(driver.store.currentRevision);
-      for (let turns = seed % 10; turns > 0; turns--) await yieldControl();
+      for (let iterations = seed % 10; iterations > 0; iterations--) await yieldControl();
       const copy = new StoreDriver(new MemoryEngine());
       const snapshot = driver.store.openSnapshot();
-      await copy.restore({ ...snapshot, pages: unhurried(snapshot.pages) });
+      await copy.restore({ ...snapshot, pages: withPauses(snapshot.pages) });
       snapshot.close();
       const { kvs } = await copy.store.range(rangeOf("gone"));
       assert.deepEqual(kvs, [], `seed ${seed}`);
@@ -94,7 +97,7 @@ describe("A store whose records are on disk", () => {
     }
   });
 
-  it("reads the past in a transaction that has changed something, of a store without records too", async () => {
+  it("reads a past revision after a put in the same transaction, on an initially empty store", async () => {
     const request = txnOf({
       success: [
         op.put("a", "new"),
@@ -113,21 +116,21 @@ describe("A store whose records are on disk", () => {
     }
   });
 
-  it("lets others have turns between the deletes of a transaction, and shows them all that was before", async () => {
+  it("yields between the deletes of a transaction, while readers still see the previous state", async () => {
     const keys = Array.from({ length: 3_000 }, (_, i) => `k${i + 1_000}`);
     const request = txnOf({ success: ["k1", "k2", "k3"].map((prefix) => op.del(prefix, `${prefix}~`)) });
     for (const isOnDisk of [false, true]) {
       for (const isAwaited of [false, true]) {
         const counts: number[] = [];
         let isDeleting = false;
-        const lookAround = async (): Promise<void> => {
+        const yieldAndCount = async (): Promise<void> => {
           await yieldControl();
           if (isDeleting) counts.push((await driver.store.range({ ...all, countOnly: true })).count);
         };
-        const pace = { yieldControl: lookAround };
+        const options = { yieldControl: yieldAndCount };
         const driver: StoreDriver = isOnDisk
-          ? await openStore(1, slowDatabase(1), pace)
-          : new StoreDriver(new MemoryEngine(), pace);
+          ? await openStore(1, slowDatabase(1), options)
+          : new StoreDriver(new MemoryEngine(), options);
         await driver.txn(txnOf({ success: keys.map((key) => op.put(key)) }));
         isDeleting = true;
         await driver.txn(request, isAwaited);
@@ -138,14 +141,14 @@ describe("A store whose records are on disk", () => {
     }
   });
 
-  it("shows all that was before while it deletes very many keys, and then nothing of it", async () => {
+  it("shows readers the previous state during a large delete or lease revocation, and no keys afterwards", async () => {
     for (const isRevoke of [false, true]) {
       const driver = await openStore(5);
       const { store, leases } = driver;
       leases.grant(1n);
       const keys = Array.from({ length: 300 }, (_, i) => `k${i + 10}`);
       for (const key of keys) await driver.put(putOf(key, key, { lease: 1n }));
-      const look = async (): Promise<unknown> => ({
+      const readState = async (): Promise<unknown> => ({
         all: await store.range(all),
         page: await store.range({ ...all, limit: 3 }),
         counted: await store.range({ ...all, countOnly: true }),
@@ -153,26 +156,26 @@ describe("A store whose records are on disk", () => {
         txn: await store.readTxn(txnOf({ success: [op.range("k", { rangeEnd: "l" }), op.range("k11")] })),
         last: await store.lastChange(bytes("k10")),
       });
-      const before = await look();
-      const told: unknown[] = [];
-      store.onCommit((_, records) => told.push(records));
+      const before = await readState();
+      const notified: unknown[] = [];
+      store.onCommit((_, records) => notified.push(records));
       const deleting = isRevoke ? driver.deleteKeys(keys.map(bytes)) : driver.deleteRange(deleteOf("k", "l"));
-      let looks = 0;
+      let reads = 0;
       while (!store.isWriting) await yieldControl();
-      for (; store.isWriting; looks++) {
-        const seen = await look();
+      for (; store.isWriting; reads++) {
+        const seen = await readState();
         if (store.isWriting) assert.deepEqual(seen, before);
       }
       await deleting;
-      assert.ok(looks > 1, `${looks} looks`);
-      assert.deepEqual(told, [undefined], "listeners read it in history");
+      assert.ok(reads > 1, `${reads} reads during the delete`);
+      assert.deepEqual(notified, [undefined], "listeners must be left to read the records from history");
       assert.deepEqual((await store.range(all)).kvs, []);
       assert.deepEqual(leases.keysOf(1n), []);
       await (driver.engine as DiskEngine).close();
     }
   });
 
-  it("gives the same page to who does not ask how many keys there are", async () => {
+  it("returns the same page whether or not the total count is requested", async () => {
     const driver = await openStore(1);
     for (let i = 0; i < 30; i++) await driver.put(putOf(`k${i % 20}`, `${i}`));
     for (const revision of [0, 15, 25]) {
@@ -186,7 +189,7 @@ describe("A store whose records are on disk", () => {
     await (driver.engine as DiskEngine).close();
   });
 
-  it("reads keys without their values, and compares what is no value, of more than one answer may take", async () => {
+  it("serves keys_only ranges and version compares over values that exceed readBytesMax, but rejects reads of the values", async () => {
     const engine = await DiskEngine.open({
       database: slowDatabase(3),
       cacheSizeBytes: 0,
@@ -201,7 +204,7 @@ describe("A store whose records are on disk", () => {
     const keys = await store.range(keysOnly);
     assert.deepEqual([keys.kvs.length, keys.kvs[0]?.value, keys.kvs[0]?.version], [50, "", 1]);
     await assert.rejects(async () => await store.range(all), { code: "responseTooLarge" });
-    // Values are asked for by the sort alone.
+    // Sorting by value needs the values even with keys_only.
     const byValue = { ...keysOnly, sortTarget: 4 };
     await assert.rejects(async () => await store.range(byValue), { code: "responseTooLarge" });
     const one = compareOf("\0", { rangeEnd: bytes("\0"), union: { case: "version", value: 1 } });
@@ -222,8 +225,8 @@ describe("A store whose records are on disk", () => {
     await engine.close();
   });
 
-  it("brings large values into memory a few at a time where history is hashed or told to watchers", async () => {
-    const database = new LookUps();
+  it("loads large values in small batches for HashKV and for watchers with prev_kv", async () => {
+    const database = new CountingDatabase();
     const engine = await DiskEngine.open({
       database,
       cacheSizeBytes: 0,
@@ -265,7 +268,7 @@ describe("A store whose records are on disk", () => {
       },
     });
     stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes("l"), startRevision: 402, prevKv: true }));
-    for (let turns = 0; seen.length < keys.length && turns < 1_000; turns++) {
+    for (let iterations = 0; seen.length < keys.length && iterations < 1_000; iterations++) {
       clock.advance(100);
       await yieldControl();
     }
@@ -275,7 +278,7 @@ describe("A store whose records are on disk", () => {
     await engine.close();
   });
 
-  it("reads on for the others when one leaves for whom history was kept, and a compaction takes that", async () => {
+  it("keeps serving other watchers if a watcher that pinned history closes and a compaction proceeds", async () => {
     let before = 0;
     for (let seed = 1; seed <= 25; seed++) {
       const driver = await openStore(seed, slowDatabase(seed), { deletesPerSliceMax: 3 });
@@ -292,19 +295,20 @@ describe("A store whose records are on disk", () => {
       const request = createRequest({ key: bytes("k"), rangeEnd: bytes("l"), prevKv: true });
       for (let i = 0; i < 40; i++) await driver.put(putOf(`k${(i % 20) + 10}`, `${i}`));
       kept?.create(request);
-      // Too much to be handed out: it is read in history, which is kept for the watcher.
+      // This delete is too large to deliver directly. The watcher reads it from history, which is pinned
+      // meanwhile.
       await driver.deleteRange(deleteOf("k", "l"));
       for (let i = 0; i < 40; i++) await driver.put(putOf(`k${(i % 20) + 10}`, `${i}`));
       const { currentRevision } = store;
       store.compact(currentRevision);
       other?.create({ ...request, startRevision: currentRevision });
-      for (let turns = seed % 25; turns > 0; turns--) {
+      for (let iterations = seed % 25; iterations > 0; iterations--) {
         clock.advance(1);
         await yieldControl();
       }
       if (seen[0].length === 0) before++;
       kept?.close();
-      for (let turns = 0; turns < 2_000 && seen[1].length === 0; turns++) {
+      for (let iterations = 0; iterations < 2_000 && seen[1].length === 0; iterations++) {
         clock.advance(1);
         await yieldControl();
       }
@@ -317,10 +321,10 @@ describe("A store whose records are on disk", () => {
       hub.close();
       await (engine as DiskEngine).close();
     }
-    assert.ok(before > 5, `${before} left before they had read anything`);
+    assert.ok(before > 5, `only ${before} watchers closed before receiving an event`);
   });
 
-  it("has after a crash in the middle of a large delete all that was before, and can go on", async () => {
+  it("recovers the previous state after a crash during a large delete, and can repeat the delete", async () => {
     let interrupted = 0;
     for (let seed = 1; seed <= 60; seed++) {
       const database = slowDatabase(seed);
@@ -332,9 +336,9 @@ describe("A store whose records are on disk", () => {
       const before = await driver.records();
       const { kvs } = await driver.store.range(all);
       void driver.deleteRange(deleteOf("k", "l"));
-      for (let turns = seed; turns > 0; turns--) await yieldControl();
+      for (let iterations = seed; iterations > 0; iterations--) await yieldControl();
       const isOver = driver.store.currentRevision > 31;
-      // Another crash while a start takes that back changes nothing.
+      // A second crash during the rollback must not change the result.
       const opening = database.reboot("torn", { seed, crashAt: 1 + (seed % 7) });
       await Promise.race([openStore(seed, opening), opening.crashed]);
       const found = opening.reboot("torn", { seed });
@@ -354,24 +358,24 @@ describe("A store whose records are on disk", () => {
       }
       await (again.engine as DiskEngine).close();
     }
-    assert.ok(interrupted > 20, `${interrupted} crashes in the middle`);
+    assert.ok(interrupted > 20, `only ${interrupted} crashes interrupted the delete`);
   });
 
   for (const isWrite of [false, true]) {
-    it(`refuses to read what a compaction is removing in a transaction that ${isWrite ? "writes" : "reads"}`, async () => {
+    it(`rejects a ${isWrite ? "write" : "read-only"} transaction that reads a revision whose records are being removed`, async () => {
       for (let seed = 1; seed <= 5; seed++) {
         const driver = await openStore(seed);
         for (let i = 0; i < 300; i++) await driver.put(putOf(`k${i % 100}`, `${i}`));
-        const past = op.range("k", { rangeEnd: "l", revision: 120 });
-        const request = txnOf({ success: isWrite ? [op.put("x"), past] : [past] });
+        const historical = op.range("k", { rangeEnd: "l", revision: 120 });
+        const request = txnOf({ success: isWrite ? [op.put("x"), historical] : [historical] });
         driver.store.compact(driver.store.currentRevision);
         let isRemoved = false;
         const removing = driver.store.compactionFinished().then(() => {
           isRemoved = true;
         });
         while (!isRemoved) {
-          const answer = () => (isWrite ? driver.txn(request) : driver.store.readTxn(request));
-          assert.equal(await codeOfLater(answer), "compacted", `seed ${seed}`);
+          const run = () => (isWrite ? driver.txn(request) : driver.store.readTxn(request));
+          assert.equal(await codeOfLater(run), "compacted", `seed ${seed}`);
           await yieldControl();
         }
         await removing;
@@ -379,7 +383,7 @@ describe("A store whose records are on disk", () => {
     });
   }
 
-  it("takes writes beside a long read of the past for which a compaction waits", async () => {
+  it("accepts writes while a compaction waits for a long read of a past revision", async () => {
     const readEnds = createDeferred<void>();
     let isReadBeginning = false;
     const delay = async (operation: string): Promise<void> => {
@@ -394,22 +398,26 @@ describe("A store whose records are on disk", () => {
     isReadBeginning = true;
     const reading = driver.store.range(rangeOf("k", { rangeEnd: "l", revision: 12, countOnly: true }));
     driver.store.compact(driver.store.currentRevision);
-    for (let turns = 0; turns < 20; turns++) await yieldControl();
-    assert.equal(isReadBeginning, false, "the read is under way");
+    for (let iterations = 0; iterations < 20; iterations++) await yieldControl();
+    assert.equal(isReadBeginning, false, "the read must be in flight");
     await driver.put(putOf("new"));
     let isWritten = false;
     const writing = engine.sync().then(() => {
       isWritten = true;
     });
-    for (let turns = 0; turns < 200 && !isWritten; turns++) await yieldControl();
+    for (let iterations = 0; iterations < 200 && !isWritten; iterations++) await yieldControl();
     const wasWritten = isWritten;
     const { records } = engine.stats();
     readEnds.resolve();
     assert.equal((await reading).count, 10);
     await writing;
-    assert.ok(wasWritten, "written before the read had ended");
+    assert.ok(wasWritten, "the write must complete before the read ends");
     await driver.store.compactionFinished();
-    assert.deepEqual([records, engine.stats().records], [21, 11], "nothing is removed before, all is after");
+    assert.deepEqual(
+      [records, engine.stats().records],
+      [21, 11],
+      "records must be removed only after the read has ended",
+    );
     await engine.close();
   });
 });

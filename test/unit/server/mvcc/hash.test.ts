@@ -77,7 +77,7 @@ function checksumOf(records: readonly VersionedRecord[]): number {
 }
 
 describe("hashKv", () => {
-  it("of an empty store is the checksum of the bucket's name", async () => {
+  it("is the checksum of the bucket name for an empty store", async () => {
     const { store } = createStore();
     assert.deepEqual(await store.hashKv(0), {
       hash: crc32c(Buffer.from("key")),
@@ -86,7 +86,7 @@ describe("hashKv", () => {
     });
   });
 
-  it("tells its observer how long it took, and nothing when the answer was remembered or refused", async () => {
+  it("reports its duration to the observer, except for a remembered hash or a rejected request", async () => {
     let nowMs = 0;
     const hashed: number[] = [];
     const observer = {
@@ -111,7 +111,7 @@ describe("hashKv", () => {
     ["MemoryEngine", () => ({ engine: new MemoryEngine() })],
     ["LoadingEngine", createLoadingEngine],
   ] as const) {
-    it(`over ${name} equals what real etcds (3.4.23 and 3.8.0-alpha.0) answered for the same operations`, async function () {
+    it(`matches the hashes recorded from etcd 3.4.23 and 3.8.0-alpha.0 for the same operations, with ${name}`, async function () {
       this.timeout(20_000);
       const file = process.env["HASH_KV_VECTORS"] ?? vectorsFile;
       const steps = readFileSync(file, "utf8")
@@ -129,7 +129,7 @@ describe("hashKv", () => {
         const ours = await hashOf(driver, step.revision);
         const isAtCompaction = step.revision === driver.store.compactRevision;
         assert.deepEqual(ours, step.answers["etcd-3.8"], `step ${index} at revision ${step.revision}`);
-        // etcd 3.4 remembers no hashes of compactions, and refuses to hash at the compact revision.
+        // etcd 3.4 does not remember the hashes of compactions, and rejects hashing at the compact revision.
         if (!isAtCompaction) {
           assert.deepEqual(ours, step.answers["etcd-3.4"], `step ${index} at revision ${step.revision}`);
         }
@@ -139,7 +139,7 @@ describe("hashKv", () => {
     });
   }
 
-  it("is the same over an engine that must load, however far the removal after a compaction has come", async () => {
+  it("is the same with and without a loader, during and after a compaction", async () => {
     const memory = new StoreDriver(new MemoryEngine());
     const loading = new StoreDriver(createLoadingEngine().engine);
     for (const driver of [memory, loading]) {
@@ -162,28 +162,28 @@ describe("hashKv", () => {
       assert.deepEqual(await hashOf(loading, revision), await hashOf(memory, revision));
   });
 
-  it("of an engine that must load begins again when the store is restored, wherever it stands", async () => {
+  it("starts again if the store is restored at any stage, with an engine that has a loader", async () => {
     const other = new StoreDriver(new MemoryEngine());
     await other.put(putOf("other", "content"));
     const expected = await other.store.hashKv(0);
-    for (let turns = 0; turns < 30; turns += 3) {
+    for (let iterations = 0; iterations < 30; iterations += 3) {
       const { engine, close } = createLoadingEngine();
       const driver = new StoreDriver(engine);
       for (let i = 0; i < 600; i++) await driver.put(putOf(`k${i}`, "x"));
       const hashing = driver.store.hashKv(0);
-      for (let i = 0; i < turns; i++) await yieldControl();
+      for (let i = 0; i < iterations; i++) await yieldControl();
       const snapshot = other.store.openSnapshot();
       await driver.restore(snapshot);
       snapshot.close();
       const { hash } = await hashing;
-      // It may have been through before the restore was.
+      // The hash may have finished before the restore did.
       if ((await driver.store.hashKv(0)).hash === hash) assert.equal(hash, expected.hash);
       await engine.settled();
       await close?.();
     }
   });
 
-  it("does not depend on how far the removal after a compaction has come", async () => {
+  it("does not depend on the progress of a compaction", async () => {
     let release = (): void => {};
     const held = createStore({ pauseCompaction: () => new Promise((resolve) => (release = resolve)) });
     const free = createStore();
@@ -194,7 +194,10 @@ describe("hashKv", () => {
     }
     await free.store.compactionFinished();
     while (held.engine.stats().records === 4_300) await new Promise((resolve) => setImmediate(resolve));
-    assert.ok(held.engine.stats().records > free.engine.stats().records, "the removal is half-way");
+    assert.ok(
+      held.engine.stats().records > free.engine.stats().records,
+      "the compaction must be only partly done",
+    );
     for (const revision of [0, 4_101, 4_200]) {
       assert.deepEqual(await held.store.hashKv(revision), await free.store.hashKv(revision));
     }
@@ -202,7 +205,7 @@ describe("hashKv", () => {
     release();
   });
 
-  it("that a compaction leaves is the one that a pass over its history finds before it", async () => {
+  it("returns for a compact revision the hash that hashRecords computed before the compaction", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const { store, engine } = createStore();
@@ -213,7 +216,7 @@ describe("hashKv", () => {
           if (prng.below(3) === 0) store.deleteRange(deleteOf(key));
           else store.put(putOf(key, `value ${i}`));
         }
-        // Nothing at all is kept, now and then.
+        // Sometimes delete all keys, so that the compaction keeps nothing.
         if (prng.below(4) === 0) store.deleteRange(deleteOf("a", "z"));
         const revision = store.currentRevision - prng.below(3);
         if (revision <= Math.max(1, compactRevision)) continue;
@@ -228,7 +231,7 @@ describe("hashKv", () => {
     }
   });
 
-  it("when nothing is kept, it is of what a finished removal leaves, however far the removal has come", async () => {
+  it("does not depend on the progress of a compaction if all keys are deleted", async () => {
     const started = createStore({ pauseCompaction: () => new Promise(() => {}) });
     const finished = createStore();
     for (const { store } of [started, finished]) {
@@ -240,10 +243,10 @@ describe("hashKv", () => {
     assert.deepEqual(await started.store.hashKv(0), await finished.store.hashKv(0));
   });
 
-  it("finds what is kept wherever in the history it is, and from its end", async () => {
+  it("finds the only surviving record at any position, searching from the end of the history", async () => {
     const revisions = 2_000;
     const compactRevision = 1_501;
-    for (const place of [2, 255, 256, 257, 511, 512, 769, 1_231, 1_232, 1_744, 1_745, 1_998]) {
+    for (const position of [2, 255, 256, 257, 511, 512, 769, 1_231, 1_232, 1_744, 1_745, 1_998]) {
       const paused = createDeferred<void>();
       const { store, engine } = createStore({
         pauseCompaction: () => {
@@ -252,7 +255,7 @@ describe("hashKv", () => {
         },
       });
       while (store.currentRevision < revisions) {
-        if (store.currentRevision + 1 === place) store.put(putOf("kept", "x"));
+        if (store.currentRevision + 1 === position) store.put(putOf("kept", "x"));
         else if (store.currentRevision + 1 === compactRevision) store.put(putOf("b", "put"));
         else if (engine.latest(bytes("b")) === undefined) store.put(putOf("b", "x"));
         else store.deleteRange(deleteOf("b"));
@@ -273,16 +276,16 @@ describe("hashKv", () => {
         };
         return { next, close: () => cursor.close() };
       };
-      assert.equal((await store.hashKv(0)).hash, checksumOf(hashed), `kept at ${place}`);
-      const looked = read - engine.stats().records;
+      assert.equal((await store.hashKv(0)).hash, checksumOf(hashed), `kept at ${position}`);
+      const examined = read - engine.stats().records;
       assert.ok(
-        looked <= 257 + 3 * (store.currentRevision - place),
-        `${looked} records for the one at ${place}`,
+        examined <= 257 + 3 * (store.currentRevision - position),
+        `${examined} records were examined to find the record at ${position}`,
       );
     }
   });
 
-  it("writes that come while it runs do not change the hash of the revision asked for", async () => {
+  it("is not affected by concurrent writes", async () => {
     const quiet = createStore();
     const busy = createStore({
       yieldControl: async () => {
@@ -296,13 +299,13 @@ describe("hashKv", () => {
     assert.ok(busy.store.currentRevision > quiet.store.currentRevision);
   });
 
-  it("goes over the records once for all who ask for the same meanwhile, and one after the other for the rest", async () => {
-    let [running, most, passes] = [0, 0, 0];
+  it("shares one computation among concurrent requests for the same revision, and runs the others sequentially", async () => {
+    let [running, concurrencyMax, passes] = [0, 0, 0];
     const engine = new (class extends MemoryEngine {
       override records(...bounds: Parameters<MemoryEngine["records"]>): ReturnType<MemoryEngine["records"]> {
         const cursor = super.records(...bounds);
         passes++;
-        most = Math.max(most, ++running);
+        concurrencyMax = Math.max(concurrencyMax, ++running);
         return { next: (max) => cursor.next(max), close: () => [running--, cursor.close()] };
       }
     })();
@@ -314,10 +317,10 @@ describe("hashKv", () => {
     const [current, older] = alone;
     assert.deepEqual(await Promise.all(together), [current, older, current, current, older, current]);
     assert.equal(passes, 2 * passesAlone);
-    assert.equal(most, 1);
+    assert.equal(concurrencyMax, 1);
   });
 
-  it("a compaction that comes while it runs waits for it, and it reports the compact revision it began with", async () => {
+  it("delays a concurrent compaction, and reports the compact revision at its start", async () => {
     const { store, engine } = createStore();
     for (let i = 0; i < 2_000; i++) store.put(putOf(`k${i % 10}`, "x"));
     const quiet = await store.hashKv(0);
@@ -330,7 +333,7 @@ describe("hashKv", () => {
     assert.equal(engine.stats().records, 511);
   });
 
-  it("a restore while it runs makes it begin again with the new content", async () => {
+  it("starts again on the new contents if the store is restored meanwhile", async () => {
     const other = createStore();
     other.store.put(putOf("other", "content"));
     const { store } = createStore();
@@ -345,7 +348,7 @@ describe("hashKv", () => {
     assert.deepEqual(await hashing, await other.store.hashKv(0));
   });
 
-  it("refuses revisions below the compact revision and above the current one", async () => {
+  it("rejects revisions below the compact revision and above the current revision", async () => {
     const { store } = createStore();
     for (let i = 0; i < 10; i++) store.put(putOf("k", "x"));
     await assert.rejects(store.hashKv(12), { code: "futureRevision" });
@@ -353,6 +356,6 @@ describe("hashKv", () => {
     await assert.rejects(store.hashKv(4), { code: "compacted" });
     assert.equal((await store.hashKv(5)).compactRevision, 5);
     await store.compactionFinished();
-    assert.equal((await store.hashKv(5)).compactRevision, -1, "the hash the compaction left");
+    assert.equal((await store.hashKv(5)).compactRevision, -1, "the compaction's own hash must be returned");
   });
 });

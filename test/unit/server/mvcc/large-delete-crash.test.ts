@@ -10,7 +10,7 @@ const KEYS = 30;
 function delayOf(seed: number): () => Promise<void> {
   const prng = createPrng(seed);
   return async () => {
-    for (let turns = prng.below(4); turns > 0; turns--) await yieldControl();
+    for (let iterations = prng.below(4); iterations > 0; iterations--) await yieldControl();
   };
 }
 
@@ -23,14 +23,17 @@ async function openStore(database: SimDiskDatabase): Promise<StoreDriver> {
     onFailure: (error) => assert.fail(error),
   });
   const driver = new StoreDriver(engine, { deletesPerSliceMax: 3 });
-  // As a member does with what it finds.
+  // Adopt the revisions of the existing records, as a member does at startup.
   const { totals } = { totals: engine.stats() };
   if (totals.records > 0)
     driver.store.recover({ currentRevision: KEYS + 1, compactRevision: -1, finishedCompactRevision: -1 });
   return driver;
 }
 
-/** `isRestarted`: the member was started anew, in good order, before the delete. */
+/**
+ * Crashes during a large delete and reopens the store. With `isRestarted`, the store is cleanly restarted
+ * before the delete.
+ */
 async function crashWithinDelete(seed: number, isRestarted: boolean) {
   let database = new SimDiskDatabase({ seed, delay: delayOf(seed) });
   let driver = await openStore(database);
@@ -43,22 +46,24 @@ async function crashWithinDelete(seed: number, isRestarted: boolean) {
   }
   const before = await driver.records();
   void driver.deleteRange(deleteOf("k", "l"));
-  for (let turns = 10 + seed; turns > 0; turns--) await yieldControl();
-  assert.ok(driver.store.isWriting, "the delete is under way");
+  for (let iterations = 10 + seed; iterations > 0; iterations--) await yieldControl();
+  assert.ok(driver.store.isWriting, "the delete must still be in progress");
   return { before, again: await openStore(database.reboot("torn", { seed })) };
 }
 
-describe("A large delete over the engine on disk that a crash interrupts", () => {
+describe("A crash during a large delete on the disk engine", () => {
   for (const isRestarted of [false, true]) {
-    const when = isRestarted ? "after a restart" : "in the first run";
-    it(`leaves nothing: ${when}`, async () => {
+    const when = isRestarted
+      ? "if the store was restarted before the delete"
+      : "if the store was never restarted";
+    it(`leaves no trace of the delete, ${when}`, async () => {
       for (let seed = 1; seed <= 20; seed++) {
         const { before, again } = await crashWithinDelete(seed, isRestarted);
         assert.deepEqual(await again.records(), before, `seed ${seed}`);
       }
     });
 
-    it(`deletes all when the log applies it again, here and where a snapshot of this member goes: ${when}`, async () => {
+    it(`lets a repeated delete remove all keys, also from snapshots, ${when}`, async () => {
       for (let seed = 1; seed <= 20; seed++) {
         const { again } = await crashWithinDelete(seed, isRestarted);
         await again.deleteRange(deleteOf("k", "l"));

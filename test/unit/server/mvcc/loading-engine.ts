@@ -19,78 +19,84 @@ import {
 import type { EngineUnderTest } from "../../../contract/engine-fixture.ts";
 
 /**
- * A memory engine that behaves as one on disk may: what is read must have been named before, answers come some turns
- * later, pages sometimes at once. Whatever the contract of engines forbids its users is an AssertionError here; and
- * where it leaves an engine free, this one does now this and now that.
+ * A test engine that keeps its records in memory but is as strict and unpredictable as the Engine contract
+ * allows a disk engine to be. Reads must be prefetched, and results arrive after random delays or sometimes
+ * synchronously. Any violation of the contract by the caller throws an AssertionError.
  */
 export class LoadingEngine implements Engine {
   readonly loader: EngineLoader = {
-    load: async (wants) => {
-      await this.#load(wants);
-      return wants.length;
+    load: async (readSet) => {
+      await this.#load(readSet);
+      return readSet.length;
     },
-    view: (wants) => this.#view(wants),
-    viewKeys: async (wants) => {
-      const count = this.#prng.below(2) === 0 ? wants.length : 1 + this.#prng.below(wants.length);
-      return { view: await this.#view(wants.slice(0, count)), count };
+    view: (readSet) => this.#view(readSet),
+    viewKeys: async (readSet) => {
+      const count = this.#prng.below(2) === 0 ? readSet.length : 1 + this.#prng.below(readSet.length);
+      return { view: await this.#view(readSet.slice(0, count)), count };
     },
-    beginIncrementalWrite: () => ({ load: (wants) => this.#load(wants), end: () => {}, fail: () => {} }),
+    beginIncrementalWrite: () => ({ load: (readSet) => this.#load(readSet), end: () => {}, fail: () => {} }),
     responseBytesMax: Number.POSITIVE_INFINITY,
   };
   readonly keysPerSlice = keysPerSliceMax;
   readonly #memory = new MemoryEngine();
   readonly #prng: Prng;
-  readonly #turn: () => Promise<void>;
+  readonly #yieldControl: () => Promise<void>;
   #loaded: Scope | undefined;
   #newestRevision = 0;
-  #underWay = 0;
+  #inFlight = 0;
   #started = 0;
   #openCursors = 0;
   #isCompacting = false;
-  /** Goes up with each replacement. */
+  /** Incremented by each committed replacement. */
   #epoch = 0;
 
-  constructor(seed = 1, turn = () => new Promise<void>((resolve) => setImmediate(resolve))) {
+  constructor(seed = 1, nextIteration = () => new Promise<void>((resolve) => setImmediate(resolve))) {
     this.#prng = createPrng(seed);
-    this.#turn = turn;
+    this.#yieldControl = nextIteration;
   }
 
-  /** Cursors that nobody has closed. */
+  /** Number of cursors that have not been closed. */
   get openCursors(): number {
     return this.#openCursors;
   }
 
-  /** Reads and steps that were ever begun and took time. */
+  /** Number of asynchronous operations started so far. */
   get started(): number {
     return this.#started;
   }
 
-  /** Resolves when nothing is under way that takes time. */
+  /** Resolves when no asynchronous operation is in flight. */
   async settled(): Promise<void> {
-    do await this.#turn();
-    while (this.#underWay > 0);
+    do await this.#yieldControl();
+    while (this.#inFlight > 0);
   }
 
   append(records: readonly VersionedRecord[]): void {
     for (const { key, modRevision } of records) {
-      assert(this.#scope.hasKeyNow(key), `E5: ${key} is appended and was not loaded`);
+      assert(this.#scope.hasKeyNow(key), `E5: ${key} is appended but was not loaded`);
       this.#newestRevision = Math.max(this.#newestRevision, modRevision);
     }
     this.#memory.append(records);
   }
 
   latest(key: ByteString): VersionedRecord | undefined {
-    assert(this.#scope.hasKeyNow(key), `E5: ${key} is read and was not loaded`);
+    assert(this.#scope.hasKeyNow(key), `E5: ${key} is read but was not loaded`);
     return this.#memory.latest(key);
   }
 
   at(key: ByteString, revision: number): VersionedRecord | undefined {
-    assert(this.#scope.hasKey(key, revision), `E5: ${key} at ${revision} is read and was not loaded`);
+    assert(
+      this.#scope.hasKey(key, revision),
+      `E5: ${key} is read at revision ${revision} but was not loaded`,
+    );
     return this.#memory.at(key, revision);
   }
 
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
-    assert(this.#scope.hasKey(key, revision), `E5: ${key} at ${revision} is read and was not loaded`);
+    assert(
+      this.#scope.hasKey(key, revision),
+      `E5: ${key} is read at revision ${revision} but was not loaded`,
+    );
     return this.#memory.newest(key, revision);
   }
 
@@ -109,38 +115,38 @@ export class LoadingEngine implements Engine {
     return this.#memory.count(interval, revision);
   }
 
-  countVisitedKeys(interval: KeyInterval, isPast: boolean): number {
-    return this.#memory.countVisitedKeys(interval, isPast);
+  countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number {
+    return this.#memory.countVisitedKeys(interval, isHistorical);
   }
 
   records(fromRevision: number, toRevision: number): RecordCursor {
     const cursor = this.#memory.records(fromRevision, toRevision);
     const read = (countMax: number): readonly VersionedRecord[] => {
-      const most = this.#prng.below(4) === 0 ? 1 + this.#prng.below(countMax) : countMax;
-      const page = cursor.next(most);
-      assert(!(page instanceof Promise), "a memory engine is not waited for");
+      const pageSize = this.#prng.below(4) === 0 ? 1 + this.#prng.below(countMax) : countMax;
+      const page = cursor.next(pageSize);
+      assert(!(page instanceof Promise), "the memory engine must return pages synchronously");
       return page;
     };
-    let isUnderWay = false;
+    let isInFlight = false;
     let isClosed = false;
     this.#openCursors++;
     return {
       next: (countMax) => {
-        assert(!isUnderWay, "a cursor is asked for one page after the other");
-        assert(!isClosed, "a closed cursor is read");
+        assert(!isInFlight, "calls to next() must not overlap");
+        assert(!isClosed, "next() was called on a closed cursor");
         const choice = this.#prng.below(4);
         if (choice === 0) return read(countMax);
-        isUnderWay = true;
-        // What is in the page may have been decided at the beginning, or at the end.
+        isInFlight = true;
+        // The page's contents may be decided at the start or at the end of the delay.
         const early = choice === 1 ? read(countMax) : undefined;
         return this.#later(() => {
-          isUnderWay = false;
+          isInFlight = false;
           return early ?? read(countMax);
         });
       },
       close: () => {
-        assert(!isUnderWay, "a cursor is closed while a page is on its way");
-        assert(!isClosed, "a cursor is closed once");
+        assert(!isInFlight, "close() was called while a read was in flight");
+        assert(!isClosed, "the cursor is already closed");
         isClosed = true;
         this.#openCursors--;
       },
@@ -148,12 +154,12 @@ export class LoadingEngine implements Engine {
   }
 
   compactStep(revision: number, recordsMax: number): Promise<boolean> {
-    assert(!this.#isCompacting, "one step of removal after the other");
+    assert(!this.#isCompacting, "calls to compactStep() must not overlap");
     this.#isCompacting = true;
     const epoch = this.#epoch;
     return this.#later(() => {
       this.#isCompacting = false;
-      // A step for the content before does nothing to this one.
+      // A step that began before a replacement must not touch the new contents.
       return epoch !== this.#epoch || this.#memory.compactStep(revision, recordsMax);
     });
   }
@@ -172,7 +178,7 @@ export class LoadingEngine implements Engine {
     let isPrepared = false;
     let newestRevision = 0;
     const busy = (work: () => void | Promise<void>): Promise<void> => {
-      assert(!isBusy, "a replacement is fed one call after the other");
+      assert(!isBusy, "calls to a replacement must not overlap");
       isBusy = true;
       return this.#later(() => {
         isBusy = false;
@@ -181,7 +187,7 @@ export class LoadingEngine implements Engine {
     };
     return {
       append: (records) => {
-        assert(!isPrepared, "nothing is appended behind the end");
+        assert(!isPrepared, "append() was called after prepare()");
         newestRevision = records.at(-1)?.modRevision ?? newestRevision;
         return busy(() => replacement.append(records));
       },
@@ -190,7 +196,7 @@ export class LoadingEngine implements Engine {
         return busy(() => replacement.prepare(yieldControl));
       },
       commit: () => {
-        assert(isPrepared && !isBusy, "a replacement is committed when it is prepared");
+        assert(isPrepared && !isBusy, "prepare() must complete before commit()");
         this.#epoch++;
         this.#loaded = undefined;
         this.#newestRevision = newestRevision;
@@ -200,43 +206,47 @@ export class LoadingEngine implements Engine {
   }
 
   get #scope(): Scope {
-    assert(this.#loaded !== undefined, "E5: something is read, and nothing was loaded");
+    assert(this.#loaded !== undefined, "E5: nothing was loaded before this read");
     return this.#loaded;
   }
 
-  async #load(wants: readonly PrefetchRequest[]): Promise<void> {
+  async #load(readSet: readonly PrefetchRequest[]): Promise<void> {
     this.#loaded = undefined;
-    const copy = [...wants];
+    const copy = [...readSet];
     await this.#later(() => {
-      const paged = copy.flatMap((want) =>
-        want.kind === "page" ? this.#memory.page(want.interval, want.limit).records : [],
+      const paged = copy.flatMap((prefetch) =>
+        prefetch.kind === "page" ? this.#memory.page(prefetch.interval, prefetch.limit).records : [],
       );
       this.#loaded = new Scope(copy, this.#newestRevision, paged);
     });
   }
 
-  #view(wants: readonly PrefetchRequest[]): Promise<EngineView> {
-    // All is read at this moment, and shown later.
-    const view = new FrozenView(this.#memory, wants, this.#newestRevision);
+  #view(readSet: readonly PrefetchRequest[]): Promise<EngineView> {
+    // Read the data now, and deliver it later.
+    const view = new FrozenView(this.#memory, readSet, this.#newestRevision);
     return this.#later(() => view);
   }
 
   async #later<T>(work: () => T | Promise<T>): Promise<T> {
-    this.#underWay++;
+    this.#inFlight++;
     this.#started++;
     try {
-      for (let turns = this.#prng.below(5) === 0 ? 4 : this.#prng.below(2); turns >= 0; turns--)
-        await this.#turn();
+      for (
+        let iterations = this.#prng.below(5) === 0 ? 4 : this.#prng.below(2);
+        iterations >= 0;
+        iterations--
+      )
+        await this.#yieldControl();
       return await work();
     } finally {
-      this.#underWay--;
+      this.#inFlight--;
     }
   }
 }
 
 let seed = 0;
 
-/** For suites; every cursor must have been closed at the end. */
+/** Creates a LoadingEngine for a contract suite. Its `close` asserts that no cursor was left open. */
 export function createLoadingEngine(): EngineUnderTest & { readonly engine: LoadingEngine } {
   const engine = new LoadingEngine(seed++);
   return {
@@ -246,32 +256,39 @@ export function createLoadingEngine(): EngineUnderTest & { readonly engine: Load
   };
 }
 
-/** What wants allow to be read. */
+/** The reads that a loaded read set permits. */
 class Scope {
   readonly #newestRevision: number;
   readonly #keysNow = new Set<ByteString>();
   readonly #keysAt = new Set<string>();
   readonly #others: Exclude<PrefetchRequest, { kind: "key" }>[] = [];
 
-  constructor(wants: readonly PrefetchRequest[], newestRevision: number, paged: readonly VersionedRecord[]) {
+  constructor(
+    readSet: readonly PrefetchRequest[],
+    newestRevision: number,
+    paged: readonly VersionedRecord[],
+  ) {
     this.#newestRevision = newestRevision;
     for (const { key } of paged) this.#keysNow.add(key);
-    for (const want of wants) {
-      if (want.kind !== "key") this.#others.push(want);
-      else if (want.revision === undefined) this.#keysNow.add(want.key);
-      else this.#keysAt.add(`${want.revision} ${want.key}`);
+    for (const prefetch of readSet) {
+      if (prefetch.kind !== "key") this.#others.push(prefetch);
+      else if (prefetch.revision === undefined) this.#keysNow.add(prefetch.key);
+      else this.#keysAt.add(`${prefetch.revision} ${prefetch.key}`);
     }
   }
 
   hasKeyNow(key: ByteString): boolean {
     if (this.#keysNow.has(key)) return true;
-    return this.#others.some((want) => {
-      if (want.kind !== "range" || want.revision !== undefined || want.limit !== 0) return false;
-      return inRange(key, want.interval.start, want.interval.end);
+    return this.#others.some((prefetch) => {
+      if (prefetch.kind !== "range" || prefetch.revision !== undefined || prefetch.limit !== 0) return false;
+      return inRange(key, prefetch.interval.start, prefetch.interval.end);
     });
   }
 
-  /** What was loaded as it is now is known at every revision since. */
+  /**
+   * Returns whether the key may be read at `revision`. A key loaded in its current state is also readable at
+   * later revisions.
+   */
   hasKey(key: ByteString, revision: number): boolean {
     if (this.#keysAt.has(`${revision} ${key}`)) return true;
     return revision >= this.#newestRevision && this.hasKeyNow(key);
@@ -280,30 +297,41 @@ class Scope {
   hasRange(interval: KeyInterval, revision: number, limit: number): boolean {
     if (interval.end === EMPTY) return this.hasKey(interval.start, revision);
     return this.#others.some(
-      (want) => want.kind === "range" && want.limit === limit && this.#isAt(want, interval, revision),
+      (prefetch) =>
+        prefetch.kind === "range" && prefetch.limit === limit && this.#isAt(prefetch, interval, revision),
     );
   }
 
   hasPage(interval: KeyInterval, limit: number): boolean {
     if (interval.end === EMPTY) return this.hasKeyNow(interval.start);
     return this.#others.some(
-      (want) => want.kind === "page" && want.limit === limit && this.#isAt(want, interval, 0),
+      (prefetch) => prefetch.kind === "page" && prefetch.limit === limit && this.#isAt(prefetch, interval, 0),
     );
   }
 
   hasCount(interval: KeyInterval, revision: number): boolean {
     if (interval.end === EMPTY) return this.hasKey(interval.start, revision);
-    return this.#others.some((want) => want.kind === "count" && this.#isAt(want, interval, revision));
+    return this.#others.some(
+      (prefetch) => prefetch.kind === "count" && this.#isAt(prefetch, interval, revision),
+    );
   }
 
-  #isAt(want: Exclude<PrefetchRequest, { kind: "key" }>, interval: KeyInterval, revision: number): boolean {
-    if (want.interval.start !== interval.start || want.interval.end !== interval.end) return false;
-    if (want.kind === "page") return true;
-    return want.revision === undefined ? revision >= this.#newestRevision : want.revision === revision;
+  #isAt(
+    prefetch: Exclude<PrefetchRequest, { kind: "key" }>,
+    interval: KeyInterval,
+    revision: number,
+  ): boolean {
+    if (prefetch.interval.start !== interval.start || prefetch.interval.end !== interval.end) return false;
+    if (prefetch.kind === "page") return true;
+    return prefetch.revision === undefined
+      ? revision >= this.#newestRevision
+      : prefetch.revision === revision;
   }
 }
 
-/** The answers to some wants as they were when it was made, and nothing else. */
+/**
+ * A view that holds the results of a read set as of its creation, and fails an assertion on any other read.
+ */
 class FrozenView implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
   readonly #newestRevision: number;
@@ -311,17 +339,20 @@ class FrozenView implements EngineView {
   readonly #ranges = new Map<string, RangeRead>();
   readonly #counts = new Map<string, number>();
 
-  constructor(engine: MemoryEngine, wants: readonly PrefetchRequest[], newestRevision: number) {
+  constructor(engine: MemoryEngine, readSet: readonly PrefetchRequest[], newestRevision: number) {
     this.#newestRevision = newestRevision;
-    for (const want of wants) {
-      const revision = want.revision ?? Number.MAX_SAFE_INTEGER;
-      if (want.kind === "key") {
-        this.#keys.set(`${want.revision} ${want.key}`, engine.newest(want.key, revision));
-      } else if (want.kind === "range") {
-        const name = `${want.revision} ${want.limit} ${nameOf(want.interval)}`;
-        this.#ranges.set(name, engine.range(want.interval, revision, want.limit));
-      } else if (want.kind === "count") {
-        this.#counts.set(`${want.revision} ${nameOf(want.interval)}`, engine.count(want.interval, revision));
+    for (const prefetch of readSet) {
+      const revision = prefetch.revision ?? Number.MAX_SAFE_INTEGER;
+      if (prefetch.kind === "key") {
+        this.#keys.set(`${prefetch.revision} ${prefetch.key}`, engine.newest(prefetch.key, revision));
+      } else if (prefetch.kind === "range") {
+        const name = `${prefetch.revision} ${prefetch.limit} ${nameOf(prefetch.interval)}`;
+        this.#ranges.set(name, engine.range(prefetch.interval, revision, prefetch.limit));
+      } else if (prefetch.kind === "count") {
+        this.#counts.set(
+          `${prefetch.revision} ${nameOf(prefetch.interval)}`,
+          engine.count(prefetch.interval, revision),
+        );
       }
     }
   }
@@ -352,14 +383,14 @@ class FrozenView implements EngineView {
     return this.#find(this.#counts, revision, nameOf(interval));
   }
 
-  #find<T>(answers: ReadonlyMap<string, T>, revision: number, what: string): T {
-    const name = answers.has(`${revision} ${what}`) ? `${revision} ${what}` : `undefined ${what}`;
+  #find<T>(results: ReadonlyMap<string, T>, revision: number, what: string): T {
+    const name = results.has(`${revision} ${what}`) ? `${revision} ${what}` : `undefined ${what}`;
     const isNow = name.startsWith("u");
     assert(
-      answers.has(name) && (!isNow || revision >= this.#newestRevision),
-      `E5: ${what} at ${revision} is no part of the view`,
+      results.has(name) && (!isNow || revision >= this.#newestRevision),
+      `E5: ${what} at revision ${revision} is not part of the view`,
     );
-    return answers.get(name) as T;
+    return results.get(name) as T;
   }
 }
 

@@ -21,11 +21,11 @@ type State = ReadonlyMap<ByteString, KeyValue>;
 const header = (revision: number): ResponseHeader => ({ clusterId: 0n, memberId: 0n, revision, raftTerm: 0 });
 
 /**
- * The semantics of the store told plainly: one whole map of keys for every revision, and each rule of
- * semantics-kv-mvcc written down once more. Slow, and easy to check by eye.
+ * A reference model of the store for property tests. It keeps a full map of keys for every revision and
+ * implements etcd's key-value semantics independently. It is slow but easy to verify by reading.
  */
 export class NaiveStore {
-  /** states[r] is what could be read at revision r. */
+  /** states[r] is the state at revision r. */
   readonly states: State[] = [new Map(), new Map()];
   compactRevision = -1;
   readonly leases = new Set<bigint>();
@@ -101,7 +101,7 @@ export class NaiveStore {
   }
 }
 
-/** The state that one write transaction is making. */
+/** The state that one write transaction is building. */
 class Draft {
   readonly state: Map<ByteString, KeyValue>;
   readonly #store: NaiveStore;
@@ -145,7 +145,7 @@ class Draft {
         return { case: "deleteRange", response: this.deleteRange(operation.request) };
       }
       if (operation.case === "txn") return { case: "txn", response: this.txn(operation.request, before) };
-      if (operation.case === undefined) throw new Error("not valid");
+      if (operation.case === undefined) throw new Error("an empty operation is not valid");
       const { revision } = operation.request;
       const state = revision <= 0 ? this.state : (this.#store.states[revision] as State);
       return { case: "range", response: rangeIn(state, operation.request, this.revision) };

@@ -12,11 +12,11 @@ import {
   txnOf,
 } from "./store-fixture.ts";
 
-describe("Counts of operations", () => {
+describe("OperationCounts", () => {
   const holds = compareOf("none", { target: compareTarget.version, result: compareResult.equal });
   const fails = { ...holds, result: compareResult.greater };
 
-  /** What `action` adds, as [ranges, puts, deletes, txns]. */
+  /** Returns how much `action` increases the counters, as [ranges, puts, deletes, txns]. */
   function added(store: ReturnType<typeof createStore>["store"], action: () => unknown): number[] {
     const read = (): number[] => {
       const { ranges, puts, deletes, txns } = store.operations;
@@ -27,7 +27,7 @@ describe("Counts of operations", () => {
     return read().map((count, i) => count - (before[i] ?? 0));
   }
 
-  it("are one for each plain request, whatever it finds", () => {
+  it("counts each plain request once, even if it finds no key", () => {
     const { store } = createStore();
     assert.deepEqual(
       added(store, () => store.put(putOf("a", "1"))),
@@ -43,7 +43,7 @@ describe("Counts of operations", () => {
     );
   });
 
-  it("add a range when what was there before is read, which makes it a transaction", () => {
+  it("counts an extra range and a transaction if a write reads the previous value", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     for (const rest of [{ prevKv: true }, { ignoreValue: true }, { ignoreLease: true }]) {
@@ -58,7 +58,7 @@ describe("Counts of operations", () => {
     );
   });
 
-  it("are those of the branch that ran, nested ones and compares included", () => {
+  it("counts the compares and operations of the executed branch, including nested ones", () => {
     const { store } = createStore();
     const request = txnOf({
       compare: [holds],
@@ -83,7 +83,7 @@ describe("Counts of operations", () => {
     );
   });
 
-  it("count compares up to the first that fails", () => {
+  it("counts compares only up to the first that fails", () => {
     const { store } = createStore();
     assert.deepEqual(
       added(store, () => store.readTxn(txnOf({ compare: [holds, fails, holds, holds] }))),
@@ -95,21 +95,21 @@ describe("Counts of operations", () => {
     );
   });
 
-  it("leave out what is refused", () => {
+  it("does not count rejected requests", () => {
     const { store } = createStore();
-    const refusals = [
+    const rejectedRequests = [
       () => store.range(rangeOf("a", { revision: 99 })),
       () => store.put(putOf("a", "", { lease: 5n })),
       () => store.txn(txnOf({ success: [op.put("a"), op.put("b", "", { lease: 5n })] })),
       () => store.readTxn(txnOf({ success: [op.range("a", { revision: 99 })] })),
     ];
     assert.deepEqual(
-      added(store, () => refusals.map((refusal) => assert.notEqual(codeOf(refusal), "none"))),
+      added(store, () => rejectedRequests.map((request) => assert.notEqual(codeOf(request), "none"))),
       [0, 0, 0, 0],
     );
   });
 
-  it("take the keys of a revoked lease one by one, as one transaction", () => {
+  it("counts each key of a revoked lease as a delete, and several as one transaction", () => {
     const { store } = createStore();
     for (const key of ["a", "b"]) store.put(putOf(key));
     assert.deepEqual(
@@ -122,7 +122,7 @@ describe("Counts of operations", () => {
     );
   });
 
-  it("sum the bytes of keys and values of all puts, in transactions too", () => {
+  it("sums the key and value bytes of all puts, including those in transactions", () => {
     const { store } = createStore();
     store.put(putOf("ab", "cde"));
     store.txn(txnOf({ success: [op.put("f", "gh"), op.txn({ success: [op.put("i", "")] })] }));

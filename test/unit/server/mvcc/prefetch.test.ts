@@ -11,27 +11,27 @@ import {
 import type { PrefetchRequest } from "../../../../src/server/storage/index.ts";
 import { bytes, compareOf, deleteOf, op, putOf, rangeOf, txnOf } from "./store-fixture.ts";
 
-/** "a", "a@5", "[a, b)", "[a, b)@5 limit 3", "count [a, b)". */
-function nameOf(want: PrefetchRequest): string {
-  const at = want.revision === undefined ? "" : `@${want.revision}`;
-  if (want.kind === "key") return `${want.key}${at}`;
-  const interval = `[${want.interval.start}, ${want.interval.end})${at}`;
-  if (want.kind === "count") return `count ${interval}`;
-  if (want.kind === "page") return `page ${interval} of ${want.limit}`;
-  return want.limit === 0 ? interval : `${interval} limit ${want.limit}`;
+/** Formats a prefetch request, for example as "a", "a@5", "[a, b)", "[a, b)@5 limit 3" or "count [a, b)". */
+function nameOf(prefetch: PrefetchRequest): string {
+  const at = prefetch.revision === undefined ? "" : `@${prefetch.revision}`;
+  if (prefetch.kind === "key") return `${prefetch.key}${at}`;
+  const interval = `[${prefetch.interval.start}, ${prefetch.interval.end})${at}`;
+  if (prefetch.kind === "count") return `count ${interval}`;
+  if (prefetch.kind === "page") return `page ${interval} of ${prefetch.limit}`;
+  return prefetch.limit === 0 ? interval : `${interval} limit ${prefetch.limit}`;
 }
 
-const namesOf = (wants: readonly PrefetchRequest[]): string[] => wants.map(nameOf);
+const namesOf = (readSet: readonly PrefetchRequest[]): string[] => readSet.map(nameOf);
 
-describe("What requests touch", () => {
-  it("a put its key, a delete its key or the first page of its range", () => {
+describe("The read set", () => {
+  it("of a put is its key, and of a delete is its key or the first page of its range", () => {
     assert.deepEqual(namesOf(readSetOfPut(putOf("a"))), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a"), 7)), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a", "c"), 7)), ["page [a, c) of 7"]);
     assert.deepEqual(namesOf(readSetOfKeys(["a", "b"].map(bytes))), ["a", "b"]);
   });
 
-  it("a range as much as it fetches, at its revision", () => {
+  it("of a range has the range's revision and fetch limit", () => {
     const names = (...args: Parameters<typeof rangeOf>): string[] =>
       namesOf(readSetOfRange(rangeOf(...args)));
     assert.deepEqual(names("a"), ["a"]);
@@ -45,7 +45,7 @@ describe("What requests touch", () => {
     assert.deepEqual(names("a", { rangeEnd: "c", limit: 3, minModRevision: 2 }), ["[a, c)"]);
   });
 
-  it("a transaction its compares and the operations of both branches, at every depth", () => {
+  it("of a transaction covers its compares and both branches, at every depth", () => {
     const txn = txnOf({
       compare: [compareOf("a"), compareOf("b", { rangeEnd: bytes("c") })],
       success: [
@@ -62,20 +62,24 @@ describe("What requests touch", () => {
     assert.deepEqual(namesOf(readSetOfTxn(txn, { compactRevision: 3 })), names);
   });
 
-  it("a transaction nothing at a compacted revision, of which it reads nothing either", () => {
-    const past = { revision: 4 };
-    const success = [op.put("a"), op.range("b", past), op.range("c", { rangeEnd: "d", ...past })];
+  it("of a transaction omits ranges at a compacted revision", () => {
+    const historical = { revision: 4 };
+    const success = [op.put("a"), op.range("b", historical), op.range("c", { rangeEnd: "d", ...historical })];
     const namesAt = (compactRevision: number, isCounted: boolean): string[] =>
       namesOf(readSetOfTxn(txnOf({ success }), { compactRevision, isCounted }));
     assert.deepEqual(namesAt(4, false), ["a", "b@4", "[c, d)@4"]);
     assert.deepEqual(namesAt(5, false), ["a"]);
-    assert.deepEqual(namesAt(5, true), ["a", "count [c, d)"], "whether it is affordable is asked first");
+    assert.deepEqual(
+      namesAt(5, true),
+      ["a", "count [c, d)"],
+      "the count is still needed for the key limit check",
+    );
   });
 
-  it("keys as they are now are told from everything else", () => {
+  it("passes hasOnlyCurrentKeys only if it has no range and no past revision", () => {
     assert.equal(hasOnlyCurrentKeys([]), true);
     assert.equal(hasOnlyCurrentKeys(readSetOfKeys(["a", "b"].map(bytes))), true);
-    for (const want of [rangeOf("a", { revision: 5 }), rangeOf("a", { rangeEnd: "c" })])
-      assert.equal(hasOnlyCurrentKeys([...readSetOfPut(putOf("a")), ...readSetOfRange(want)]), false);
+    for (const prefetch of [rangeOf("a", { revision: 5 }), rangeOf("a", { rangeEnd: "c" })])
+      assert.equal(hasOnlyCurrentKeys([...readSetOfPut(putOf("a")), ...readSetOfRange(prefetch)]), false);
   });
 });

@@ -4,11 +4,11 @@ import { putCost, txnCost } from "../../../../src/server/mvcc/quota-cost.ts";
 import { op, putOf, txnOf } from "./store-fixture.ts";
 
 describe("quota cost", () => {
-  it("a put costs 256 bytes over its key and value", () => {
+  it("of a put is its key and value plus 256 bytes", () => {
     assert.equal(putCost(putOf("key", "value")), 256 + 3 + 5);
   });
 
-  it("a transaction costs its dearer branch, nested ones added; reads and deletes cost nothing", () => {
+  it("of a transaction is that of the puts in its more expensive branch, including nested ones", () => {
     assert.equal(txnCost(txnOf({ success: [op.range("a"), op.del("b", "\0")] })), 0);
     assert.equal(
       txnCost(txnOf({ success: [op.put("a"), op.put("b")], failure: [op.put("a", "x".repeat(100))] })),
@@ -19,7 +19,7 @@ describe("quota cost", () => {
     assert.equal(txnCost(txnOf({ success: [op.put("a"), inner, inner] })), 257 + 2 * 259);
   });
 
-  it("levels that validation will refuse are not walked, however many", () => {
+  it("ignores transactions nested deeper than txnDepthMax", () => {
     let request = txnOf({ success: [op.put("a")] });
     for (let level = 0; level < 100_000; level++) request = txnOf({ success: [{ case: "txn", request }] });
     assert.equal(txnCost(request), 0);

@@ -14,16 +14,16 @@ describe("records", () => {
     lease: 9n,
   };
 
-  it("a put record holds what it was given and is no tombstone", () => {
+  it("a put record has the given fields and is not a tombstone", () => {
     assert.deepEqual(putRecord(fields), { ...fields, tombstone: false });
     assert.equal(putRecord({ ...fields, lease: BigInt("0") }).lease, 0n);
   });
 
-  it("puts and tombstones have their fields in one order, so that the engine sees one shape", () => {
+  it("puts and tombstones have the same field order, so that V8 sees one object shape", () => {
     assert.deepEqual(Object.keys(putRecord(fields)), Object.keys(tombstoneRecord(bytes("k"), 1, 0)));
   });
 
-  it("as the key value of an answer, a put shows all and a tombstone only its key and revision", () => {
+  it("encoded as a KeyValue, a put has all fields and a tombstone only its key and revision", () => {
     assert.deepEqual(shown(putRecord(fields)), {
       key: "k",
       createRevision: 3,

@@ -15,15 +15,15 @@ import { codeOf, compareOf, deleteOf, op, putOf, rangeOf, txnOf } from "./store-
 const txnCode = (request: Partial<TxnRequest>, operationsMax = 128): string =>
   codeOf(() => assertValidTxn(txnOf(request), operationsMax));
 
-/** A transaction in a transaction, `levels` deep, with a range innermost. */
+/** Returns a transaction nested `levels` deep, with a range at the innermost level. */
 function nested(levels: number): TxnRequest {
   let request = txnOf({ success: [op.range("a")] });
   for (let level = 1; level < levels; level++) request = txnOf({ success: [{ case: "txn", request }] });
   return request;
 }
 
-describe("request rules", () => {
-  it("a range needs a key, and then a known order and target", () => {
+describe("Request validation", () => {
+  it("checks a range for an empty key first, then for an unknown sort order or target", () => {
     assert.equal(
       codeOf(() => assertValidRange(rangeOf("a"))),
       "none",
@@ -52,12 +52,16 @@ describe("request rules", () => {
     }
   });
 
-  it("a range stream takes key order only, and no revision filters", () => {
+  it("accepts a range stream only in key order and without revision filters", () => {
     const code = (...args: Parameters<typeof rangeOf>): string =>
       codeOf(() => assertValidRangeStream(rangeOf(...args)));
     assert.equal(code("a"), "none");
     assert.equal(code("a", { sortOrder: 1 }), "none");
-    assert.equal(code("a", { sortTarget: 3 }), "none", "etcd looks at the order only");
+    assert.equal(
+      code("a", { sortTarget: 3 }),
+      "none",
+      "as in etcd, a sort target without a sort order is accepted",
+    );
     assert.equal(code("", { sortOrder: 2 }), "emptyKey");
     assert.equal(code("a", { sortOrder: 2 }), "rangeStreamSort");
     assert.equal(code("a", { sortOrder: 1, sortTarget: 3 }), "rangeStreamSort");
@@ -72,7 +76,7 @@ describe("request rules", () => {
     }
   });
 
-  it("a put needs a key, and gives no value or lease that it asks to keep", () => {
+  it("rejects a put with an empty key, a value with ignore_value, or a lease with ignore_lease", () => {
     const code = (...args: Parameters<typeof putOf>): string => codeOf(() => assertValidPut(putOf(...args)));
     assert.equal(code("a"), "none");
     assert.equal(code("a", "", { ignoreValue: true, ignoreLease: true }), "none");
@@ -81,7 +85,7 @@ describe("request rules", () => {
     assert.equal(code("a", "", { ignoreLease: true, lease: 1n }), "leaseProvided");
   });
 
-  it("a delete needs a key", () => {
+  it("rejects a delete with an empty key", () => {
     assert.equal(
       codeOf(() => assertValidDeleteRange(deleteOf("a"))),
       "none",
@@ -92,21 +96,21 @@ describe("request rules", () => {
     );
   });
 
-  it("an empty transaction is valid, and one at the limit in each list", () => {
+  it("accepts an empty transaction, and one with txnOpsMax entries in each list", () => {
     assert.equal(txnCode({}), "none");
     const success = Array.from({ length: limits.txnOpsMax }, (_, i) => op.put(`k${i}`));
     const compare = success.map(() => compareOf("a"));
     assert.equal(txnCode({ compare, success, failure: success }, limits.txnOpsMax), "none");
   });
 
-  it("the longest of the three lists counts, before anything else is looked at", () => {
+  it("rejects a transaction with any list longer than txnOpsMax, before any other check", () => {
     const tooMany = Array.from({ length: limits.txnOpsMax + 1 }, () => op.put(""));
     assert.equal(txnCode({ success: tooMany }, limits.txnOpsMax), "tooManyOps");
     assert.equal(txnCode({ failure: tooMany }, limits.txnOpsMax), "tooManyOps");
     assert.equal(txnCode({ compare: tooMany.map(() => compareOf("")) }, limits.txnOpsMax), "tooManyOps");
   });
 
-  it("a nested transaction has what its parent's longest list leaves; siblings do not share it", () => {
+  it("limits each nested transaction to its parent's limit minus the parent's longest list", () => {
     const inner = op.txn({ success: [op.range("a"), op.range("b")] });
     assert.equal(txnCode({ success: [inner] }, 3), "none");
     assert.equal(txnCode({ success: [inner, op.range("c")] }, 3), "tooManyOps");
@@ -115,7 +119,7 @@ describe("request rules", () => {
     assert.equal(txnCode({ success: [op.txn({ success: [inner] })] }, 3), "tooManyOps");
   });
 
-  it("all nested ones together have txnOpsNestedMax operations, or as many as one may have by itself", () => {
+  it("limits all nested operations together to txnOpsNestedMax, or to the per-list limit if that is higher", () => {
     const side = Math.ceil(Math.sqrt(limits.txnOpsNestedMax));
     const success = Array.from({ length: side }, () => op.range("a"));
     const siblings = Array.from({ length: side }, () => op.txn({ success }));
@@ -124,7 +128,7 @@ describe("request rules", () => {
     assert.equal(txnCode({ success: siblings }, 2 * limits.txnOpsNestedMax), "none");
   });
 
-  it("more levels than limits.txnDepthMax are too many operations, a thousand as well as one too many", () => {
+  it("rejects nesting deeper than limits.txnDepthMax with tooManyOps, even 100,000 levels", () => {
     assert.equal(
       codeOf(() => assertValidTxn(nested(limits.txnDepthMax), 100_000)),
       "none",
@@ -139,14 +143,14 @@ describe("request rules", () => {
     );
   });
 
-  it("compares are checked before operations, success before failure", () => {
+  it("checks compares first, then the success branch, then the failure branch", () => {
     const badRange = op.range("a", { sortOrder: 7 });
     assert.equal(txnCode({ compare: [compareOf("")], success: [badRange] }), "emptyKey");
     assert.equal(txnCode({ success: [badRange], failure: [op.put("")] }), "invalidSortOption");
     assert.equal(txnCode({ success: [op.range("a")], failure: [op.put("")] }), "emptyKey");
   });
 
-  it("every operation keeps the rule of its own request, at every level", () => {
+  it("validates each operation of a transaction like a standalone request, at every depth", () => {
     assert.equal(txnCode({ success: [op.put("a", "v", { ignoreValue: true })] }), "valueProvided");
     assert.equal(txnCode({ success: [op.del("")] }), "emptyKey");
     assert.equal(txnCode({ success: [{ case: undefined }] }), "keyNotFound");
@@ -154,12 +158,12 @@ describe("request rules", () => {
     assert.equal(txnCode({ success: [op.txn({ compare: [compareOf("")] })] }), "emptyKey");
   });
 
-  it("shape comes before duplicates", () => {
+  it("reports an invalid operation before a duplicate key", () => {
     assert.equal(txnCode({ success: [op.put("a"), op.put("a")], failure: [op.put("")] }), "emptyKey");
     assert.equal(txnCode({ success: [op.put("a"), op.put("a")] }), "duplicateKey");
   });
 
-  it("only a transaction of nothing but ranges is read-only; a nested one never is", () => {
+  it("treats a transaction as read-only only if it has nothing but ranges and no nested transaction", () => {
     assert.equal(isReadOnlyTxn(txnOf({})), true);
     assert.equal(isReadOnlyTxn(txnOf({ success: [op.range("a")], failure: [op.range("b")] })), true);
     assert.equal(isReadOnlyTxn(txnOf({ success: [op.range("a")], failure: [op.put("b")] })), false);
@@ -167,7 +171,7 @@ describe("request rules", () => {
     assert.equal(isReadOnlyTxn(nested(100_000)), false);
   });
 
-  it("a transaction is serializable when every range of both branches is", () => {
+  it("treats a non-empty transaction as serializable only if all its operations are serializable ranges", () => {
     const serializable = op.range("a", { serializable: true });
     assert.equal(isSerializableTxn(txnOf({})), false);
     assert.equal(isSerializableTxn(txnOf({ success: [serializable], failure: [serializable] })), true);

@@ -22,17 +22,17 @@ describe("encodeRecord", () => {
     lease: 0n,
   };
 
-  it("writes the storage key of 17 bytes and the key value without its zero fields", () => {
+  it("writes the 17-byte revision key and the KeyValue without its zero fields", () => {
     const storageKey = "0000000000000002_0000000000000000".replace("_", "5f");
     assert.equal(encoded(putRecord(base)), `${storageKey}0a016b1002180220012a0176`);
     assert.equal(encoded(putRecord({ ...base, value: bytes("") })), `${storageKey}0a016b100218022001`);
   });
 
-  it("marks a tombstone in the storage key and leaves it nothing but the key", () => {
+  it("marks a tombstone in the revision key and writes only the key field", () => {
     assert.equal(encoded(tombstoneRecord(bytes("k"), 258, 3)), "00000000000001025f0000000000000003740a016b");
   });
 
-  it("writes numbers above 32 bits and bytes above 0x7f as they are", () => {
+  it("encodes numbers wider than 32 bits and key bytes above 0x7f correctly", () => {
     const modRevision = 2 ** 40 + 300;
     const record = putRecord({
       ...base,
@@ -48,7 +48,7 @@ describe("encodeRecord", () => {
     );
   });
 
-  it("writes a lease as a varint of 64 bits, a negative one in its two's complement", () => {
+  it("writes a lease as a 64-bit varint, using two's complement if it is negative", () => {
     const tail = (lease: bigint): string => encoded(putRecord({ ...base, lease })).split("2a0176")[1] ?? "";
     assert.equal(tail(1n), "3001");
     assert.equal(tail(300n), "30ac02");
@@ -56,7 +56,7 @@ describe("encodeRecord", () => {
     assert.equal(tail(-1n), "30ffffffffffffffffff01");
   });
 
-  it("never writes more than it announces", () => {
+  it("never writes more than encodedBytesMax()", () => {
     const number = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const text = fc.string({ unit: "binary-ascii", maxLength: 300 }).map(bytes);
     const record = fc.record({

@@ -1,3 +1,8 @@
+/**
+ * Fixtures for tests of the MVCC store: request builders, a fake lease directory, and a driver that works
+ * with any engine.
+ */
+
 import type {
   Compare,
   DeleteRangeRequest,
@@ -28,7 +33,9 @@ import {
 
 export const bytes = (text: string): ByteString => text as ByteString;
 
-/** Requests with the fields that matter to the test; the rest are proto3 defaults. */
+/**
+ * Builds a range request. Like the other builders here, it fills omitted fields with their proto3 defaults.
+ */
 export function rangeOf(
   key: string,
   rest: Partial<Omit<RangeRequest, "rangeEnd">> & { rangeEnd?: string } = {},
@@ -86,7 +93,7 @@ export function compareOf(key: string, rest: Partial<Compare> = {}): Compare {
   return { result: 0, target: 0, key: bytes(key), rangeEnd: EMPTY, union: { case: undefined }, ...rest };
 }
 
-/** Leases by hand: which exist, and which keys each has. Detaching what is not attached is an error. */
+/** A fake lease directory that records each lease's keys. Detaching a key that is not attached throws. */
 export class RecordingLeases implements LeaseDirectory {
   readonly keys = new Map<bigint, Set<ByteString>>();
 
@@ -113,15 +120,17 @@ export class RecordingLeases implements LeaseDirectory {
   }
 }
 
-/** Answered at once, as reads of a memory engine are, and writes that delete few keys. */
-type AnswersAtHand = {
+/**
+ * The store's methods typed as synchronous, which they are with the memory engine for small reads and writes.
+ */
+type SyncMethods = {
   [K in "range" | "readTxn" | "lastChange" | "deleteRange" | "txn"]: (
     ...args: Parameters<(KvReader & KvWriter)[K]>
   ) => Exclude<ReturnType<(KvReader & KvWriter)[K]>, Promise<unknown>>;
 };
 
 export interface StoreFixture {
-  readonly store: AnswersAtHand & Store;
+  readonly store: SyncMethods & Store;
   readonly engine: MemoryEngine;
   readonly leases: RecordingLeases;
 }
@@ -136,10 +145,10 @@ export function createStore(options: FixtureOptions = {}): StoreFixture {
   const engine = new MemoryEngine();
   const leases = new RecordingLeases();
   const store = new Store({ engine, leases, yieldControl, ...options });
-  return { store: store as AnswersAtHand & Store, engine, leases };
+  return { store: store as SyncMethods & Store, engine, leases };
 }
 
-/** A store over any engine: what a write touches is loaded before it, as a member does. */
+/** Drives a store on any engine. Like a member, it prefetches each write's read set before the write. */
 export class StoreDriver {
   readonly engine: Engine;
   readonly leases = new RecordingLeases();
@@ -147,7 +156,7 @@ export class StoreDriver {
 
   readonly #isTxnLoaded: boolean;
 
-  /** `isTxnLoaded` false: as if no transaction fitted in memory. */
+  /** With `isTxnLoaded` false, every transaction runs as if its read set did not fit in memory. */
   constructor(engine: Engine, options: FixtureOptions & { readonly isTxnLoaded?: boolean } = {}) {
     this.engine = engine;
     this.#isTxnLoaded = options.isTxnLoaded ?? true;
@@ -175,7 +184,7 @@ export class StoreDriver {
     return await this.store.deleteKeys(keys);
   }
 
-  /** Takes the content of a snapshot, some records at a time. */
+  /** Restores the store from a snapshot, appending half a page at a time. */
   async restore(snapshot: StoreSnapshot): Promise<void> {
     const restore = this.store.restore(snapshot);
     for await (const page of snapshot.pages) {
@@ -187,19 +196,19 @@ export class StoreDriver {
     restore.finish();
   }
 
-  /** All records that the engine holds. */
+  /** Returns all records in the engine. */
   records(): Promise<VersionedRecord[]> {
     return readAll(this.engine.records(0, Number.MAX_SAFE_INTEGER));
   }
 
-  /** Whether all that is wanted fitted in memory. */
-  async #load(wants: readonly PrefetchRequest[]): Promise<boolean> {
+  /** Prefetches a read set, and returns whether all of it fit in memory. */
+  async #load(readSet: readonly PrefetchRequest[]): Promise<boolean> {
     const { loader } = this.engine;
-    return loader === undefined || (await loader.load(wants)) === wants.length;
+    return loader === undefined || (await loader.load(readSet)) === readSet.length;
   }
 }
 
-/** The cursor to its end, closed. */
+/** Reads a cursor to its end and closes it. */
 export async function readAll(cursor: RecordCursor): Promise<VersionedRecord[]> {
   const records: VersionedRecord[] = [];
   try {
@@ -213,7 +222,7 @@ export async function readAll(cursor: RecordCursor): Promise<VersionedRecord[]> 
   }
 }
 
-/** The same of an engine that has all in memory. */
+/** Returns the records of a memory engine synchronously. */
 export function recordsOf(
   engine: MemoryEngine,
   fromRevision = 0,
@@ -223,19 +232,22 @@ export function recordsOf(
   return [...(cursor.next(Number.MAX_SAFE_INTEGER) as readonly VersionedRecord[])];
 }
 
-/** The records of a snapshot over a memory engine, one by one. */
+/** Yields the records of a snapshot whose pages are synchronous. */
 export function* recordsIn(snapshot: StoreSnapshot): Generator<VersionedRecord> {
   for (const page of snapshot.pages as Iterable<readonly VersionedRecord[]>) yield* page;
 }
 
-/** The same of any snapshot: while a compaction is under way its pages come over several turns. */
+/**
+ * Collects the records of any snapshot. Pages are asynchronous during a compaction, even with the memory
+ * engine.
+ */
 export async function gatheredFrom(snapshot: StoreSnapshot): Promise<VersionedRecord[]> {
   const records: VersionedRecord[] = [];
   for await (const page of snapshot.pages) records.push(...page);
   return records;
 }
 
-/** Runs `action` and gives the code of the RequestError it throws. */
+/** Runs `action` and returns the code of the error that it throws, or "none". */
 export function codeOf(action: () => unknown): string {
   try {
     action();
@@ -246,7 +258,7 @@ export function codeOf(action: () => unknown): string {
   return "none";
 }
 
-/** The same of an action that takes time. */
+/** Like codeOf, for an asynchronous action. */
 export async function codeOfLater(action: () => unknown): Promise<string> {
   try {
     await action();

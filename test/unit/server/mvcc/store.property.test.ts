@@ -6,7 +6,10 @@ import { SimDiskDatabase } from "../../../simulation/environment/disk-database.t
 import { createLoadingEngine } from "./loading-engine.ts";
 import { yieldControl } from "./store-fixture.ts";
 
-/** Set to run longer: `STORE_PROPERTY_RUNS=20000 npx mocha test/unit/server/mvcc/store.property.test.ts`. */
+/**
+ * Number of runs. For a longer test, use `STORE_PROPERTY_RUNS=20000 npx mocha
+ * test/unit/server/mvcc/store.property.test.ts`.
+ */
 const numRuns = Number(process.env["STORE_PROPERTY_RUNS"] ?? 1_000);
 
 storeSuite("MemoryEngine", () => ({ engine: new MemoryEngine() }), numRuns);
@@ -16,7 +19,7 @@ const outOfMemory = { isTxnLoaded: false };
 storeSuite("LoadingEngine, page by page", createLoadingEngine, Math.ceil(numRuns / 4), outOfMemory);
 storeSuite("DiskEngine, page by page", () => openDiskEngine(1), Math.ceil(numRuns / 10), outOfMemory);
 
-/** Writes go to the database all the time. */
+/** Opens a disk engine that starts a flush after every append. */
 async function openDiskEngine(partBytesMax: number): Promise<EngineUnderTest> {
   const engine = await DiskEngine.open({
     database: new SimDiskDatabase({ seed: 1 }),

@@ -17,14 +17,14 @@ import {
 } from "./store-fixture.ts";
 
 describe("Store", () => {
-  it("begins at revision 1, never compacted, and the first write makes revision 2", () => {
+  it("starts at revision 1 without a compaction, and creates revision 2 with the first write", () => {
     const { store } = createStore();
     assert.deepEqual([store.currentRevision, store.compactRevision], [FIRST_REVISION, NEVER_COMPACTED]);
     assert.equal(store.put(putOf("a")).header?.revision, 2);
     assert.equal(store.currentRevision, 2);
   });
 
-  it("a delete of nothing leaves the revision; one of something says how many and, if asked, what", () => {
+  it("keeps the revision if a delete finds nothing, and otherwise returns the count and the previous values", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     store.put(putOf("b", "2"));
@@ -41,7 +41,7 @@ describe("Store", () => {
     );
   });
 
-  it("a put of the same value is a new revision, and shows the previous one when asked", () => {
+  it("creates a new revision for a put of the same value, and returns prev_kv only on request", () => {
     const { store } = createStore();
     assert.equal(store.put(putOf("a", "v", { prevKv: true })).prevKv, undefined);
     const { prevKv, header } = store.put(putOf("a", "v", { prevKv: true }));
@@ -49,7 +49,7 @@ describe("Store", () => {
     assert.equal(store.put(putOf("a", "v")).prevKv, undefined);
   });
 
-  it("a refused put changes nothing", () => {
+  it("changes nothing if a put is rejected", () => {
     const { store } = createStore();
     assert.equal(
       codeOf(() => store.put(putOf("a", "", { lease: 1n }))),
@@ -71,12 +71,12 @@ describe("Store", () => {
     assert.equal(store.currentRevision, 5);
   });
 
-  it("lets others have turns while it deletes very many keys: until the end they see all that was before", async () => {
+  it("yields during a large delete, while readers see the previous state until it ends", async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `k${i + 10}`);
     for (const isTxn of [false, true]) {
       const all = rangeOf("k", { rangeEnd: "l" });
-      const looks: unknown[] = [];
-      const look = async (): Promise<unknown> => {
+      const states: unknown[] = [];
+      const readState = async (): Promise<unknown> => {
         const snapshot = store.openSnapshot();
         const records = await gatheredFrom(snapshot);
         snapshot.close();
@@ -92,68 +92,68 @@ describe("Store", () => {
         };
       };
       const yieldControl = async (): Promise<void> => {
-        if (isDeleting) looks.push(await look());
+        if (isDeleting) states.push(await readState());
       };
       let isDeleting = false;
       const { store, leases } = createStore({ deletesPerSliceMax: 7, yieldControl });
       leases.grant(1n);
       for (const [i, key] of keys.entries()) store.put(putOf(key, `${i}`, { lease: i % 2 === 0 ? 1n : 0n }));
-      const told: unknown[] = [];
-      store.onCommit((_, records) => told.push(records?.length));
-      const before = await look();
+      const notified: unknown[] = [];
+      store.onCommit((_, records) => notified.push(records?.length));
+      const before = await readState();
 
       isDeleting = true;
       const request = deleteOf("k", "l", true);
       const operations = [op.put("k0"), op.del("k", "l", true), op.put("m")];
-      const answer = isTxn ? store.txn(txnOf({ success: operations })) : store.deleteRange(request);
-      assert.ok((answer as unknown) instanceof Promise);
-      const deleted = JSON.stringify(await answer, (_, value) =>
+      const result = isTxn ? store.txn(txnOf({ success: operations })) : store.deleteRange(request);
+      assert.ok((result as unknown) instanceof Promise);
+      const deleted = JSON.stringify(await result, (_, value) =>
         typeof value === "bigint" ? `${value}` : value,
       );
       isDeleting = false;
 
       assert.ok(deleted.includes(`"deleted":${isTxn ? 41 : 40}`), deleted);
-      assert.ok(looks.length >= 5, `${looks.length} turns`);
-      for (const seen of looks) assert.deepEqual(seen, before);
-      assert.deepEqual(told, [isTxn ? 43 : 40]);
+      assert.ok(states.length >= 5, `${states.length} yields`);
+      for (const seen of states) assert.deepEqual(seen, before);
+      assert.deepEqual(notified, [isTxn ? 43 : 40]);
       assert.equal(store.currentRevision, 42);
       assert.equal(store.range(all).count, 0);
       assert.deepEqual(leases.keysOf(1n), []);
     }
   });
 
-  it("lets others have turns while it reads a long range, and answers as all was when it was asked", async () => {
+  it("yields during a long range read, and returns the state at the time of the call despite writes and compactions", async () => {
     const count = 25_000;
     const keyOf = (i: number): string => `k${100_000 + i}`;
     const all = { rangeEnd: "l", revision: 0 };
     const page = rangeOf("k", { ...all, limit: 3 });
-    const past = { revision: count - 9 };
+    const historical = { revision: count - 9 };
     const reads = [
       rangeOf("k", all),
       rangeOf("k", { ...all, limit: 15_000 }),
       rangeOf("k", { ...all, minModRevision: 3 }),
-      { ...page, ...past },
-      rangeOf("k", { ...all, ...past }),
-      rangeOf("k", { ...all, ...past, countOnly: true }),
+      { ...page, ...historical },
+      rangeOf("k", { ...all, ...historical }),
+      rangeOf("k", { ...all, ...historical, countOnly: true }),
     ];
     let writeMore: (() => void) | undefined;
-    let turns = 0;
+    let iterations = 0;
     const { store } = createStore({
       yieldControl: async () => {
         await yieldControl();
-        turns++;
+        iterations++;
         writeMore?.();
       },
     });
     for (let i = 0; i < count; i++) store.put(putOf(keyOf(i), "then"));
-    const asked = (): (RangeResponse | Promise<RangeResponse>)[] => [
+    const startReads = (): (RangeResponse | Promise<RangeResponse>)[] => [
       ...reads.map((read) => store.range(read) as RangeResponse | Promise<RangeResponse>),
       ...reads.map(async (request) => {
         const { responses } = await store.readTxn(txnOf({ success: [{ case: "range", request }] }));
         return responses[0]?.response as RangeResponse;
       }),
     ];
-    const expected = await Promise.all(asked());
+    const expected = await Promise.all(startReads());
     assert.deepEqual(
       expected.slice(0, reads.length).map(({ kvs, count, more }) => [kvs.length, count, more]),
       [
@@ -165,31 +165,34 @@ describe("Store", () => {
         [0, count - 10, false],
       ],
     );
-    assert.ok(!(store.range(page) instanceof Promise), "a short list of the newest keys is there at once");
+    assert.ok(
+      !(store.range(page) instanceof Promise),
+      "a short page at the current revision must be returned synchronously",
+    );
 
     writeMore = () => {
-      const i = (turns * 7_919) % count;
+      const i = (iterations * 7_919) % count;
       store.put(putOf(keyOf(i), "later"));
       store.deleteRange(deleteOf(keyOf(i + 1)));
       store.put(putOf(`${keyOf(i)} new`));
-      if (turns % 3 === 0) store.compact(store.currentRevision);
+      if (iterations % 3 === 0) store.compact(store.currentRevision);
     };
-    turns = 0;
-    const answers = asked();
-    for (const answer of answers) assert.ok(answer instanceof Promise);
-    assert.deepEqual(await Promise.all(answers), expected);
-    assert.ok(turns >= 20, `${turns} turns for twelve reads of 25,000 keys`);
+    iterations = 0;
+    const results = startReads();
+    for (const result of results) assert.ok(result instanceof Promise);
+    assert.deepEqual(await Promise.all(results), expected);
+    assert.ok(iterations >= 20, `${iterations} yields for twelve reads of 25,000 keys`);
   });
 
-  it("does one bite in a turn for all long reads together", async () => {
-    let bites = 0;
-    let most = 0;
+  it("runs only one time slice per event-loop iteration across all long reads", async () => {
+    let slices = 0;
+    let slicesMax = 0;
     const { store } = createStore({
       yieldControl: async () => {
-        bites++;
-        most = Math.max(most, bites);
+        slices++;
+        slicesMax = Math.max(slicesMax, slices);
         await yieldControl();
-        bites--;
+        slices--;
       },
     });
     for (let i = 0; i < 35_000; i++) store.put(putOf(`k${10_000 + i}`));
@@ -199,10 +202,10 @@ describe("Store", () => {
       i % 2 === 0 ? store.range(request) : store.readTxn(txnOf({ success })),
     );
     assert.equal((await Promise.all(reads)).length, 20);
-    assert.equal(most, 1);
+    assert.equal(slicesMax, 1);
   });
 
-  it("gives a page of the past at once to who does not ask how many keys there are", () => {
+  it("returns a short page at a past revision synchronously if the total count is not requested", () => {
     const { store } = createStore();
     for (let i = 0; i < 12_000; i++) store.put(putOf(`k${10_000 + i}`));
     store.put(putOf("k10000", "later"));
@@ -216,7 +219,7 @@ describe("Store", () => {
     assert.deepEqual([last.kvs.length, last.more, last.count], [2, false, 2]);
   });
 
-  it("tells its listeners of each revision once it can be read, in order of registration", () => {
+  it("notifies listeners in order of registration, after the new revision is readable", () => {
     const { store } = createStore();
     const seen: string[] = [];
     store.onCommit((revision) =>
@@ -228,7 +231,7 @@ describe("Store", () => {
     assert.deepEqual(seen, ["first 2 2", "second 2"]);
   });
 
-  it("a compaction is visible at once: below is refused, at it and above is read", () => {
+  it("rejects reads below the compact revision immediately, and serves reads at or above it", () => {
     const { store } = createStore();
     for (let i = 0; i < 5; i++) store.put(putOf("a", String(i)));
     store.compact(4);
@@ -238,7 +241,7 @@ describe("Store", () => {
     assert.equal(store.range(rangeOf("a", { revision: 4 })).kvs[0]?.value, "2");
   });
 
-  it("compaction goes forward only, to the current revision at most; 0 is accepted on a new store", () => {
+  it("accepts only an increasing compact revision up to the current revision, including 0 on a new store", () => {
     const { store } = createStore();
     const code = (revision: number): string => codeOf(() => store.compact(revision));
     assert.deepEqual([-1, 2, 0, 0, 1, 1].map(code), [
@@ -251,7 +254,7 @@ describe("Store", () => {
     ]);
   });
 
-  it("knows what changed a key last, its removal until that is compacted", () => {
+  it("returns a key's last change, and its deletion until that is compacted", () => {
     const { store } = createStore();
     assert.equal(store.lastChange(bytes("a")), undefined);
     store.put(putOf("a"));
@@ -266,7 +269,7 @@ describe("Store", () => {
     assert.deepEqual(store.lastChange(bytes("b")), { revision: 4, isRemoval: false });
   });
 
-  it("deleting the last key and compacting it away does not move the revision back after a restore", async () => {
+  it("keeps its revision across a snapshot and restore, even if all keys were deleted and compacted", async () => {
     const original = createStore();
     original.store.put(putOf("a"));
     original.store.deleteRange(deleteOf("a"));
@@ -284,7 +287,7 @@ describe("Store", () => {
     assert.equal(copy.store.put(putOf("c")).header?.revision, 6);
   });
 
-  it("a snapshot is of the moment it was opened, whatever is written or compacted while it is read", async () => {
+  it("keeps a snapshot unchanged by writes and compactions that happen while it is read", async () => {
     const { store, engine } = createStore();
     for (let i = 0; i < 3_000; i++) store.put(putOf(`k${i % 100}`, String(i)));
     const snapshot = store.openSnapshot();
@@ -293,7 +296,7 @@ describe("Store", () => {
     for (let i = 0; i < 3_000; i++) store.put(putOf(`k${i % 100}`, "later"));
     store.compact(5_000);
     for (let i = 0; i < 20; i++) await yieldControl();
-    assert.equal(engine.stats().records, 6_000, "held back while the snapshot is open");
+    assert.equal(engine.stats().records, 6_000, "the compaction must wait while the snapshot is open");
     const revisions = [first, ...records].map((record) => record?.modRevision);
     assert.deepEqual(
       revisions,
@@ -304,7 +307,7 @@ describe("Store", () => {
     assert.equal(engine.stats().records, 6_001 - 5_000 + 100);
   });
 
-  it("a snapshot leaves out what a compaction that is under way will remove, and nothing else", async () => {
+  it("omits from a snapshot exactly the records that a running compaction will remove", async () => {
     const { store, engine } = createStore();
     store.put(putOf("old", "1")); // 2
     store.put(putOf("gone", "1")); // 3
@@ -333,29 +336,33 @@ describe("Store", () => {
     left.close();
   });
 
-  it("a snapshot that is read while a compaction removes has what it had, and holds up neither it nor the loop", async () => {
+  it("reads a snapshot during a compaction without blocking the compaction or the event loop", async () => {
     const { store, engine } = createStore();
     for (let i = 0; i < 60_000; i++) store.put(putOf(`k${i % 100}`, String(i)));
     store.compact(59_000);
     const snapshot = store.openSnapshot();
-    let turns = 0;
+    let iterations = 0;
     let isRead = false;
     const counted = (async () => {
-      for (; !isRead; turns++) await yieldControl();
+      for (; !isRead; iterations++) await yieldControl();
     })();
     const gathered = await gatheredFrom(snapshot);
     isRead = true;
     await counted;
-    assert.ok(turns > 10, `${turns} turns for 59,000 records that are left out`);
+    assert.ok(iterations > 10, `${iterations} iterations while skipping 59,000 records`);
     await store.compactionFinished();
-    assert.equal(engine.stats().records, 60_001 - 59_000 + 100, "removed while the snapshot is open");
+    assert.equal(
+      engine.stats().records,
+      60_001 - 59_000 + 100,
+      "the compaction must finish while the snapshot is open",
+    );
     snapshot.close();
     const after = store.openSnapshot();
     assert.deepEqual(gathered, [...recordsIn(after)]);
     after.close();
   });
 
-  it("a snapshot of a store that is restored meanwhile fails rather than mixing two histories", async () => {
+  it("fails an open snapshot with leaderChanged if the store is restored", async () => {
     const { store } = createStore();
     for (let i = 0; i < 10; i++) store.put(putOf("a"));
     const snapshot = store.openSnapshot();
@@ -368,7 +375,7 @@ describe("Store", () => {
     snapshot.close();
   });
 
-  it("a restore changes nothing before it is finished", async () => {
+  it("changes nothing during a restore until finish()", async () => {
     const { store } = createStore();
     for (let i = 0; i < 10; i++) store.put(putOf("a"));
     const restore = store.restore({ currentRevision: 1, compactRevision: -1, finishedCompactRevision: -1 });
@@ -380,7 +387,7 @@ describe("Store", () => {
     assert.equal(store.stats().records, 0);
   });
 
-  it("a restore attaches the live keys to their leases, over many pages of keys", async () => {
+  it("attaches live keys to their leases on restore", async () => {
     const original = createStore();
     original.leases.grant(1n);
     for (let i = 0; i < 2_500; i++) original.store.put(putOf(`k${i}`, "", { lease: i % 2 === 0 ? 1n : 0n }));
@@ -397,11 +404,11 @@ describe("Store", () => {
     assert.equal(copy.leases.keysOf(1n).length, 1_249);
   });
 
-  it("a snapshot holds what compaction keeps, however far the removal has come", async () => {
-    for (let bites = 0; bites < 4; bites++) {
+  it("gives the same snapshot at any stage of a compaction", async () => {
+    for (let slices = 0; slices < 4; slices++) {
       let pauses = 0;
       const pauseCompaction = (): Promise<void> =>
-        pauses++ < bites ? yieldControl() : new Promise(() => {});
+        pauses++ < slices ? yieldControl() : new Promise(() => {});
       const original = createStore({ pauseCompaction });
       for (let i = 0; i < 1_500; i++) {
         original.store.put(putOf(`k${i % 700}`, String(i)));
@@ -420,11 +427,11 @@ describe("Store", () => {
       const snapshot = original.store.openSnapshot();
       assert.deepEqual([snapshot.compactRevision, snapshot.finishedCompactRevision], [1_900, 1_900]);
       const found = await gatheredFrom(snapshot);
-      assert.deepEqual(found, [...recordsIn(done.store.openSnapshot())], `after ${bites} bites`);
+      assert.deepEqual(found, [...recordsIn(done.store.openSnapshot())], `after ${slices} batches`);
     }
   });
 
-  it("a restore of a store whose removal was not finished goes on with it", async () => {
+  it("resumes an unfinished compaction after a restore", async () => {
     const original = createStore();
     for (let i = 0; i < 3_000; i++) original.store.put(putOf("a", String(i)));
     const snapshot = original.store.openSnapshot();
@@ -435,13 +442,13 @@ describe("Store", () => {
     restore.finish();
     await copy.store.compactionFinished();
     assert.equal(copy.store.stats().records, 502);
-    assert.deepEqual(copy.store.compactionHashes, [], "half a history has no hash");
+    assert.deepEqual(copy.store.compactionHashes, [], "a partly compacted history must not be hashed");
     copy.store.compact(2_600);
     await copy.store.compactionFinished();
     assert.equal(copy.store.compactionHashes.length, 1);
   });
 
-  it("a snapshot that contradicts itself is refused", () => {
+  it("fails an assertion when restoring a snapshot with inconsistent revisions", () => {
     const { store } = createStore();
     const states = [
       { currentRevision: 5, compactRevision: 3, finishedCompactRevision: 4 },

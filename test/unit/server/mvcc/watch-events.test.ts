@@ -3,7 +3,7 @@ import { RecordEvents } from "../../../../src/server/mvcc/watch-events.ts";
 import { bytes, ModelSource } from "../watch/watch-fixture.ts";
 
 describe("RecordEvents", () => {
-  it("makes each of its two events once", () => {
+  it("creates the events with and without prev_kv only once each", () => {
     const source = new ModelSource();
     source.apply([{ kind: "put", key: "a" }]);
     const [record] = source.apply([{ kind: "put", key: "a" }]);
@@ -15,21 +15,21 @@ describe("RecordEvents", () => {
     assert.equal(events.plain().encoded, undefined);
   });
 
-  it("uses the same event for both where there is nothing before it", () => {
+  it("reuses the plain event if there is no previous value", () => {
     const source = new ModelSource();
     const [record] = source.apply([{ kind: "put", key: "a" }]);
     const events = new RecordEvents(record!);
     assert.equal(events.withPrevious(source), events.plain());
   });
 
-  it("gives the last live value before a deletion", () => {
+  it("sets prev_kv of a delete event to the key's last value", () => {
     const source = new ModelSource();
     source.apply([{ kind: "put", key: "a", value: "last" }]);
     const [record] = source.apply([{ kind: "delete", key: "a" }]);
     assert.equal(new RecordEvents(record!).withPrevious(source).event.prevKv?.value, "last");
   });
 
-  it("does not read below the compact revision, even where the records are still there", () => {
+  it("omits a prev_kv below the compact revision, even if its record still exists", () => {
     const source = new ModelSource();
     source.apply([{ kind: "put", key: "a" }]);
     const [record] = source.apply([{ kind: "put", key: "a" }]);

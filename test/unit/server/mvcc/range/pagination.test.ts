@@ -11,7 +11,7 @@ import { put } from "../../../../contract/engine-fixture.ts";
 
 const pages: RecordPage[] = [[put("a", 2, 0)], [put("b", 3, 0)], []];
 
-/** Gives the pages, and counts how often it was closed. */
+/** Returns a cursor that gets its pages from `next` and counts how often it is closed. */
 function cursorOver(
   next: (index: number) => ReturnType<RecordCursor["next"]>,
 ): RecordCursor & { closes: number } {
@@ -26,7 +26,7 @@ function cursorOver(
 }
 
 describe("PageReader", () => {
-  it("closes its cursor once, at once when no page is on its way", async () => {
+  it("closes its cursor immediately and only once if no read is in flight", async () => {
     const cursor = cursorOver(async (index) => pages[index] ?? []);
     const reader = new PageReader(cursor);
     await reader.next(1);
@@ -36,7 +36,7 @@ describe("PageReader", () => {
     assert.throws(() => reader.next(1), { name: "AssertionError" });
   });
 
-  it("closes its cursor after the page that is on its way, whether that comes or not", async () => {
+  it("closes its cursor after the read in flight has resolved or rejected", async () => {
     for (const isFailing of [false, true]) {
       const page = createDeferred<RecordPage>();
       const cursor = cursorOver(() => page.promise);
@@ -53,29 +53,29 @@ describe("PageReader", () => {
 });
 
 describe("pagesKept", () => {
-  it("gives the pages with something in them, ends a turn for each other, and asks before each", async () => {
-    const bites: RecordPage[] = [[], [put("a", 2, 0)], [], [], [put("b", 3, 0)]];
-    let [index, turns, checks] = [0, 0, 0];
+  it("returns non-empty pages, yields to the event loop after empty ones, and calls check before each", async () => {
+    const batches: RecordPage[] = [[], [put("a", 2, 0)], [], [], [put("b", 3, 0)]];
+    let [index, yields, checks] = [0, 0, 0];
     const cursor: KeptCursor = {
-      next: () => ({ records: bites[index++]!, isLast: index === bites.length }),
+      next: () => ({ records: batches[index++]!, isLast: index === batches.length }),
     };
     const seen: RecordPage[] = [];
     const check = (): void => {
-      if (++checks > bites.length) throw new Error("over");
+      if (++checks > batches.length) throw new Error("over");
     };
     const yieldControl = async (): Promise<void> => {
-      turns++;
+      yields++;
     };
     for await (const page of pagesKept(cursor, check, yieldControl)) seen.push(page);
-    assert.deepEqual(seen, [bites[1], bites[4]]);
-    assert.deepEqual([turns, checks], [3, 5]);
+    assert.deepEqual(seen, [batches[1], batches[4]]);
+    assert.deepEqual([yields, checks], [3, 5]);
     index = 0;
     await assert.rejects(pagesKept(cursor, check, yieldControl).next(), /over/);
   });
 });
 
 describe("pagesOf", () => {
-  it("gives all pages, at once where they are at hand, and closes the cursor behind the last", async () => {
+  it("returns all pages synchronously or asynchronously, and closes the cursor at the end", async () => {
     const cursor = cursorOver((index) => pages[index] ?? []);
     const now = pagesOf(new PageReader(cursor), true, () => {});
     assert.deepEqual([...(now as Iterable<RecordPage>)], pages.slice(0, 2));
@@ -87,17 +87,17 @@ describe("pagesOf", () => {
     assert.equal(late.closes, 1);
   });
 
-  it("closes the cursor when the reading is given up, or the check throws", async () => {
-    for (const isAtHand of [true, false]) {
+  it("closes the cursor if the iteration is abandoned or check throws", async () => {
+    for (const isInMemory of [true, false]) {
       const cursor = cursorOver((index) => pages[index] ?? []);
-      for await (const _ of pagesOf(new PageReader(cursor), isAtHand, () => {})) break;
+      for await (const _ of pagesOf(new PageReader(cursor), isInMemory, () => {})) break;
       assert.equal(cursor.closes, 1);
       const checked = cursorOver((index) => pages[index] ?? []);
-      const refuse = (): void => {
+      const failingCheck = (): void => {
         throw new Error("over");
       };
       await assert.rejects(async () => {
-        for await (const _ of pagesOf(new PageReader(checked), isAtHand, refuse));
+        for await (const _ of pagesOf(new PageReader(checked), isInMemory, failingCheck));
       }, /over/);
       assert.equal(checked.closes, 1);
     }

@@ -4,7 +4,10 @@ import { sortOrder, sortTarget } from "../../../../../src/codec/index.ts";
 import { asSeen } from "../as-seen.ts";
 import { createStore, deleteOf, putOf, rangeOf } from "../store-fixture.ts";
 
-/** Revisions: c 2, a 3 (then 6), b 4 (lease 7), d 5. Values fall in key order: a 4, b 3, c 2, d 1. */
+/**
+ * Returns a function that reads four keys, written at these revisions: c 2, a 3 and 6, b 4 (lease 7), d 5.
+ * Their values descend in key order: a 4, b 3, c 2, d 1.
+ */
 function createKeys(): (rest?: Partial<RangeRequest>) => RangeResponse {
   const { store, leases } = createStore();
   leases.grant(7n);
@@ -21,7 +24,7 @@ const keysOf = (response: RangeResponse): string => response.kvs.map((kv) => kv.
 describe("readRange", () => {
   const range = createKeys();
 
-  it("gives keys in byte order with all their fields, the count and the current revision", () => {
+  it("returns keys in byte order with all their fields, the count and the current revision", () => {
     const response = range();
     assert.equal(keysOf(response), "abcd");
     assert.equal(response.count, 4);
@@ -37,7 +40,7 @@ describe("readRange", () => {
     });
   });
 
-  it("answers with the records that the store has: to copy a million takes longer than to find them", () => {
+  it("returns the store's own records without copying them", () => {
     const [first, second] = [range(), range()];
     assert.equal(first.kvs[1], second.kvs[1]);
   });
@@ -58,7 +61,7 @@ describe("readRange", () => {
     assert.equal(sorted(sortTarget.value, descend), "abcd");
   });
 
-  it("with a target but no order, cuts by key first and then sorts ascending", () => {
+  it("applies the limit in key order and then sorts ascending if there is a sort target but no order", () => {
     const cut = range({ sortTarget: sortTarget.mod, limit: 2 });
     assert.equal(keysOf(cut), "cb", "of a, b and c, the two with the lowest revisions");
     assert.equal(cut.more, true);
@@ -66,7 +69,7 @@ describe("readRange", () => {
     assert.equal(keysOf(range({ sortTarget: sortTarget.mod })), "cbda");
   });
 
-  it("a limit says whether there is more, and never changes the count", () => {
+  it("sets more if the limit truncates the result, and always returns the total count", () => {
     for (const [limit, keys, more] of [
       [0, "abcd", false],
       [-1, "abcd", false],
@@ -81,24 +84,24 @@ describe("readRange", () => {
     assert.equal(keysOf(range({ limit: 2, sortOrder: sortOrder.descend })), "dc");
   });
 
-  it("filters by revisions before sort and limit, and does not count them out", () => {
+  it("applies revision filters before sorting and the limit, without changing the count", () => {
     assert.equal(keysOf(range({ minModRevision: 4 })), "abd");
     assert.equal(keysOf(range({ maxModRevision: 4 })), "bc");
     assert.equal(keysOf(range({ minCreateRevision: 4 })), "bd");
     assert.equal(keysOf(range({ maxCreateRevision: 3 })), "ac");
-    assert.equal(keysOf(range({ maxModRevision: -1 })), "", "a negative bound is meant");
+    assert.equal(keysOf(range({ maxModRevision: -1 })), "", "a negative bound is applied as it is");
     assert.equal(keysOf(range({ minModRevision: -1 })), "abcd");
     const both = range({ minModRevision: 4, maxCreateRevision: 4, limit: 1 });
     assert.deepEqual([keysOf(both), both.more, both.count], ["a", true, 4]);
   });
 
-  it("count only gives the total, whatever the limit and the filters", () => {
+  it("returns the total for count_only, regardless of the limit and filters", () => {
     const response = range({ countOnly: true, limit: 1, minModRevision: 6 });
     assert.deepEqual([response.kvs, response.more, response.count], [[], false, 4]);
     assert.equal(range({ countOnly: true, revision: 3 }).count, 2);
   });
 
-  it("keys only blanks the value and the lease; sorted by value, the lease stays", () => {
+  it("drops the value and lease for keys_only, but keeps the lease when sorting by value", () => {
     const [, b] = range({ keysOnly: true }).kvs;
     assert.deepEqual([b?.value, b?.lease, b?.version, b?.modRevision], ["", 0n, 1, 4]);
     const byValue = range({ keysOnly: true, sortTarget: sortTarget.value, sortOrder: sortOrder.ascend });
@@ -106,14 +109,14 @@ describe("readRange", () => {
     assert.deepEqual([byValue.kvs[2]?.value, byValue.kvs[2]?.lease], ["", 7n]);
   });
 
-  it("a past revision shows the keys of then, and the current revision in the header", () => {
+  it("returns the keys at a past revision, with the current revision in the header", () => {
     const then = range({ revision: 4 });
     assert.deepEqual([keysOf(then), then.count, then.header?.revision], ["abc", 3, 6]);
     assert.equal(then.kvs[0]?.value, "old");
-    assert.equal(keysOf(range({ revision: -5 })), "abcd", "a negative revision is the newest");
+    assert.equal(keysOf(range({ revision: -5 })), "abcd", "a negative revision means the current revision");
   });
 
-  it("a key deleted since is there in the past", () => {
+  it("returns a deleted key at a revision before its deletion", () => {
     const { store } = createStore();
     store.put(putOf("gone", "v"));
     store.deleteRange(deleteOf("gone"));

@@ -6,7 +6,7 @@ import { putRecord } from "../../../../../src/server/mvcc/record.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/index.ts";
 import { bytes, rangeOf } from "../store-fixture.ts";
 
-/** Many versions and values are equal. */
+/** Returns random records in key order, many of them with equal versions or values. */
 function recordsOf(count: number): VersionedRecord[] {
   const prng = createPrng(count + 1);
   return Array.from({ length: count }, (_, i) =>
@@ -30,8 +30,8 @@ const fields = {
   [sortTarget.value]: "value",
 } as const;
 
-describe("inOrder", () => {
-  it("gives what a stable sort gives, whatever the number of records and the limit, and equal ones in key order", () => {
+describe("sortRecords", () => {
+  it("matches a stable sort for every target and order, with any number of records and any limit", () => {
     for (const count of [0, 1, 4_096, 9_000]) {
       for (const [target, field] of Object.entries(fields)) {
         for (const order of [sortOrder.ascend, sortOrder.descend]) {
@@ -60,10 +60,10 @@ describe("inOrder", () => {
     }
   });
 
-  it("lets others have a turn every few thousand records", () => {
+  it("yields to the event loop every few thousand records", () => {
     const steps = sortRecords(recordsOf(40_000), rangeOf("a", { sortTarget: sortTarget.value }), 8_192);
-    let turns = 0;
-    while (!steps.next().done) turns++;
-    assert.ok(turns >= 9, `${turns}`);
+    let yields = 0;
+    while (!steps.next().done) yields++;
+    assert.ok(yields >= 9, `${yields}`);
   });
 });

@@ -4,17 +4,19 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { isAffordable, keysVisited } from "../../../../../src/server/mvcc/txn/txn-budget.ts";
 import { bytes, compareOf, op, rangeOf, txnOf } from "../store-fixture.ts";
 
-/** Every interval has a fifth of the budget; one of the past twice as much. */
+/** In these tests, every interval holds a fifth of the key limit, and twice that at a past revision. */
 const fifth = limits.txnKeysMax / 5;
 const fits = (request: Partial<TxnRequest>): boolean =>
-  isAffordable(txnOf(request), limits.txnKeysMax, (_interval, isPast) => (isPast ? 2 * fifth : fifth));
+  isAffordable(txnOf(request), limits.txnKeysMax, (_interval, isHistorical) =>
+    isHistorical ? 2 * fifth : fifth,
+  );
 const times = <T>(count: number, item: T): T[] => Array.from({ length: count }, () => item);
 
 const range = op.range("a", { rangeEnd: "b" });
 const compare = compareOf("a", { rangeEnd: bytes("b") });
 
-describe("The budget of a transaction", () => {
-  it("has txnKeysMax for compares, ranges and deletes together, of both branches and of nested transactions (etcd PR 22139)", () => {
+describe("The key limit of a transaction", () => {
+  it("applies txnKeysMax to the sum of compares, ranges and deletes in both branches and nested transactions (etcd PR 22139)", () => {
     assert.equal(fits({ compare: [compare], success: [range], failure: [op.del("a", "b"), range] }), true);
     assert.equal(fits({ compare: times(5, compare) }), false);
     assert.equal(fits({ success: times(5, range) }), false);
@@ -25,7 +27,7 @@ describe("The budget of a transaction", () => {
     assert.equal(fits({ success: [...times(2, nested), range] }), false);
   });
 
-  it("is not for single keys: the size of a request bounds those", () => {
+  it("is not reached by many single-key operations, which the request size already limits", () => {
     const single = [op.put("a"), op.range("a"), op.del("a")];
     assert.equal(
       fits({ compare: times(50_000, compareOf("a")), success: times(50_000, single).flat() }),
@@ -33,7 +35,7 @@ describe("The budget of a transaction", () => {
     );
   });
 
-  it("counts what the transaction itself has put", () => {
+  it("counts the keys that the transaction itself puts towards later ranges", () => {
     const intervals: RequestOp[] = times(1_000, range);
     const countNone = (): number => 0;
     assert.equal(
@@ -54,16 +56,16 @@ describe("The budget of a transaction", () => {
     );
   });
 
-  it("takes a range for the keys that it looks at", () => {
+  it("charges a range for the keys that it must examine", () => {
     const visited = (rest: Parameters<typeof rangeOf>[1]): number =>
       keysVisited(rangeOf("a", { rangeEnd: "b", ...rest }), 1_000);
     assert.equal(visited({}), 1_000);
     assert.equal(visited({ limit: 10 }), 11);
     assert.equal(visited({ limit: 5_000 }), 1_000);
-    assert.equal(visited({ limit: 10, sortOrder: 2 }), 1_000, "all are sorted");
-    assert.equal(visited({ limit: 10, minModRevision: 5 }), 1_000, "all are filtered");
-    assert.equal(visited({ countOnly: true }), 1, "counts are kept");
-    assert.equal(visited({ countOnly: true, revision: 7 }), 1_000, "but not those of the past");
+    assert.equal(visited({ limit: 10, sortOrder: 2 }), 1_000, "sorting examines all keys");
+    assert.equal(visited({ limit: 10, minModRevision: 5 }), 1_000, "filtering examines all keys");
+    assert.equal(visited({ countOnly: true }), 1, "the current count needs no scan");
+    assert.equal(visited({ countOnly: true, revision: 7 }), 1_000, "a count at a past revision needs a scan");
     assert.equal(fits({ success: times(3, op.range("a", { rangeEnd: "b", revision: 7, limit: 1 })) }), false);
   });
 });

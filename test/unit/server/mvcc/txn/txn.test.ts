@@ -29,7 +29,7 @@ function run({ store }: StoreFixture, request: Partial<TxnRequest>): string[] {
   return store.txn(txnOf(request)).responses.map(describeOp);
 }
 
-/** A response in short: kind, header revision, what came back. */
+/** Formats a response as its kind, its header's revision and its result. */
 function describeOp(operation: ResponseOp): string {
   const { response } = operation;
   const at = `${operation.case}@${response.header?.revision}`;
@@ -41,7 +41,7 @@ function describeOp(operation: ResponseOp): string {
 }
 
 describe("txn", () => {
-  it("runs the branch that the compares choose and says which", () => {
+  it("runs the branch that the compares select, and reports it in succeeded", () => {
     const fixture = createStore();
     const request = txnOf({
       compare: [isMissing("a")],
@@ -56,10 +56,10 @@ describe("txn", () => {
     assert.deepEqual(second.responses.map(describeOp), ["range@2 a=1"]);
   });
 
-  it("all changes share one revision and each sees those before it", () => {
+  it("gives all changes one revision, and lets each operation see the earlier ones", () => {
     const fixture = createStore();
     fixture.store.put(putOf("a", "0"));
-    const answers = run(fixture, {
+    const responses = run(fixture, {
       success: [
         op.range("a"),
         op.del("nothing"),
@@ -71,7 +71,7 @@ describe("txn", () => {
         op.range("a", { rangeEnd: "z", revision: 2 }),
       ],
     });
-    assert.deepEqual(answers, [
+    assert.deepEqual(responses, [
       "range@2 a=0",
       "deleteRange@2 0",
       "put@3",
@@ -84,7 +84,7 @@ describe("txn", () => {
     assert.equal(fixture.store.currentRevision, 3);
   });
 
-  it("a transaction that changes nothing leaves the revision and answers with the current one", () => {
+  it("keeps and returns the current revision if nothing changes", () => {
     const fixture = createStore();
     fixture.store.put(putOf("a"));
     const response = fixture.store.txn(
@@ -95,19 +95,19 @@ describe("txn", () => {
     assert.deepEqual(fixture.store.txn(txnOf({})).responses, []);
   });
 
-  it("nested compares see the state before the whole transaction", () => {
+  it("evaluates nested compares against the state before the whole transaction", () => {
     const fixture = createStore();
-    const answers = run(fixture, {
+    const responses = run(fixture, {
       success: [
         op.put("a", "1"),
         op.txn({ compare: [isMissing("a")], success: [op.put("b")], failure: [op.put("c")] }),
         op.range("a", { rangeEnd: "z" }),
       ],
     });
-    assert.deepEqual(answers, ["put@2", "txn@0 [put@2]", "range@2 a=1,b="]);
+    assert.deepEqual(responses, ["put@2", "txn@0 [put@2]", "range@2 a=1,b="]);
   });
 
-  it("a nested answer has an empty header, inner ones only a revision", () => {
+  it("gives a nested transaction's response an empty header", () => {
     const { store } = createStore();
     const response = store.txn(
       txnOf({
@@ -125,7 +125,7 @@ describe("txn", () => {
     assert.deepEqual(response.header, { clusterId: 0n, memberId: 0n, revision: 2, raftTerm: 0 });
   });
 
-  it("what any operation of the path would meet is met before the first change, in order of the operations", () => {
+  it("reports the first error of the chosen operations before changing anything", () => {
     const fixture = createStore();
     const { store } = fixture;
     for (let i = 0; i < 5; i++) store.put(putOf("a", String(i)));
@@ -133,7 +133,11 @@ describe("txn", () => {
     const code = (...success: TxnRequest["success"]): string => codeOf(() => store.txn(txnOf({ success })));
     const ok = op.put("b");
     assert.equal(code(ok, op.range("a", { revision: 3 })), "compacted");
-    assert.equal(code(ok, op.range("a", { revision: 7 })), "futureRevision", "not even the one it makes");
+    assert.equal(
+      code(ok, op.range("a", { revision: 7 })),
+      "futureRevision",
+      "the revision that the transaction creates is not readable yet",
+    );
     assert.equal(code(ok, op.put("a", "", { lease: 9n })), "leaseNotFound");
     assert.equal(code(ok, op.put("x", "", { ignoreValue: true })), "keyNotFound");
     assert.equal(code(op.put("x", "", { ignoreLease: true, lease: 0n })), "keyNotFound");
@@ -151,10 +155,10 @@ describe("txn", () => {
       code(op.put("x"), op.txn({ compare: [isMissing("a")], success: [op.put("y", "", { lease: 9n })] })),
       "none",
     );
-    assert.equal(store.currentRevision, 7, "only the last one has happened");
+    assert.equal(store.currentRevision, 7, "only the last transaction must have been applied");
   });
 
-  it("a put of a key that the same transaction made does not count as one that has a value to keep", () => {
+  it("rejects a put with ignore_value of a missing key in a nested transaction, without applying earlier puts", () => {
     const { store } = createStore();
     const success = [
       op.txn({ success: [op.put("a", "1")] }),
@@ -167,7 +171,7 @@ describe("txn", () => {
     assert.equal(store.currentRevision, 1);
   });
 
-  it("a negative revision reads the newest, until it is below the compact revision", () => {
+  it("reads the current state for a negative revision, unless that is below the compact revision", () => {
     const fixture = createStore();
     fixture.store.put(putOf("a", "1"));
     const read = txnOf({ success: [op.range("a", { revision: -1 })] });
@@ -184,7 +188,7 @@ describe("txn", () => {
     );
   });
 
-  it("a put, and a delete of it with an open end, are two changes of one revision", () => {
+  it("applies a put and an open-ended delete of the same key in order within one revision", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     store.txn(txnOf({ success: [op.put("a", "2"), op.del("a", "\0")] }));
@@ -197,7 +201,7 @@ describe("txn", () => {
     assert.equal(store.range(rangeOf("a", { revision: 4 })).kvs[0]?.value, "3");
   });
 
-  it("prev_kv of a put and of a delete is what was there just before", () => {
+  it("returns as prev_kv the state just before each operation", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     const response = store.txn(
@@ -222,7 +226,7 @@ describe("txn", () => {
     );
   });
 
-  it("a read transaction compares, reads at the current revision and changes nothing", () => {
+  it("runs a read-only transaction at the current revision, and fails an assertion on any other operation", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     const request = txnOf({
@@ -238,7 +242,7 @@ describe("txn", () => {
     assert.throws(() => store.readTxn(txnOf({ success: [op.txn({})] })), { name: "AssertionError" });
   });
 
-  it("what validation must have refused stops the process before it changes anything", () => {
+  it("fails an assertion, without creating a revision, on a request that validation should have rejected", () => {
     const { store } = createStore();
     let request = txnOf({ success: [op.put("a")] });
     for (let level = 0; level < limits.txnDepthMax; level++)

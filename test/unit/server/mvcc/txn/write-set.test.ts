@@ -12,80 +12,100 @@ describe("assertNoDuplicates", () => {
   const cases: [name: string, operations: RequestOp[], expected: boolean][] = [
     ["two puts of one key", [op.put("a"), op.put("a")], true],
     ["puts of different keys", [op.put("a"), op.put("b")], false],
-    ["a put and a delete of the key, in either order", [op.put("a"), op.del("a")], true],
-    ["a delete and a put of the key", [op.del("a"), op.put("a")], true],
+    ["a put followed by a delete of the same key", [op.put("a"), op.del("a")], true],
+    ["a delete followed by a put of the same key", [op.del("a"), op.put("a")], true],
     ["a put within a deleted range", [op.del("a", "c"), op.put("b")], true],
-    ["a put at the end of a deleted range", [op.del("a", "c"), op.put("c")], false],
-    ["a put beside an empty range", [op.del("c", "a"), op.put("b")], false],
+    ["a put of the exclusive end of a deleted range", [op.del("a", "c"), op.put("c")], false],
+    ["a put together with a delete of an empty range", [op.del("c", "a"), op.put("b")], false],
     ["deletes that overlap", [op.del("a", "c"), op.del("b", "d"), op.del("b"), op.del("b")], false],
-    ["a put in deletes that overlap each other", [op.del("a", "c"), op.del("b", "e"), op.put("d")], true],
-    ["a put between deletes that touch", [op.del("a", "b"), op.del("b", "c"), op.put("b")], true],
-    ["a put between deletes that do not touch", [op.del("a", "b"), op.del("c", "d"), op.put("b")], false],
+    ["a put within two overlapping deleted ranges", [op.del("a", "c"), op.del("b", "e"), op.put("d")], true],
     [
-      "a put in the shorter of two deletes from one key",
+      "a put at the boundary of two adjacent deleted ranges",
+      [op.del("a", "b"), op.del("b", "c"), op.put("b")],
+      true,
+    ],
+    ["a put in the gap between two deleted ranges", [op.del("a", "b"), op.del("c", "d"), op.put("b")], false],
+    [
+      "a put within only the longer of two deleted ranges with the same start",
       [op.del("a", "d"), op.del("a", "b"), op.put("c")],
       true,
     ],
-    ["ranges of the key that is put", [op.range("a"), op.put("a"), op.range("a")], false],
-    ["a nested put of a key put here", [op.put("a"), op.txn({ success: [op.put("a")] })], true],
-    ["a nested put of a key deleted here", [op.txn({ success: [op.put("a")] }), op.del("a")], true],
-    ["a put here of a key deleted in a nested one", [op.put("a"), op.txn({ failure: [op.del("a")] })], true],
-    ["the same key in both branches", [op.txn({ success: [op.put("a")], failure: [op.put("a")] })], false],
+    ["reads of a key that is also put", [op.range("a"), op.put("a"), op.range("a")], false],
+    ["a nested put of a key that the parent puts", [op.put("a"), op.txn({ success: [op.put("a")] })], true],
     [
-      "the same key in nested siblings",
+      "a nested put of a key that the parent deletes",
+      [op.txn({ success: [op.put("a")] }), op.del("a")],
+      true,
+    ],
+    [
+      "a put of a key that a nested transaction deletes",
+      [op.put("a"), op.txn({ failure: [op.del("a")] })],
+      true,
+    ],
+    [
+      "puts of the same key in both branches of a nested transaction",
+      [op.txn({ success: [op.put("a")], failure: [op.put("a")] })],
+      false,
+    ],
+    [
+      "puts of the same key in two sibling transactions",
       [op.txn({ success: [op.put("a")] }), op.txn({ failure: [op.put("a")] })],
       true,
     ],
     [
-      "a delete in one sibling, a put of the key in a later one",
+      "a delete in one nested transaction and a put of the key in a later one",
       [op.txn({ success: [op.del("a", "c")] }), op.txn({ success: [op.put("b")] })],
       true,
     ],
     [
-      "a put in one sibling, a delete of the key in a later one",
+      "a put in one nested transaction and a delete of the key in a later one",
       [op.txn({ success: [op.put("b")] }), op.txn({ success: [op.del("a", "c")] })],
       false,
     ],
     [
-      "a put in one branch and a delete in the other",
+      "a put in one branch and a delete of the key in the other",
       [op.txn({ success: [op.put("a")], failure: [op.del("a")] })],
       false,
     ],
     [
-      "the key in both branches and put here too",
+      "a put of a key that both branches of a nested transaction also put",
       [op.txn({ success: [op.put("a")], failure: [op.put("a")] }), op.put("a")],
       true,
     ],
-    ["two levels down", [op.put("a"), op.txn({ failure: [op.txn({ failure: [op.put("a")] })] })], true],
-    ["a put beside a delete with an open end, as etcd has it", [op.put("a"), op.del("a", "\0")], false],
     [
-      "a put that keeps its value beside a delete with an open end below it",
+      "a duplicate put nested two levels deep",
+      [op.put("a"), op.txn({ failure: [op.txn({ failure: [op.put("a")] })] })],
+      true,
+    ],
+    ["a plain put within an open-ended delete, as etcd does", [op.put("a"), op.del("a", "\0")], false],
+    [
+      "a put with ignore_value within an open-ended delete",
       [op.del("a", "\0"), op.put("b", "", { ignoreValue: true })],
       true,
     ],
     [
-      "a nested put that keeps its lease beside a delete with an open end below it",
+      "a nested put with ignore_lease within an open-ended delete",
       [op.txn({ success: [op.put("b", "", { ignoreLease: true })] }), op.del("c", "\0"), op.del("a", "\0")],
       true,
     ],
     [
-      "a put that keeps its value beside a delete with an open end above it",
+      "a put with ignore_value below the start of an open-ended delete",
       [op.txn({ success: [op.del("c", "\0")] }), op.put("b", "", { ignoreValue: true })],
       false,
     ],
   ];
   for (const [name, operations, expected] of cases) {
-    it(`${expected ? "refuses" : "accepts"} ${name}`, () => {
+    it(`${expected ? "rejects" : "accepts"} ${name}`, () => {
       assert.equal(isDuplicate(operations), expected);
       assert.equal(isDuplicate([], operations), expected);
     });
   }
 
-  it("judges the success and the failure list apart", () => {
+  it("checks the success and failure branches separately", () => {
     assert.equal(isDuplicate([op.put("a")], [op.put("a"), op.del("b")]), false);
   });
 
-  it("agrees with etcd's rule written out over all pairs", () => {
+  it("agrees with a naive implementation of etcd's rule on random transactions", () => {
     const key = fc.constantFrom("a", "b", "c", "d");
     const { list } = fc.letrec<{ list: RequestOp[]; operation: RequestOp }>((tie) => ({
       list: fc.array(tie("operation"), { maxLength: 3 }),
@@ -106,19 +126,19 @@ describe("assertNoDuplicates", () => {
         },
       ),
     }));
-    let refused = 0;
+    let rejected = 0;
     fc.assert(
       fc.property(list, (operations) => {
         const expected = naiveCollect(operations) === undefined;
-        if (expected) refused++;
+        if (expected) rejected++;
         assert.equal(isDuplicate(operations), expected);
       }),
       { numRuns: 2_000 },
     );
-    assert.ok(refused > 200 && refused < 1_800, `${refused} of 2000 were refused`);
+    assert.ok(rejected > 200 && rejected < 1_800, `${rejected} of 2000 were rejected`);
   });
 
-  it("takes the largest transaction a request can hold in well under a second", () => {
+  it("checks 76,000 deeply nested operations within three seconds", () => {
     const few = (prefix: string, count: number): RequestOp[] =>
       Array.from({ length: count }, (_, i) => {
         const key = `${prefix}${String.fromCharCode(97 + i)}`;
@@ -136,7 +156,10 @@ describe("assertNoDuplicates", () => {
   });
 });
 
-/** Puts and deletes of a list by etcd's rule, each pair looked at; undefined: a duplicate. Open ends forbid nothing. */
+/**
+ * Returns the puts and deletes of a list, or undefined if it has a duplicate, by comparing all pairs.
+ * Open-ended deletes conflict with nothing.
+ */
 function naiveCollect(operations: RequestOp[]): { puts: string[]; deletes: [string, string][] } | undefined {
   const puts: string[] = [];
   const deletes: [string, string][] = [];

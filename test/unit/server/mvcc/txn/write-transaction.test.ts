@@ -16,7 +16,7 @@ function createTransactions(): {
 }
 
 describe("WriteTransaction", () => {
-  it("numbers its changes from 0 and moves on by one revision with the first of them", () => {
+  it("numbers its changes from 0, and increments the revision with the first change", () => {
     const writes = createTransactions().at(4);
     assert.equal(writes.revision, 4);
     writes.deleteKey(bytes("x"));
@@ -36,7 +36,7 @@ describe("WriteTransaction", () => {
     );
   });
 
-  it("keeps the creation and counts the version while a key lives, and starts anew after a delete", () => {
+  it("keeps createRevision and increments version for an existing key, and resets both after a delete", () => {
     const { at, engine } = createTransactions();
     const versions: (number[] | undefined)[] = [];
     for (const [revision, isPut] of [true, true, false, true].entries()) {
@@ -49,7 +49,7 @@ describe("WriteTransaction", () => {
     assert.deepEqual(versions, [[2, 2, 1], [2, 3, 2], undefined, [5, 5, 1]]);
   });
 
-  it("a put moves the key between leases: attach, move, keep, detach", () => {
+  it("attaches, moves, keeps and detaches a key's lease on put", () => {
     const { at, leases } = createTransactions();
     const attachedAfter = (revision: number, ...args: Parameters<typeof putOf>): string => {
       at(revision).put(putOf(...args));
@@ -63,7 +63,7 @@ describe("WriteTransaction", () => {
     assert.equal(attachedAfter(6, "a", "y", { ignoreLease: true }), "|");
   });
 
-  it("ignore_value keeps the value, ignore_lease the lease, both make a new version", () => {
+  it("keeps the value with ignore_value and the lease with ignore_lease, and still creates a new version", () => {
     const { at, engine } = createTransactions();
     at(1).put(putOf("a", "v", { lease: 1n }));
     at(2).put(putOf("a", "", { ignoreValue: true, ignoreLease: true }));
@@ -71,7 +71,7 @@ describe("WriteTransaction", () => {
     assert.deepEqual([latest?.value, latest?.lease, latest?.version, latest?.modRevision], ["v", 1n, 2, 3]);
   });
 
-  it("a delete detaches the lease", () => {
+  it("detaches a key from its lease on delete", () => {
     const { at, leases } = createTransactions();
     const writes = at(1);
     writes.put(putOf("a", "", { lease: 1n }));
@@ -82,7 +82,7 @@ describe("WriteTransaction", () => {
     assert.deepEqual(leases.keysOf(1n), []);
   });
 
-  it("all records of a key share the string of its first one", () => {
+  it("gives all records of a key the same key string", () => {
     const { at, engine } = createTransactions();
     at(1).put(putOf("a"));
     at(2).put(putOf("a"));
@@ -94,7 +94,7 @@ describe("WriteTransaction", () => {
 });
 
 describe("assertPuttable", () => {
-  it("asks for the lease first, then for the key to keep something from", () => {
+  it("reports a missing lease before a missing key for ignore_value or ignore_lease", () => {
     const { leases, engine, at } = createTransactions();
     const code = (...args: Parameters<typeof putOf>): string =>
       codeOf(() => assertPuttable(putOf(...args), engine, leases));
