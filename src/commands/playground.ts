@@ -118,7 +118,7 @@ async function observe({ endpoints }: LocalCluster): Promise<ClusterObserver> {
   return new ClusterObserver({
     library,
     connect: { endpoints },
-    sampleWaitMs: sampleWaitMs,
+    sampleWaitMs,
     timeoutMs: requestTimeoutMs,
     graceMs,
   });

@@ -61,7 +61,7 @@ async function readCertificates(path: string): Promise<CertificateInfo[]> {
       hosts: (subjectAltName ?? "")
         .split(", ")
         .flatMap((name) => name.match(/(?<=^(DNS|IP Address):).+/)?.[0] ?? []),
-      endsWallMs: Date.parse(validTo),
+      expiresWallMs: Date.parse(validTo),
     };
   });
 }

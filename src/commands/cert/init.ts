@@ -48,18 +48,18 @@ Running members reload their certificates automatically. To renew certificates, 
     const out = this.outputFor(flags);
     const owners = (argv as string[]).map(parseOwner);
     const {
-      ca: authority,
+      ca: clientCa,
       peerCa,
       certificates,
     } = await makeCertificates(owners, {
       ...{ folder: flags.dir, days: flags.days, isOverwriting: flags.overwrite },
     });
-    const dateOf = ({ endsWallMs }: { readonly endsWallMs: number }): string =>
-      new Date(endsWallMs).toISOString().slice(0, 10);
+    const dateOf = ({ expiresWallMs }: { readonly expiresWallMs: number }): string =>
+      new Date(expiresWallMs).toISOString().slice(0, 10);
     if (out.isJson) {
-      const recordOf = (ca: typeof authority) => ({ cert: ca.certPath, isNew: ca.isNew, ends: dateOf(ca) });
+      const recordOf = (ca: typeof clientCa) => ({ cert: ca.certPath, isNew: ca.isNew, ends: dateOf(ca) });
       await out.json({
-        authority: recordOf(authority),
+        authority: recordOf(clientCa),
         ...(peerCa && { peerAuthority: recordOf(peerCa) }),
         certificates: certificates.map((each) => ({
           ...{ name: each.name, hosts: [...each.hosts], cert: each.certPath, key: each.keyPath },
@@ -68,7 +68,7 @@ Running members reload their certificates automatically. To renew certificates, 
       });
       return;
     }
-    const cas = peerCa === undefined ? [authority] : [authority, peerCa];
+    const cas = peerCa === undefined ? [clientCa] : [clientCa, peerCa];
     const written = [...cas.filter(({ isNew }) => isNew), ...certificates];
     const rows = written.map((each) => [
       each.certPath,
