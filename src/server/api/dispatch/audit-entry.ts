@@ -36,7 +36,7 @@ export class AuditEntry {
 
   /**
    * Records the decoded request, which must not contain a password. Only the first one counts: a Lock call, for example,
-   * goes on to execute transactions of its own.
+   * also executes transactions of its own.
    */
   setRequest(request: object): void {
     if (this.#request !== undefined) return;

@@ -156,7 +156,7 @@ async function outcomeOf(client: ApiClient, rpc: string, request: Json, caller: 
   };
   const failure = await failureOf(read());
   if (methodOf(rpc).responseStream) call.close();
-  return { answers: responses, failure };
+  return { responses, failure };
 }
 
 /** Converts a watch's cancel reason, which names the status code, to a Failure. */
@@ -190,7 +190,7 @@ async function check(client: ApiClient, rpc: string, testCase: Case, caller: str
     assert.match(outcome.failure ?? "", testCase.fails);
   else assert.equal(outcome.failure, rejection, `${what}: ${outcome.failure}, not ${rejection}`);
   if (rejection !== undefined)
-    assert.ok(revealed.length === 0 && outcome.answers.every((each) => each["canceled"]));
+    assert.ok(revealed.length === 0 && outcome.responses.every((each) => each["canceled"]));
   else if (testCase.returnsData) assert.notDeepEqual(revealed, [], `no key or value was returned to ${what}`);
 }
 

@@ -12,6 +12,7 @@ import type { Http2Stream } from "./stream.ts";
 
 /** Secret seed for hashing stream ids. Clients choose the ids and could otherwise force collisions. */
 const STREAM_HASH_SECRET = secretUint32();
+/** Number of closed streams that are remembered. */
 const REMEMBERED = 256;
 
 /**

@@ -118,7 +118,7 @@ describe("Simple tokens", () => {
       assert.equal(await tokens.verify(await tokens.issue({ ...caller, checkedAt: 8 })), undefined);
     });
 
-    it("are rejected for a user who has no password or does not exist", async () => {
+    it("are rejected for a user that has no password or does not exist", async () => {
       const tokens = tokensOf("");
       assert.equal(await tokens.verify(await tokens.issue(caller)), undefined);
       assert.equal(await tokens.verify(await tokens.issue({ ...caller, user: "unknown" })), undefined);

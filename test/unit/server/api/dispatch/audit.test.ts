@@ -41,7 +41,7 @@ describe("The audit log", () => {
   const longestLineBytes = (): number =>
     Math.max(...lines.map((line) => Buffer.byteLength(JSON.stringify(line))));
 
-  /** Enables authentication with the users root and alice, who has no permissions. Returns their metadata. */
+  /** Enables authentication with the users root and alice (without permissions). Returns their metadata. */
   async function enableAuth(): Promise<{ token: string }[]> {
     const users = ["root", "alice"].map((name) => ({ name, password: "secret" }));
     for (const user of users)

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { callOf, FramePeer, frameOf } from "../frame-peer.ts";
 
-const { initialWindowSize } = setting;
+export const { initialWindowSize } = setting;
 export const nothing = Buffer.alloc(0);
 export const echoed = (stream: number, bytes = 5): string[] => [
   `HEADERS ${stream}`,

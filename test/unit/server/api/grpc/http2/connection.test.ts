@@ -21,7 +21,15 @@ import {
   uint32,
   windowUpdate,
 } from "../frame-peer.ts";
-import { assertServes, echoed, nothing, opened, timesOf, unknownFrame } from "./connection-fixture.ts";
+import {
+  assertServes,
+  echoed,
+  initialWindowSize,
+  nothing,
+  opened,
+  timesOf,
+  unknownFrame,
+} from "./connection-fixture.ts";
 
 describe("Connection", () => {
   describe("connection preface", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readSettings } from "../../../../../../src/server/api/grpc/http2/control-frames.ts";
 import { ConnectionError, http2Error, setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { callOf, contentOf, pingFrame, settingsFrame, uint32, windowUpdate } from "../frame-peer.ts";
-import { assertServes, echoed, nothing, opened, timesOf } from "./connection-fixture.ts";
+import { assertServes, echoed, initialWindowSize, nothing, opened, timesOf } from "./connection-fixture.ts";
 
 describe("ControlFrames", () => {
   describe("SETTINGS", () => {
