@@ -66,7 +66,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     }
     for (const wrong of ["", " --initial-cluster-token another"]) {
       const rejected = await hosts.serve(third + wrong);
-      assert.match(rejected.output, /waits for this member.*\n?.*--initial-cluster-state=existing/s);
+      assert.match(rejected.output, /expects this member.*\n?.*--initial-cluster-state=existing/s);
     }
     await runNextBlock();
   },
@@ -83,7 +83,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     await hosts.stop("n2");
     await hosts.stop("n3");
     const swapped = await hosts.serve(`${second} --data-dir n3.metastore`);
-    assert.match(swapped.output, /is the data directory of member n3 .* the flags are those of member n2/);
+    assert.match(swapped.output, /is the data directory of member n3 .* the flags describe member n2/);
     await runNextBlock();
   },
   "Members have inconsistent data": async ({ hosts, runNextBlock }) => {

@@ -134,7 +134,7 @@ describe("membership commands against three servers", function () {
     await assert.rejects(wiped, /has already been bootstrapped/);
     await assert.rejects(
       start(4, peerUrls, "--join"),
-      /member count is unequal: the flags name 4, the cluster has 3/,
+      /member count is unequal: the flags list 4, the cluster has 3/,
     );
     await assert.rejects(start(4, peerUrls), /cluster ID mismatch/);
   });

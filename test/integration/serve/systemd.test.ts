@@ -61,7 +61,7 @@ describe("systemd readiness notification", function () {
     const ports = await freePorts(2);
     const cluster = `--cluster=${ports.map((port) => `http://127.0.0.1:${port}`).join()}`;
     const log = await start(serve(0, cluster, "--id=1"), env);
-    await lineWith("speaking with other members", log);
+    await lineWith("listening for peer connections", log);
     await new Promise((resolve) => setTimeout(resolve, 1_000));
     assert.deepEqual(received, ["bound"]);
     await start(serve(0, cluster, "--id=2"));

@@ -18,8 +18,8 @@ export type Mistake = (typeof mistakes)[number];
 /** By what the member says when it refuses, the operator knows what to do. */
 const refusals = {
   startedBefore: /has already been bootstrapped, and the data directory does not hold its data/,
-  directoryOfOther: /is the data directory of .*, and the flags are those of/,
-  runsElsewhere: /runs already, at .* is a copy of its data directory/,
+  directoryOfOther: /is the data directory of .*, but the flags describe/,
+  runsElsewhere: /is already running at .* is a copy of its data directory/,
   olderCopy: /this member has lost entries of its log/,
 } as const;
 

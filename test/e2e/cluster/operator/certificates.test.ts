@@ -63,7 +63,7 @@ describe("the certificates of members, as operators replace them", function () {
   const taken = (times: number): Promise<unknown> =>
     until(`all members have taken new certificates ${times} times`, 10_000, async () => {
       // One line for the side of clients, one for that of members.
-      const lines = members.map((member) => member.logged("took new certificates"));
+      const lines = members.map((member) => member.logged("reloaded the TLS certificates"));
       return lines.every((count) => count >= 2 * times) || undefined;
     });
 

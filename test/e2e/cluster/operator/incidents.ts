@@ -157,7 +157,7 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
   });
 
   await hosts.runBlock(`metastore member add n3 --peer-urls ${peerUrl(3)} --learner`);
-  await assertStartFails(hosts, third, /waits for this member.*--initial-cluster-state=existing/s);
+  await assertStartFails(hosts, third, /expects this member.*--initial-cluster-state=existing/s);
   await hosts.runBlock(`${blockOf("A new member does not join")}metastore member promote n3`);
 }
 

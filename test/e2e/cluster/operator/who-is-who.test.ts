@@ -75,7 +75,7 @@ describe("Members whose data is not what their flags say", function () {
     const isNamed = (host: Host): boolean => {
       const log = logOf(host);
       return (
-        log.lastIndexOf("ready to serve client requests") > log.lastIndexOf("speaking with other members")
+        log.lastIndexOf("ready to serve client requests") > log.lastIndexOf("listening for peer connections")
       );
     };
     while (!started.every(isNamed)) await delay(20);
@@ -231,7 +231,7 @@ describe("Members whose data is not what their flags say", function () {
   }
 
   const waitings = (host: Host): number =>
-    logOf(host).split("this member waits and serves nothing").length - 1;
+    logOf(host).split("not serving: this member has no data").length - 1;
 
   async function beginAnew(host: Host, token: string): Promise<void> {
     await host.process.stop();
@@ -295,7 +295,7 @@ describe("Members whose data is not what their flags say", function () {
     spawn("memory", empty);
     await until("it waits for the others", 20_000, () => existsSync(join(empty.dataDir, "member")));
     spawn("memory", restored);
-    assert.match(await lastWords(empty), /waits for this member.*--initial-cluster-state=existing/s);
+    assert.match(await lastWords(empty), /expects this member.*--initial-cluster-state=existing/s);
     spawn("memory", { ...empty, isJoining: true });
     await ready(restored, empty);
     assert.deepEqual(await keysAt(empty), ["base"]);
@@ -395,7 +395,7 @@ describe("Members whose data is not what their flags say", function () {
     await ready(first);
     hosts.push(copy);
     spawn("memory", copy);
-    assert.match(await lastWords(copy), /member m1 .* runs already, at http.*metastore member add/s);
+    assert.match(await lastWords(copy), /member m1 .* is already running at http.*metastore member add/s);
   });
 
   it("a member whose copy has gone on while it was down is not heard, and ends", async () => {

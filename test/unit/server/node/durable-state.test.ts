@@ -173,7 +173,7 @@ describe("DurableState (a member with the disk engine)", function () {
     await other.settle(other.member.close());
     await disk.settle(disk.member.close());
     disk.database = other.database?.reboot("clean", { seed: 3 });
-    await assert.rejects(disk.start(), /the database is at log index \d+, and the log ends at \d+/);
+    await assert.rejects(disk.start(), /the database is at log index \d+, but the log ends at index \d+/);
   });
 });
 
