@@ -278,7 +278,7 @@ export class NodeParts {
       open: () => this.#openState(),
       committed: () => this.raw.committed,
       term: () => this.raw.term,
-      validateMessage: (message) => this.raw.objectionTo(message),
+      validateMessage: (message) => this.raw.validateMessage(message),
       step: (message) => this.raftLoop.receive([message]),
       onRestored: () => this.#host.snapshotInstalled(),
       sync: () => durable?.sync() ?? Promise.resolve(),

@@ -1,3 +1,5 @@
+/** Options of the Raft core, with their defaults and validation. Corresponds to `Config` in etcd-io/raft. */
+
 import { assert } from "../../lib/assert.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
@@ -6,62 +8,96 @@ import { createRaftLogger, type RaftLogger } from "./logger.ts";
 import { type ConfState, type HardState, LOCAL_APPEND, LOCAL_APPLY, NONE } from "./types.ts";
 
 /**
- * How reads are confirmed. safe: a round of heartbeats to a quorum. leaseBased: by the clock alone, which needs
- * checkQuorum and clocks that drift little.
+ * How a leader confirms that it is still the leader before serving a linearizable read (Raft dissertation,
+ * section 6.4).
+ *
+ * - `safe`: exchanges heartbeats with a quorum.
+ * - `leaseBased`: relies on the leader lease, which requires `checkQuorum` and bounded clock drift.
  */
 export const readOnlyOption = { safe: "safe", leaseBased: "leaseBased" } as const;
 export type ReadOnlyOption = (typeof readOnlyOption)[keyof typeof readOnlyOption];
 
 export interface RaftConfig {
   readonly id: bigint;
-  /** Ticks without a leader before an election; drawn anew from [electionTicks, 2 x electionTicks) each time. */
+  /**
+   * Election timeout, in ticks. The effective timeout is randomized within [electionTicks, 2 * electionTicks)
+   * each time.
+   */
   readonly electionTicks: number;
   readonly stableLog: StableLog;
-  /** As found on disk: the hard state, and the configuration of the snapshot that the log starts behind. */
+  /**
+   * The hard state loaded from disk. `confState` below is the configuration in the snapshot that precedes the
+   * log.
+   */
   readonly hardState: HardState;
   readonly confState: ConfState;
-  /** Bytes of entries handed out to apply and not yet applied. */
+  /**
+   * Maximum total size, in bytes, of the committed entries that were passed to the application but are not
+   * applied yet.
+   */
   readonly applyBytesMax: number;
-  /** Bytes proposed and not yet applied beyond which proposals are dropped. */
+  /**
+   * Maximum total size, in bytes, of the proposals that a leader has appended but not applied. Further
+   * proposals are dropped.
+   */
   readonly uncommittedBytesMax: number;
   readonly prng: Prng;
   readonly log: Logger;
 
-  /** Ticks between heartbeats of a leader; 1 when absent. */
+  /** Number of ticks between a leader's heartbeats. Default: 1. */
   readonly heartbeatTicks?: number;
-  /** Last applied entry, when that is later than the snapshot that the log starts behind. */
+  /** Index of the last applied entry. Only needed if it is later than the snapshot that precedes the log. */
   readonly applied?: number;
-  /** Ask whether an election could be won before it disturbs anybody (Raft thesis 9.6); off when absent. */
+  /**
+   * Enables Pre-Vote: a member checks that it could win an election before it increments its term (Raft
+   * dissertation, section 9.6). Default: false.
+   */
   readonly preVote?: boolean;
-  /** A leader that hears of no quorum steps down; a member with a leader ignores elections; off when absent. */
+  /**
+   * Enables CheckQuorum: a leader steps down if it has not heard from a quorum for an election timeout, and a
+   * member that has recently heard from its leader ignores vote requests. Default: false.
+   */
   readonly checkQuorum?: boolean;
   readonly readOnly?: ReadOnlyOption;
-  /** Bytes of entries in one append to a peer, which has at least one; 1 MiB when absent. */
+  /**
+   * Maximum size of the entries in one append message, in bytes. A single larger entry is still sent.
+   * Default: 1 MiB.
+   */
   readonly maxSizePerMessage?: number;
-  /** Appends on their way to one peer, by count and, softly, by bytes; 512 and no limit when absent. */
+  /**
+   * Maximum number of unacknowledged append messages per peer (default: 512). `inflightBytesMax` below is a
+   * soft limit on their total size (default: unlimited).
+   */
   readonly inflightMessagesMax?: number;
   readonly inflightBytesMax?: number;
-  /** A leader that is removed or made a learner stops leading at once; off when absent. */
+  /** Makes a leader step down immediately when it is removed or demoted to a learner. Default: false. */
   readonly stepDownOnRemoval?: boolean;
-  /** A follower drops proposals instead of sending them to the leader; off when absent. */
+  /** Makes a follower drop proposals instead of forwarding them to the leader. Default: false. */
   readonly disableProposalForwarding?: boolean;
-  /** Every membership change enters the log: the caller sees to it that they fit; off when absent. */
+  /**
+   * Appends every proposed configuration change without validating it, so the caller must ensure that it is
+   * valid. Default: false.
+   */
   readonly disableConfChangeValidation?: boolean;
-  /** See Ready; on when absent. */
+  /**
+   * Requests log writes and applies through storage messages instead of `advance()`; see `Ready`. Default:
+   * true.
+   */
   readonly asyncStorageWrites?: boolean;
   /**
-   * Entries and commit indexes go to the peers once per Ready instead of once per proposal and answer; on when
-   * absent. Off, messages are those of raft-core-spec one by one, as the traces want them.
+   * Sends new entries and the commit index to each peer once per Ready, instead of once per proposal and
+   * acknowledgement. Default: true. The trace tests turn this off to get exactly the messages that
+   * etcd-io/raft sends.
    */
   readonly coalesceAppends?: boolean;
-  /** In place of `log`. */
+  /** Receives Raft's log lines instead of `log`, if set. */
   readonly logger?: RaftLogger;
 }
 
-/** A RaftConfig with nothing left open. */
+/** A RaftConfig with all defaults filled in. */
 export type RaftSettings = Required<RaftConfig>;
 
-/** Throws AssertionError for what cannot work (raft-core-spec section 2). */
+/** Fills in the defaults and validates the configuration. Throws AssertionError if it is invalid. */
 export function resolveConfig(config: RaftConfig): RaftSettings {
   const settings: RaftSettings = {
     heartbeatTicks: 1,

@@ -9,7 +9,10 @@ import { type ProgressView, progressState } from "./tracker/progress.ts";
 import { isJoint, type TrackerConfig } from "./tracker/tracker.ts";
 import { type ConfState, type MessageType, messageType, type Role, role } from "./types.ts";
 
-/** Texts of the core's log lines and of the traces (datadriven-format sections 4 and 6). Ids are hexadecimal. */
+/**
+ * Formats Raft values for log lines, exactly as etcd-io/raft does. The trace tests compare this text byte for
+ * byte. Member ids are hexadecimal unless noted otherwise.
+ */
 const messageNames = new Map<MessageType, string>(
   Object.entries(messageType).map(([name, type]) => [type, `Msg${name[0]!.toUpperCase()}${name.slice(1)}`]),
 );
@@ -62,7 +65,7 @@ export function describeConfig(config: TrackerConfig): string {
   return config.autoLeave ? `${text} autoleave` : text;
 }
 
-/** Ids in decimal, here as in the traces. */
+/** Formats a ConfState. Member ids are decimal here, as in etcd-io/raft. */
 export function describeConfState(state: ConfState): string {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = state;
   return `Voters:[${voters.join(" ")}] VotersOutgoing:[${votersOutgoing.join(" ")}] Learners:[${learners.join(" ")}] LearnersNext:[${learnersNext.join(" ")}] AutoLeave:${autoLeave}`;

@@ -1,4 +1,7 @@
-/** Pure consensus: state in, messages out; no I/O, no clock. */
+/**
+ * The Raft consensus algorithm as a deterministic state machine, modelled on etcd-io/raft. It does no I/O and
+ * reads no clock. Start with `RawNode`.
+ */
 export * from "./confchange/conf-change.ts";
 export { type RaftConfig, type ReadOnlyOption, readOnlyOption } from "./config.ts";
 export { MemoryLog, type StableLog } from "./log/memory-log.ts";

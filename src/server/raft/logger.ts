@@ -1,19 +1,22 @@
 import type { Logger } from "../../lib/logger.ts";
 
 /**
- * Where the core's lines go (datadriven-format section 6). Texts are functions: they are made only when somebody
- * wants the line.
+ * Receives the log lines of the Raft core. Each line is passed as a function, so it is only formatted if its
+ * level is enabled.
  */
 export interface RaftLogger {
   debug(text: () => string): void;
-  /** Of level INFO in the traces, and so frequent under load that an operator is spared it. */
+  /**
+   * Logs a line that etcd-io/raft logs at INFO level but that is too frequent under load. The server logs it
+   * at debug level.
+   */
   detail(text: () => string): void;
   info(text: () => string): void;
   warn(text: () => string): void;
   error(text: () => string): void;
 }
 
-/** The lines as lines of the member's log. */
+/** Returns a RaftLogger that writes to the member's logger. */
 export function createRaftLogger(log: Logger): RaftLogger {
   const debug = (text: () => string): void => {
     if (log.isDebugEnabled !== false) log.debug(text());

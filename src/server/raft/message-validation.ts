@@ -1,3 +1,9 @@
+/**
+ * Validates Raft messages from other members before they are stepped. The Raft core trusts its input and
+ * asserts its invariants, so without these checks a faulty or malicious peer could crash this member. This
+ * module also detects, from the leader's heartbeats, that this member has lost log entries.
+ */
+
 import { AssertionError } from "../../lib/assert.ts";
 import { StorageFailure } from "../../lib/errors.ts";
 import { restoreMembership } from "./confchange/changer.ts";
@@ -6,49 +12,56 @@ import type { RaftState } from "./state.ts";
 import { LOCAL_APPEND, LOCAL_APPLY, type Message, messageType, NONE, role, type Snapshot } from "./types.ts";
 
 /**
- * How far ahead the term of another member may be: more elections than a century has seconds. One message that names a
- * term near the end of the numbers would otherwise leave none for the elections after it.
+ * Maximum amount by which a message's term may exceed this member's term. This allows one election per second
+ * for over a century. Without a limit, a single message with a huge term could use up all remaining terms.
  */
 const TERMS_AHEAD_MAX = 2 ** 32;
-/** No term beyond is entered because of a message, however many have come: they are exact below 2^53. */
+/** Highest term accepted from any message. Terms must stay below 2^53 to be exact as JavaScript numbers. */
 const TERM_MAX = Number.MAX_SAFE_INTEGER - TERMS_AHEAD_MAX;
 const INDEX_MAX = Number.MAX_SAFE_INTEGER - 2 ** 32;
 
-/** What a member hands on for another, whose name it keeps. */
-function isHandedOn({ type }: Message): boolean {
+/**
+ * Returns true for the message types that a follower forwards to the leader with the original sender in
+ * `from`.
+ */
+function isForwarded({ type }: Message): boolean {
   return type === messageType.prop || type === messageType.readIndex || type === messageType.transferLeader;
 }
 
 /**
- * Why a message of another member must not be stepped: no sound member would send it, and a rule of this folder would
- * end this one over it. Undefined for all others, also for those that the rules pass over.
+ * Returns the reason to reject a message from another member, or undefined if the message may be stepped. A
+ * message is rejected if no correct member would send it and stepping it could crash this member. Messages
+ * that Raft merely ignores are not rejected.
  */
-export function objectionTo(raft: RaftState, message: Message): string | undefined {
+export function validateMessage(raft: RaftState, message: Message): string | undefined {
   const { type, from, term } = message;
-  if (from === NONE || from === LOCAL_APPEND || from === LOCAL_APPLY) return "it comes from no member";
-  if (from === raft.id && !isHandedOn(message)) return "it says that it comes from this member";
+  if (from === NONE || from === LOCAL_APPEND || from === LOCAL_APPLY)
+    return "the sender id is not a valid member id";
+  if (from === raft.id && !isForwarded(message)) return "the sender id is this member's own id";
   if (type === messageType.prop || type === messageType.readIndex) {
-    if (term !== 0) return "a request that is handed on has no term";
-  } else if (term < 1) return "it has no term";
-  else if (term > TERM_MAX || term > raft.term + TERMS_AHEAD_MAX) return "its term is out of reach";
+    if (term !== 0) return "a forwarded request must not have a term";
+  } else if (term < 1) return "the message has no term";
+  else if (term > TERM_MAX || term > raft.term + TERMS_AHEAD_MAX) return "the term is too far ahead";
   switch (type) {
     case messageType.prop:
-      return message.entries.length === 0 ? "it proposes nothing" : undefined;
+      return message.entries.length === 0 ? "the proposal has no entries" : undefined;
     case messageType.readIndex:
     case messageType.readIndexResp:
-      return message.entries.length === 1 ? undefined : "it speaks of no read, or of several";
+      return message.entries.length === 1 ? undefined : "a read index message must have exactly one entry";
     case messageType.app:
-      return objectionToEntries(message);
+      return validateEntries(message);
     case messageType.heartbeat:
       if (term < raft.term || message.commit <= raft.log.lastIndex()) return undefined;
-      return lossShownBy(raft, message) === undefined ? "it commits entries that nobody has sent" : undefined;
+      return detectLogLoss(raft, message) === undefined
+        ? "the heartbeat commits entries beyond the end of the log"
+        : undefined;
     case messageType.appResp:
       if (raft.role !== role.leader || term !== raft.term || message.reject) return undefined;
       return message.index <= raft.log.lastIndex()
         ? undefined
-        : "it acknowledges entries that nobody has sent";
+        : "the response acknowledges entries beyond the end of the log";
     case messageType.snap:
-      return objectionToSnapshot(raft, message);
+      return validateSnapshot(raft, message);
     case messageType.vote:
     case messageType.voteResp:
     case messageType.preVote:
@@ -58,64 +71,70 @@ export function objectionTo(raft: RaftState, message: Message): string | undefin
     case messageType.timeoutNow:
       return undefined;
     default:
-      return "messages of its type stay within a member";
+      return "this message type is local and must not come from a peer";
   }
 }
 
 /**
- * A leader tells a member to commit what the member has acknowledged, and no more. If that is not there, the log has lost its
- * end. With its vote, candidates could win that lack what is committed: such a member must not go on. The leader may be one
- * that this log does not know yet, or only as a learner: it has lost that too. Undefined: nothing is lost.
+ * Returns a fatal error if a heartbeat shows that this member has lost log entries, and undefined otherwise.
+ *
+ * A heartbeat's commit index never exceeds what the follower has acknowledged. If that entry is missing or
+ * has another term, the follower has lost it. Such a member must stop, because its vote could elect a leader
+ * that lacks committed entries. The sender need not be a known voter, since the lost entries may include the
+ * change that added or promoted it.
  */
-export function lossShownBy(raft: RaftState, message: Message): StorageFailure | undefined {
+export function detectLogLoss(raft: RaftState, message: Message): StorageFailure | undefined {
   const { type, from, term, commit, logTerm } = message;
   if (type !== messageType.heartbeat || term < raft.term) return undefined;
   if (commit > INDEX_MAX || from === raft.id) return undefined;
   const last = raft.log.lastIndex();
   const ownTerm = raft.log.term(commit) ?? 0;
-  // A term that is not told, or not known any more, shows nothing.
-  const isOther = ownTerm > 0 && logTerm > 0 && ownTerm !== logTerm;
-  if (commit <= last && !isOther) return undefined;
-  const end = isOther ? `its entry ${commit} is of term ${ownTerm}` : `it ends at ${last}`;
-  const acknowledged = isOther ? `that of term ${logTerm}` : `${commit}`;
+  // A term of 0 means that the leader sent none or that the local entry is unavailable, so it proves nothing.
+  const isTermMismatch = ownTerm > 0 && logTerm > 0 && ownTerm !== logTerm;
+  if (commit <= last && !isTermMismatch) return undefined;
+  const end = isTermMismatch ? `its entry ${commit} has term ${ownTerm}` : `the log ends at index ${last}`;
+  const acknowledged = isTermMismatch ? `that entry with term ${logTerm}` : `index ${commit}`;
   return new StorageFailure(
-    `this member has lost entries of its log: ${end}, and the leader ${hex(from)} has had an acknowledgement of ${acknowledged}`,
-    "The disk has forgotten what it had confirmed, or the data directory is an older copy. Remove this member from the " +
-      "cluster, and add a new one with an empty data directory.",
+    `this member has lost entries of its log: ${end}, but it previously acknowledged ${acknowledged} to leader ${hex(from)}`,
+    "The disk lost writes that it had reported as durable, or the data directory was replaced by an older copy. Remove this member from the cluster, then add a new member with an empty data directory.",
   );
 }
 
 /**
- * A leader's heartbeat says of which term the entry is that it commits: a member that has another one there has lost what it had
- * acknowledged, though its log may be longer. The rules of raft leave that field empty.
+ * Returns the message with `logTerm` set to the term of the entry at its commit index, if it is a heartbeat.
+ * A follower can then detect that it has lost an acknowledged entry even if its log is long enough. Standard
+ * Raft leaves this field unset.
  */
 export function withCommitTerm(raft: RaftState, message: Message): Message {
   if (message.type !== messageType.heartbeat || message.commit === 0) return message;
   return { ...message, logTerm: raft.log.term(message.commit) ?? 0 };
 }
 
-/** Entries follow each other and the place that they are for, and terms never fall. */
-function objectionToEntries({ index, logTerm, term, entries }: Message): string | undefined {
+/**
+ * Checks that an append's entries have consecutive indexes after the message's `index`, and that their terms
+ * never decrease.
+ */
+function validateEntries({ index, logTerm, term, entries }: Message): string | undefined {
   let lastIndex = index;
   let lastTerm = logTerm;
   for (const entry of entries) {
-    if (entry.index !== lastIndex + 1) return "its entries do not follow each other";
-    if (entry.term < lastTerm || entry.term < 1) return "the terms of its entries fall";
+    if (entry.index !== lastIndex + 1) return "the entry indexes are not consecutive";
+    if (entry.term < lastTerm || entry.term < 1) return "the entry terms decrease or are zero";
     lastIndex = entry.index;
     lastTerm = entry.term;
   }
-  return lastTerm > term || lastIndex > INDEX_MAX ? "its entries are of the future" : undefined;
+  return lastTerm > term || lastIndex > INDEX_MAX ? "an entry's term or index is too high" : undefined;
 }
 
-function objectionToSnapshot(raft: RaftState, { snapshot, term }: Message): string | undefined {
-  if (snapshot === undefined) return "it is a snapshot without one";
+function validateSnapshot(raft: RaftState, { snapshot, term }: Message): string | undefined {
+  if (snapshot === undefined) return "the snapshot message has no snapshot";
   const { metadata } = snapshot;
-  if (metadata.index < 1 || metadata.term < 1) return "its snapshot is of nothing";
-  if (metadata.index > INDEX_MAX || metadata.term > term) return "its snapshot is of the future";
-  return describesMembership(raft, snapshot) ? undefined : "its snapshot has members that cannot be";
+  if (metadata.index < 1 || metadata.term < 1) return "the snapshot's index or term is zero";
+  if (metadata.index > INDEX_MAX || metadata.term > term) return "the snapshot's term or index is too high";
+  return hasValidMembership(raft, snapshot) ? undefined : "the snapshot's membership is invalid";
 }
 
-function describesMembership({ settings }: RaftState, { metadata }: Snapshot): boolean {
+function hasValidMembership({ settings }: RaftState, { metadata }: Snapshot): boolean {
   try {
     restoreMembership(metadata.confState, metadata.index, settings);
     return metadata.confState.voters.length > 0;

@@ -1,3 +1,5 @@
+/** Helpers for creating and classifying Raft messages. */
+
 import { type Message, type MessageType, messageType, NONE } from "./types.ts";
 
 const blank: Message = {
@@ -17,10 +19,12 @@ const blank: Message = {
   responses: [],
 };
 
-/** The fields that mean something for the type; the others are empty. */
+/** The fields to set on a new message. Omitted fields get their zero value. */
 export type MessageFields = Partial<Message> & Pick<Message, "type">;
 
-/** All messages have all fields in one order, so that code that reads them stays fast. */
+/**
+ * Creates a message. Every message has all fields in the same order, so that V8 sees a single object shape.
+ */
 export function makeMessage(fields: MessageFields): Message {
   return { ...blank, ...fields };
 }
@@ -48,7 +52,10 @@ const responseTypes: ReadonlySet<MessageType> = new Set([
   messageType.storageApplyResp,
 ]);
 
-/** A member sends it to itself or its storage only; from a peer it is refused. */
+/**
+ * Returns true for the message types that a member only exchanges with itself or its storage. They are
+ * rejected if a peer sends them.
+ */
 export function isLocalMessage(type: MessageType): boolean {
   return localTypes.has(type);
 }

@@ -6,7 +6,7 @@ import { describeConfig, describeMessageType, hex } from "./describe.ts";
 import { entriesBytes, payloadBytes } from "./log/entry-buffer.ts";
 import { makeMessage } from "./messages.ts";
 import { stepCandidate } from "./protocol/candidate.ts";
-import { answerVote, hup, isTransferVote } from "./protocol/election.ts";
+import { handleVoteRequest, hup, isTransferVote } from "./protocol/election.ts";
 import { stepFollower } from "./protocol/follower.ts";
 import { stepLeader } from "./protocol/leader.ts";
 import { propose, proposeData } from "./protocol/proposals.ts";
@@ -28,8 +28,9 @@ import {
 const NO_DATA = new Uint8Array(0);
 
 /**
- * The consensus state machine (raft-core-spec sections 9 to 11): messages and ticks in; what comes of them gathers in
- * `state` until RawNode hands it out.
+ * The Raft state machine, driven by messages and ticks. It applies the rules for terms (Raft paper, section
+ * 5.1) and then dispatches each message by role. Output accumulates in `state` until RawNode collects it into
+ * a Ready.
  */
 export class Raft {
   readonly state: RaftState;
@@ -40,10 +41,11 @@ export class Raft {
     const { log, settings, id, logger } = state;
     const { hardState } = settings;
     switchMembership(state, restoreMembership(settings.confState, log.lastIndex(), settings));
-    // A commit index below the snapshot is no contradiction: the snapshot itself says that more was committed.
+    // A commit index below the snapshot's index is valid, because the snapshot itself proves that more was
+    // committed.
     assert(
       hardState.commit <= log.lastIndex(),
-      `hard state commits ${hardState.commit}, the log ends at ${log.lastIndex()}: entries were lost`,
+      `the hard state has commit index ${hardState.commit}, but the log ends at ${log.lastIndex()}: entries were lost`,
     );
     log.commitTo(hardState.commit);
     state.term = hardState.term;
@@ -77,7 +79,8 @@ export class Raft {
     if (state.electionElapsed >= settings.electionTicks) {
       state.electionElapsed = 0;
       if (settings.checkQuorum) this.#stepLocal(messageType.checkQuorum);
-      // A transfer that took an election timeout has failed: proposals are taken again.
+      // Abort a leadership transfer that has not finished within an election timeout, so that proposals are
+      // accepted again.
       if (state.role === role.leader) state.leadTransferee = NONE;
     }
     if (state.role !== role.leader || state.heartbeatElapsed < settings.heartbeatTicks) return;
@@ -93,13 +96,16 @@ export class Raft {
     hup(this.state, this.state.settings.preVote ? "preElection" : "election");
   }
 
-  /** False: dropped, nothing was appended. */
+  /** Proposes a normal entry. Returns false if the proposal was dropped. */
   propose(data: Uint8Array): boolean {
     if (this.state.role === role.leader) return proposeData(this.state, data);
     return this.#proposeEntry(entryType.normal, data);
   }
 
-  /** False: dropped. True does not mean that the change fits: one that does not becomes an empty entry. */
+  /**
+   * Proposes a configuration change. Returns false if it was dropped. The leader may still replace an
+   * accepted change with an empty entry.
+   */
   proposeConfChange(type: Entry["type"], data: Uint8Array): boolean {
     return this.#proposeEntry(type, data);
   }
@@ -109,7 +115,9 @@ export class Raft {
     return this.step(makeMessage({ type: messageType.prop, from: this.state.id, entries }));
   }
 
-  /** Asks for a read index; its ReadState carries `context`. False: no leader known. */
+  /**
+   * Requests a read index. The resulting ReadState carries `context`. Returns false if no leader is known.
+   */
   readIndex(context: Uint8Array): boolean {
     const { state } = this;
     if (state.role !== role.leader && state.leader === NONE) return false;
@@ -118,13 +126,13 @@ export class Raft {
     return true;
   }
 
-  /** False: a proposal was dropped. */
+  /** Processes one message. Returns false only if the message is a proposal that was dropped. */
   step(message: Message): boolean {
     const { state } = this;
     if (message.term > state.term) {
-      if (!this.#meetsHigherTerm(message)) return true;
+      if (!this.#handleHigherTerm(message)) return true;
     } else if (message.term !== 0 && message.term < state.term) {
-      this.#answerLowerTerm(message);
+      this.#handleLowerTerm(message);
       return true;
     }
     switch (message.type) {
@@ -137,7 +145,7 @@ export class Raft {
         return true;
       case messageType.vote:
       case messageType.preVote:
-        answerVote(state, message);
+        handleVoteRequest(state, message);
         return true;
     }
     if (state.role === role.leader) return stepLeader(state, message);
@@ -145,14 +153,18 @@ export class Raft {
     return stepCandidate(state, message);
   }
 
-  /** False: the message is ignored (raft-core-spec 10.1). */
-  #meetsHigherTerm(message: Message): boolean {
+  /**
+   * Handles a message with a higher term, usually by becoming a follower in that term. Returns false if the
+   * message must be ignored.
+   */
+  #handleHigherTerm(message: Message): boolean {
     const { state } = this;
     const { type, from, term } = message;
     const name = describeMessageType(type);
     const isVoteRequest = type === messageType.vote || type === messageType.preVote;
     if (isVoteRequest && !isTransferVote(message) && this.isInLease()) {
-      // It has a leader and heard of it lately: who asks was cut off, or was removed and does not know it.
+      // This member heard from its leader recently. The requester was probably partitioned away, or removed
+      // without knowing it.
       const { log, settings } = state;
       state.logger.info(
         () =>
@@ -160,10 +172,11 @@ export class Raft {
       );
       return false;
     }
-    // Nobody enters a term because of a question about it, or because the answer was yes.
-    const isAboutFuture =
+    // A pre-vote request or a granted pre-vote refers to a future term, so neither changes this member's
+    // term.
+    const isFutureTerm =
       type === messageType.preVote || (type === messageType.preVoteResp && !message.reject);
-    if (isAboutFuture) return true;
+    if (isFutureTerm) return true;
     state.logger.info(
       () =>
         `${hex(state.id)} [term: ${state.term}] received a ${name} message with higher term from ${hex(from)} [term: ${term}]`,
@@ -179,7 +192,7 @@ export class Raft {
     return settings.checkQuorum && leader !== NONE && electionElapsed < settings.electionTicks;
   }
 
-  #answerLowerTerm(message: Message): void {
+  #handleLowerTerm(message: Message): void {
     const { state } = this;
     const { log, logger, settings } = state;
     const { type, from, term } = message;
@@ -188,8 +201,8 @@ export class Raft {
       (settings.checkQuorum || settings.preVote) &&
       (type === messageType.heartbeat || type === messageType.app)
     ) {
-      // The leader of an old term learns of the new one from this; it may never hear of it otherwise, because a
-      // lease or a pre-vote keeps this member's elections from it.
+      // The response makes the stale leader learn the newer term. It might never learn it otherwise, because
+      // the leader lease or Pre-Vote stops this member's campaigns from spreading the term.
       state.send({ type: messageType.appResp, to: from });
     } else if (type === messageType.preVote) {
       logger.info(
@@ -198,7 +211,8 @@ export class Raft {
       );
       state.send({ type: messageType.preVoteResp, to: from, term: state.term, reject: true });
     } else if (type === messageType.storageAppendResp) {
-      // The entries may have been replaced since and replaced back; a write of the new term will say.
+      // The entries may have been overwritten and then restored since (the ABA problem). A write in the
+      // current term will confirm them.
       if (message.index !== 0) {
         logger.info(
           () =>
@@ -246,16 +260,19 @@ export class Raft {
     }
   }
 
-  /** Installs an applied membership change and returns the configuration that follows from it. */
+  /** Makes an applied configuration change take effect, and returns the resulting configuration. */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     applyConfChange(this.state, change);
     return this.state.tracker.confState();
   }
 
-  /** Seeds an empty log with committed membership entries (raft-core-spec 12, Bootstrap). */
+  /** Initializes an empty log with one committed configuration change per initial member. */
   bootstrap(changes: readonly ConfChange[]): void {
     const { log } = this.state;
-    assert(changes.length > 0 && log.lastIndex() === 0, "bootstrap needs members and an empty log");
+    assert(
+      changes.length > 0 && log.lastIndex() === 0,
+      "bootstrap requires at least one member and an empty log",
+    );
     becomeFollower(this.state, 1, NONE);
     for (const [i, change] of changes.entries()) {
       log.push({ term: 1, index: i + 1, type: entryType.confChange, data: encodeConfChange(change) });

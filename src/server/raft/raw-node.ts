@@ -8,7 +8,7 @@ import {
 } from "./confchange/conf-change.ts";
 import type { RaftConfig } from "./config.ts";
 import { describeMessageType, hex } from "./describe.ts";
-import { lossShownBy, objectionTo, withCommitTerm } from "./message-validation.ts";
+import { detectLogLoss, validateMessage, withCommitTerm } from "./message-validation.ts";
 import { isLocalMessage, isResponseMessage, makeMessage } from "./messages.ts";
 import { hasPendingConfChange } from "./protocol/proposals.ts";
 import { flushAppends } from "./protocol/replication.ts";
@@ -31,7 +31,7 @@ import {
   type SoftState,
 } from "./types.ts";
 
-/** Why a message was not taken, in etcd's words. */
+/** Reasons why a message was not stepped. The texts are those of etcd-io/raft. */
 export const stepError = {
   localMessage: "raft: cannot step raft local message",
   peerNotFound: "raft: cannot step as peer not found",
@@ -40,28 +40,37 @@ export const stepError = {
 export type StepError = (typeof stepError)[keyof typeof stepError];
 
 /**
- * The contract with the caller (raft-core-spec section 12). Duties of the caller with asynchronous storage writes:
- *  1. After any input, while hasReady(): take ready() and work on its messages in order.
- *  2. To peers: send; a message may be lost, delayed, doubled or overtaken. Tell of lost ones by reportUnreachable, of
- *     the end of a snapshot transfer by reportSnapshot.
- *  3. storageAppend: make its snapshot, then its entries, and its hard state durable, in order of arrival, then step or
- *     send its responses, each to the member it is for. Without responses it need not be durable at once.
- *  4. storageApply: apply its entries in order (membership changes also through applyConfChange; a refused one with
- *     node id 0), then step its responses.
- *  5. A failed write ends the member: its responses are never stepped.
- *  6. readStates: answer the reads behind a context once its index is applied.
- * With synchronous ones: persist, send, apply, then advance() before the next ready().
+ * The public interface of the Raft core, like `RawNode` in etcd-io/raft. It does no I/O. The caller feeds in
+ * ticks, proposals and messages, and carries out the work that `ready()` returns.
+ *
+ * With asynchronous storage writes (the default), the caller must:
+ *
+ * 1. After any input, call `ready()` while `hasReady()` is true, and process the messages in order.
+ * 2. Send the messages addressed to peers. They may be lost, delayed, duplicated or reordered. Report losses
+ *    with `reportUnreachable`, and the outcome of snapshot transfers with `reportSnapshot`.
+ * 3. For each storageAppend, in order, persist the snapshot, then the entries and the hard state. Then step
+ *    or send each response, depending on its addressee. A write without responses need not be synced
+ *    immediately.
+ * 4. For each storageApply, apply the entries in order, then step the responses. Pass configuration changes
+ *    to `applyConfChange` as well, with node id 0 if the state machine rejected them.
+ * 5. Stop the member if a write fails, without stepping that write's responses.
+ * 6. For each ReadState, serve the reads that its context identifies once its index is applied.
+ *
+ * With synchronous writes, the caller persists, sends and applies, then calls `advance()` before the next
+ * `ready()`.
  */
 export class RawNode {
   readonly #raft: Raft;
-  /** Behind it all; for tests and simulators that look at it. */
+  /** The internal Raft state, exposed for inspection by tests and simulators. */
   readonly state: RaftState;
   readonly #isAsync: boolean;
   #lastSoft: SoftState;
   #lastHard: HardState;
-  /** Messages of other members that were refused. */
-  #refusals = 0;
-  /** Synchronous writes: what to step when the caller is done; undefined when it is. */
+  /** Number of peer messages rejected as invalid. */
+  #rejectedCount = 0;
+  /**
+   * With synchronous writes, the messages that `advance()` will step. Undefined if no Ready is outstanding.
+   */
   #stepsOnAdvance: Message[] | undefined;
 
   constructor(config: RaftConfig) {
@@ -76,7 +85,7 @@ export class RawNode {
     return this.state.term;
   }
 
-  /** 0: none known. */
+  /** Id of the current leader, or 0 if none is known. */
   get leader(): bigint {
     return this.state.leader;
   }
@@ -98,12 +107,12 @@ export class RawNode {
     return this.state.log.committed;
   }
 
-  /** Last entry whose storageApply was answered. */
+  /** Index of the last entry that the application has reported as applied. */
   get applied(): number {
     return this.state.log.applied;
   }
 
-  /** Last entry that is on this member's disk. */
+  /** Index of the last entry that is durable on this member's disk. */
   get stableIndex(): number {
     return this.state.log.unstable.offset - 1;
   }
@@ -116,7 +125,10 @@ export class RawNode {
     return this.state.tracker.confState();
   }
 
-  /** This member leads, and would ignore a membership change that is proposed now. */
+  /**
+   * True if this member is the leader and would ignore a new configuration change, because an earlier change
+   * may still be unapplied.
+   */
   get hasPendingConfChange(): boolean {
     return this.isLeader && hasPendingConfChange(this.state);
   }
@@ -139,7 +151,7 @@ export class RawNode {
     return statusOf(this.state);
   }
 
-  /** One unit of time: electionTicks and heartbeatTicks count these. */
+  /** Advances the logical clock by one tick, the unit of `electionTicks` and `heartbeatTicks`. */
   tick(): void {
     this.#raft.tick();
   }
@@ -148,14 +160,18 @@ export class RawNode {
     this.#raft.campaign();
   }
 
-  /** False: no leader to take it, or too much is uncommitted; nothing was appended. */
+  /**
+   * Proposes appending `data` to the log. Returns false if the proposal was dropped, for example because
+   * there is no leader or too much data is uncommitted.
+   */
   propose(data: Uint8Array): boolean {
     return this.#raft.propose(data);
   }
 
   /**
-   * False as for propose. True does not mean that it fits: one that comes too early becomes an empty entry. Without
-   * a change (V2, auto, none) it leaves a joint configuration.
+   * Proposes a configuration change, and returns false if the proposal was dropped. Even after a result of
+   * true, the leader replaces the change with an empty entry if another change is still pending. An empty V2
+   * change leaves a joint configuration.
    */
   proposeConfChange(change: ConfChange | ConfChangeV2): boolean {
     if (isV2(change)) {
@@ -165,52 +181,65 @@ export class RawNode {
   }
 
   /**
-   * False: no leader known. The answer may get lost with a leader or a message: ask again after a while, with a new
-   * context.
+   * Requests a read index for a linearizable read, and returns false if no leader is known. The request can
+   * be lost silently through a leader change or a lost message, so the caller should retry after a timeout
+   * with a new context.
    */
   readIndex(context: Uint8Array): boolean {
     return this.#raft.readIndex(context);
   }
 
   /**
-   * Takes a message of another member, whatever it says: what no sound member would send is refused, and named in the log.
-   * Throws StorageFailure when it shows that this member has lost part of its log.
+   * Validates and steps an untrusted message from another member. An invalid message is logged and dropped.
+   * @throws StorageFailure if the message shows that this member has lost log entries.
    */
   receive(message: Message): void {
-    const objection = this.objectionTo(message);
-    const loss = objection === undefined ? lossShownBy(this.state, message) : undefined;
+    const reason = this.validateMessage(message);
+    const loss = reason === undefined ? detectLogLoss(this.state, message) : undefined;
     if (loss !== undefined) throw loss;
-    if (objection === undefined) this.tryStep(message);
-    else this.#refuse(message, objection);
+    if (reason === undefined) this.tryStep(message);
+    else this.#reject(message, reason);
   }
 
-  /** The messages as they are to be sent to others. */
+  /**
+   * Prepares messages for sending to peers, by adding to each heartbeat the term of the entry at its commit
+   * index.
+   */
   outgoing(messages: readonly Message[]): readonly Message[] {
     const hasHeartbeat = messages.some(({ type }) => type === messageType.heartbeat);
     return hasHeartbeat ? messages.map((message) => withCommitTerm(this.state, message)) : messages;
   }
 
-  /** Why receive() would refuse the message now; undefined: it would not. */
-  objectionTo(message: Message): string | undefined {
-    return objectionTo(this.state, message);
+  /**
+   * Returns the reason why `receive()` would reject the message right now, or undefined if it would accept
+   * it.
+   */
+  validateMessage(message: Message): string | undefined {
+    return validateMessage(this.state, message);
   }
 
-  /** A peer may send many of them: the first is named in the log, then the second, the fourth and so on. */
-  #refuse({ type, from }: Message, objection: string): void {
-    this.#refusals++;
-    if (!Number.isInteger(Math.log2(this.#refusals))) return;
+  /**
+   * Counts a rejected message. To keep a peer from flooding the log, only the 1st, 2nd, 4th, 8th, ...
+   * rejection is logged.
+   */
+  #reject({ type, from }: Message, reason: string): void {
+    this.#rejectedCount++;
+    if (!Number.isInteger(Math.log2(this.#rejectedCount))) return;
     this.state.logger.error(
       () =>
-        `${hex(this.state.id)} refused a ${describeMessageType(type)} message from ${hex(from)}: ${objection} (${this.#refusals} refused so far)`,
+        `${hex(this.state.id)} rejected an invalid ${describeMessageType(type)} message from ${hex(from)}: ${reason} (${this.#rejectedCount} rejected so far)`,
     );
   }
 
-  /** Takes an answer of storage, or a message that is known to be sound. What cannot be taken is ignored; see tryStep. */
+  /**
+   * Steps a storage response or another trusted message. A message that cannot be stepped is ignored;
+   * `tryStep` returns the reason.
+   */
   step(message: Message): void {
     this.tryStep(message);
   }
 
-  /** As step; says why the message was ignored. */
+  /** Steps a message like `step`, and returns the reason if the message was ignored. */
   tryStep(message: Message): StepError | undefined {
     const { type, from } = message;
     const isFromStorage = from === LOCAL_APPEND || from === LOCAL_APPLY;
@@ -222,38 +251,48 @@ export class RawNode {
   }
 
   /**
-   * Installs an applied membership change and returns the configuration that follows from it. Throws AssertionError
-   * when it does not fit the one before. One that is still being applied when a snapshot has come changes nothing: raft has the
-   * members of the snapshot since then, and would count votes by members that never were.
+   * Makes an applied configuration change take effect, and returns the resulting configuration.
+   *
+   * Does nothing while a snapshot is being installed. Raft already uses the snapshot's newer membership by
+   * then, and applying an older change on top of it would produce a configuration that never existed.
+   * @throws AssertionError if the change is invalid for the current configuration.
    */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     if (this.state.log.unstable.snapshot !== undefined) return this.confState;
     return this.#raft.applyConfChange(change);
   }
 
-  /** Begins a cluster: an empty log gets one committed entry per member, which is the same on all of them. */
+  /**
+   * Bootstraps a new cluster by adding one committed entry per member to the empty log. All members must use
+   * the same changes.
+   */
   bootstrap(changes: readonly ConfChange[]): void {
-    // So that the first Ready persists the hard state.
+    // Reset the previous hard state so that the first Ready persists the new one.
     this.#lastHard = emptyHardState;
     this.#raft.bootstrap(changes);
   }
 
-  /** The last messages to the peer were probably lost. */
+  /** Reports that recent messages to the peer were probably lost. */
   reportUnreachable(id: bigint): void {
     this.#raft.step(makeMessage({ type: messageType.unreachable, from: id }));
   }
 
-  /** The snapshot to the peer was delivered, or was not. */
+  /** Reports whether a snapshot was delivered to the peer. */
   reportSnapshot(id: bigint, succeeded: boolean): void {
     this.#raft.step(makeMessage({ type: messageType.snapStatus, from: id, reject: !succeeded }));
   }
 
-  /** Asks the leader to hand over to `target`; nothing tells of failure but that the leader stays. */
+  /**
+   * Requests a leadership transfer to `target`. Failure is not reported; the leader simply stays the same.
+   */
   transferLeader(target: bigint): void {
     this.#raft.step(makeMessage({ type: messageType.transferLeader, from: target }));
   }
 
-  /** A follower that knows its leader to be gone votes for another at once. */
+  /**
+   * Makes a follower forget its leader, so that it can grant votes immediately. Call this when the leader is
+   * known to be down.
+   */
   forgetLeader(): void {
     this.#raft.step(makeMessage({ type: messageType.forgetLeader }));
   }
@@ -273,8 +312,9 @@ export class RawNode {
     );
   }
 
+  /** Returns the work that has accumulated since the last call, and marks it as in progress. */
   ready(): Ready {
-    assert(this.#stepsOnAdvance === undefined, "the Ready before was not advanced");
+    assert(this.#stepsOnAdvance === undefined, "ready() was called before advance() for the previous Ready");
     const state = this.state;
     const { log } = state;
     const { unstable } = log;
@@ -297,7 +337,7 @@ export class RawNode {
       if (isAppend) messages.push(this.#storageAppend(entries, hardState, snapshot));
       if (committedEntries.length > 0) messages.push(this.#storageApply(committedEntries));
     } else {
-      this.#stepsOnAdvance = this.#deferred(messages, snapshot, committedEntries);
+      this.#stepsOnAdvance = this.#collectStepsOnAdvance(messages, snapshot, committedEntries);
     }
 
     state.messages = [];
@@ -310,7 +350,7 @@ export class RawNode {
     return { softState, readStates, messages, hardState, entries, snapshot, committedEntries, mustSync };
   }
 
-  /** Synchronous writes: all that the last Ready asked for is done. */
+  /** Reports that the caller has finished processing the last Ready. Only for synchronous storage writes. */
   advance(): void {
     assert(!this.#isAsync, "Advance must not be called when using AsyncStorageWrites");
     const steps = this.#stepsOnAdvance ?? [];
@@ -318,8 +358,11 @@ export class RawNode {
     for (const message of steps) this.#raft.step(message);
   }
 
-  /** Answers to others wait only for this Ready's writes, which the caller does first; its own wait for advance(). */
-  #deferred(
+  /**
+   * Returns the messages to step in `advance()` with synchronous writes. Responses to peers are added to
+   * `messages` instead, because the caller persists a Ready before sending its messages.
+   */
+  #collectStepsOnAdvance(
     messages: Message[],
     snapshot: Snapshot | undefined,
     committedEntries: readonly Entry[],
@@ -343,7 +386,8 @@ export class RawNode {
   ): Message {
     const { id, messagesAfterAppend } = this.state;
     const responses = messagesAfterAppend;
-    // Last, so that this member's own acknowledgement is stepped while the entries are still unstable.
+    // This response goes last, so that the member's own acknowledgement is stepped while the entries are
+    // still in the unstable log.
     const appended = this.#storageAppendResp(snapshot);
     if (appended !== undefined) responses.push(appended);
     return makeMessage({
@@ -358,8 +402,9 @@ export class RawNode {
   }
 
   /**
-   * Names the last entry of the log, not of this batch: a term change re-attests the whole tail. Undefined: there is
-   * nothing that storage could make stable.
+   * Builds the response that marks unstable entries as durable, or returns undefined if nothing is unstable.
+   * It names the last entry of the whole log, not of this batch, so that it also covers earlier writes whose
+   * responses were ignored after a term change.
    */
   #storageAppendResp(snapshot: Snapshot | undefined): Message | undefined {
     const { log, id, term } = this.state;

@@ -17,13 +17,19 @@ import {
   role,
 } from "./types.ts";
 
-/** Answers that speak of what must be durable first. */
+/**
+ * Returns true for votes and append responses, which may only be sent once the state that they report is
+ * durable.
+ */
 function waitsForStorage(type: MessageType): boolean {
   return type === messageType.appResp || type === messageType.voteResp || type === messageType.preVoteResp;
 }
 
-/** Election messages carry the term they are about, which need not be the sender's. */
-function carriesOwnTerm(type: MessageType): boolean {
+/**
+ * Returns true for election messages, whose term is set explicitly because it may differ from the sender's
+ * current term.
+ */
+function hasExplicitTerm(type: MessageType): boolean {
   return (
     type === messageType.vote ||
     type === messageType.preVote ||
@@ -32,17 +38,26 @@ function carriesOwnTerm(type: MessageType): boolean {
   );
 }
 
-/** Requests that a member passes on for another have no term: they are not about one. */
+/**
+ * Returns true for requests that can be forwarded to the leader. They are valid in any term and therefore
+ * carry none.
+ */
 function hasNoTerm(type: MessageType): boolean {
   return type === messageType.prop || type === messageType.readIndex;
 }
 
-/** As assert, where the text is not to be made for every message. */
+/**
+ * Throws AssertionError. Used instead of `assert` on hot paths, so that the text is only formatted on
+ * failure.
+ */
 function fail(text: string): never {
   throw new AssertionError(text);
 }
 
-/** All that one member's consensus consists of. The files beside this one are the rules that change it. */
+/**
+ * The complete Raft state of one member. The functions in `protocol/` implement the algorithm by modifying
+ * this object.
+ */
 export class RaftState {
   readonly settings: RaftSettings;
   readonly id: bigint;
@@ -54,9 +69,9 @@ export class RaftState {
   leader = NONE;
   role: Role = role.follower;
 
-  /** Messages that may go out at once. */
+  /** Outgoing messages that can be sent immediately. */
   messages: Message[] = [];
-  /** Messages that wait for the next write to be durable; addressed to this member itself too. */
+  /** Messages that must wait until the next write is durable, including those addressed to this member. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
 
@@ -64,18 +79,23 @@ export class RaftState {
   heartbeatElapsed = 0;
   randomizedElectionTimeout = 0;
 
-  /** Whom this leader is handing over to. */
+  /** Target of the leadership transfer in progress, or NONE. */
   leadTransferee = NONE;
-  /** Index of the last membership change in the log, or later; another is refused until it is applied. */
+  /**
+   * An index at or after the last configuration change in the log. New changes are ignored until this index
+   * is applied.
+   */
   pendingConfIndex = 0;
-  /** Of the proposals not applied yet. */
+  /** Total size, in bytes, of the proposals that this leader has appended but not applied yet. */
   uncommittedBytes = 0;
   reads: ReadRounds;
   /** Reads that wait for the first commit of this leader's term. */
   pendingReads: Message[] = [];
-  /** Entries were appended whose own acknowledgement goes out with the next Ready (coalesceAppends). */
+  /** With `coalesceAppends`, true if the leader must acknowledge its own new entries in the next Ready. */
   isSelfAckDue = false;
-  /** Peers have yet to be told of entries or of a commit index, with the next Ready (coalesceAppends). */
+  /**
+   * With `coalesceAppends`, true if the next Ready must send new entries or a new commit index to the peers.
+   */
   isBroadcastDue = false;
 
   constructor(config: RaftConfig) {
@@ -90,12 +110,15 @@ export class RaftState {
     return { term: this.term, vote: this.vote, commit: this.log.committed };
   }
 
-  /** Puts a message where it waits for what it needs; sender and term are filled in (raft-core-spec 9.1). */
+  /**
+   * Fills in a message's sender and term and queues it. Votes and append responses are held back until the
+   * next write is durable.
+   */
   send(fields: MessageFields): void {
     const message: { -readonly [K in keyof Message]: Message[K] } = makeMessage(fields);
     const { type, term } = message;
     if (message.from === NONE) message.from = this.id;
-    if (carriesOwnTerm(type)) {
+    if (hasExplicitTerm(type)) {
       if (term === 0) fail(`term should be set when sending ${describeMessageType(type)}`);
     } else {
       if (term !== 0) fail(`term should not be set when sending ${describeMessageType(type)} (was ${term})`);
@@ -111,18 +134,27 @@ export class RaftState {
     }
   }
 
-  /** A voter whose state is its own: not while a snapshot is being installed. */
+  /**
+   * Returns true if this member may become the leader, which requires that it is a voter and is not
+   * installing a snapshot.
+   */
   isPromotable(): boolean {
     const own = this.tracker.get(this.id);
     return own !== undefined && !own.isLearner && this.log.unstable.snapshot === undefined;
   }
 
-  /** Moves the commit index to what the quorum has. */
+  /**
+   * Advances the commit index to the highest entry of the current term that a quorum has. Returns true if the
+   * index changed.
+   */
   maybeCommit(): boolean {
     return this.log.maybeCommit(this.term, this.tracker.committed());
   }
 
-  /** Whether this leader knows all that is committed: an entry of its own term is (raft-core-spec 10.3). */
+  /**
+   * Returns true if an entry of the current term is committed. Only then is a new leader's commit index known
+   * to be up to date.
+   */
   hasCommittedInTerm(): boolean {
     return this.log.matchTerm(this.log.committed, this.term);
   }

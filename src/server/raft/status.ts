@@ -1,8 +1,10 @@
+/** A read-only copy of a member's Raft state, for monitoring and tests. */
+
 import type { RaftState } from "./state.ts";
 import type { ProgressView } from "./tracker/progress.ts";
 import { type ConfState, type HardState, role, type SoftState } from "./types.ts";
 
-/** What a leader knows of one member, itself included. */
+/** The leader's view of one member's replication progress. The leader also tracks itself. */
 export type PeerStatus = ProgressView;
 
 export interface RaftStatus {
@@ -10,10 +12,10 @@ export interface RaftStatus {
   readonly hardState: HardState;
   readonly softState: SoftState;
   readonly applied: number;
-  /** Whom leadership is being handed to; 0: nobody. */
+  /** Target of the leadership transfer in progress, or 0 if there is none. */
   readonly leadTransferee: bigint;
   readonly confState: ConfState;
-  /** Ascending by id; empty unless this member leads. */
+  /** Progress of every member, sorted by id. Empty unless this member is the leader. */
   readonly peers: readonly PeerStatus[];
 }
 

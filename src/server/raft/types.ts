@@ -1,6 +1,6 @@
 /**
- * Plain data of the consensus core (raft-core-spec sections 1, 9 and 12). Indexes and terms are numbers below
- * 2^53; member ids are bigint. An Entry is never changed after it has entered a log.
+ * Data types of the Raft core, modelled on the `raftpb` package of etcd-io/raft. Indexes and terms are
+ * numbers below 2^53, and member ids are bigints. An Entry is never modified once it is in a log.
  */
 export const entryType = { normal: 0, confChange: 1, confChangeV2: 2 } as const;
 export type EntryType = (typeof entryType)[keyof typeof entryType];
@@ -12,7 +12,10 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** What must be durable before a member answers for it; all zero when it never was. */
+/**
+ * The Raft state that a member persists: its term, its vote and its commit index. All fields are zero for a
+ * new member.
+ */
 export interface HardState {
   readonly term: number;
   readonly vote: bigint;
@@ -43,7 +46,10 @@ export interface SnapshotMetadata {
   readonly term: number;
 }
 
-/** The state up to an entry. In a member its content travels beside the log (node/DESIGN.md), so `data` is empty. */
+/**
+ * A snapshot of the state machine up to a log entry. In the server `data` is empty, because the content is
+ * transferred outside Raft (see node/DESIGN.md).
+ */
 export interface Snapshot {
   readonly metadata: SnapshotMetadata;
   readonly data: Uint8Array;
@@ -57,21 +63,24 @@ export const role = {
 } as const;
 export type Role = (typeof role)[keyof typeof role];
 
-/** Volatile state, for observers. */
+/** The current leader and this member's role. This state is not persisted. */
 export interface SoftState {
   readonly leader: bigint;
   readonly role: Role;
 }
 
-/** A confirmed read: once `index` is applied, the reads behind `context` are linearizable. */
+/**
+ * The result of a read index request. The reads identified by `context` are linearizable once `index` is
+ * applied.
+ */
 export interface ReadState {
   readonly index: number;
   readonly context: Uint8Array;
 }
 
-/** No member: "no leader", "no vote". */
+/** Placeholder member id that means "no leader" or "no vote". */
 export const NONE = 0n;
-/** The targets of MsgStorageAppend and MsgStorageApply. */
+/** Pseudo member ids to which MsgStorageAppend and MsgStorageApply are addressed. */
 export const LOCAL_APPEND = 0xffff_ffff_ffff_ffffn;
 export const LOCAL_APPLY = 0xffff_ffff_ffff_fffen;
 
@@ -103,12 +112,15 @@ export const messageType = {
 } as const;
 export type MessageType = (typeof messageType)[keyof typeof messageType];
 
-/** One message; which fields mean something depends on the type (raft-core-spec 1.1). Never changed once made. */
+/** An immutable Raft message. Which fields are meaningful depends on its type. */
 export interface Message {
   readonly type: MessageType;
   readonly to: bigint;
   readonly from: bigint;
-  /** 0 on local messages, proposals and read index requests. */
+  /**
+   * The term in which the message was sent, or the proposed term for a pre-vote. It is 0 for proposals, read
+   * index requests and most local messages.
+   */
   readonly term: number;
   readonly logTerm: number;
   readonly index: number;
@@ -116,33 +128,41 @@ export interface Message {
   readonly commit: number;
   readonly reject: boolean;
   readonly rejectHint: number;
-  /** "CampaignTransfer" on votes of a transfer, the read position on heartbeats and their answers; else empty. */
+  /**
+   * Holds "CampaignTransfer" in the vote requests of a leadership transfer, and the read position in
+   * heartbeats and their responses. Empty otherwise.
+   */
   readonly context: Uint8Array;
-  /** Set on storageAppend when term, vote or commit changed. */
+  /** The hard state to persist. Set on a storageAppend if the term, vote or commit index changed. */
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
-  /** For the caller to step once this message's write is durable, or its entries applied. */
+  /**
+   * Messages that the caller must deliver once this storage message's write is durable or its entries are
+   * applied.
+   */
   readonly responses: readonly Message[];
 }
 
 /**
- * One batch of work for the caller. With asynchronous storage writes (RaftConfig.asyncStorageWrites) `messages` holds
- * all of it: beside what goes to peers, one storageAppend (persist, in order, then step its responses) and one
- * storageApply (apply, then step). Without them the caller persists hardState, snapshot and entries, then sends the
- * messages, applies, and calls advance().
+ * A batch of work that the Raft core passes to its caller.
+ *
+ * With `asyncStorageWrites`, all work is in `messages`: the messages for peers, at most one storageAppend and
+ * at most one storageApply. The caller delivers a storage message's responses after completing it. Otherwise
+ * the caller persists `hardState`, `snapshot` and `entries`, sends `messages`, applies `committedEntries`,
+ * and calls `advance()`.
  */
 export interface Ready {
   readonly softState: SoftState | undefined;
   readonly readStates: readonly ReadState[];
   readonly messages: readonly Message[];
-  /** Set when term, vote or commit changed since the last Ready. */
+  /** The hard state to persist. Set if the term, vote or commit index changed since the last Ready. */
   readonly hardState: HardState | undefined;
-  /** To be made durable, in order. */
+  /** New log entries to persist, in order. */
   readonly entries: readonly Entry[];
-  /** To be installed before `entries`; from a leader that no longer has the entries before it. */
+  /** A snapshot from the leader, which must be installed before `entries` are persisted. */
   readonly snapshot: Snapshot | undefined;
-  /** To be applied. */
+  /** Committed entries to apply to the state machine. */
   readonly committedEntries: readonly Entry[];
-  /** False: nothing in here has to survive a crash before its messages go out. */
+  /** True if the entries and hard state must be synced to disk before the messages are sent. */
   readonly mustSync: boolean;
 }

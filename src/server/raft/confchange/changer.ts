@@ -13,8 +13,11 @@ import { type ConfState, NONE } from "../types.ts";
 import { type ConfChangeSingle, confChangeType } from "./conf-change.ts";
 
 /**
- * Derives one membership from another (raft-core-spec section 8). Each call answers with a new membership and leaves
- * the old one alone; what must not be throws AssertionError, because the leader has checked it before.
+ * Computes the membership that results from a configuration change, either one voter at a time or by joint
+ * consensus (Raft dissertation, sections 4.1 and 4.3). Corresponds to `confchange.Changer` in etcd-io/raft.
+ *
+ * Every method returns a new membership and leaves the original unchanged. An invalid change throws
+ * AssertionError, because changes are validated before they get here.
  */
 export class Changer {
   readonly #from: Membership;
@@ -39,14 +42,20 @@ export class Changer {
     return draft.finish();
   }
 
-  /** Changes any number of voters: for a membership that was agreed on, and is put together again. */
-  whole(changes: readonly ConfChangeSingle[]): Membership {
+  /**
+   * Changes any number of voters in one step. Only safe for rebuilding a membership that is already
+   * committed.
+   */
+  applyUnchecked(changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
     draft.apply(changes);
     return draft.finish();
   }
 
-  /** Makes the voters of now the outgoing half and applies the changes to the incoming one. */
+  /**
+   * Enters a joint configuration. The current voters become the outgoing set, and the changes are applied to
+   * the incoming set.
+   */
   enterJoint(autoLeave: boolean, changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
     assert(!isJoint(this.#from.config), "config is already joint");
@@ -57,7 +66,7 @@ export class Changer {
     return draft.finish();
   }
 
-  /** The incoming half alone remains. */
+  /** Leaves the joint configuration, keeping only the incoming voters. */
   leaveJoint(): Membership {
     const draft = this.#draft();
     assert(isJoint(this.#from.config), "can't leave a non-joint config");
@@ -71,7 +80,7 @@ export class Changer {
   }
 }
 
-/** A membership that is being changed. */
+/** A mutable copy of a membership, to which changes are applied. */
 class Draft {
   readonly incoming: Set<bigint>;
   outgoing: Set<bigint>;
@@ -95,7 +104,7 @@ class Draft {
 
   apply(changes: readonly ConfChangeSingle[]): void {
     for (const { type, nodeId } of changes) {
-      // Id 0 stands where the application has refused a change.
+      // The application sets the id to 0 to cancel a change that it has rejected.
       if (nodeId === NONE) continue;
       if (type === confChangeType.addNode) this.#makeVoter(nodeId);
       else if (type === confChangeType.addLearnerNode) this.#makeLearner(nodeId);
@@ -147,7 +156,8 @@ class Draft {
     this.#learners.delete(id);
     this.#learnersNext.delete(id);
     if (this.outgoing.has(id)) {
-      // Still a voter of the outgoing half: it cannot be both, so it becomes a learner when that half is gone.
+      // A member cannot be both a voter and a learner, so an outgoing voter is demoted only when the joint
+      // configuration ends.
       this.#learnersNext.add(id);
     } else {
       peer.isLearner = true;
@@ -163,9 +173,11 @@ class Draft {
   }
 
   #addProgress(id: bigint): Progress {
-    // Not lastIndex + 1: the entry that adds the peer may be the last, and the first probe should carry it.
+    // Start at lastIndex, not lastIndex + 1. The last entry may be the change that adds the peer, and the
+    // first probe should carry it.
     const peer = newProgress(id, Math.max(this.#lastIndex, 1), this.#limits);
-    // It just joined: without this the quorum could seem lost before it had a chance to answer.
+    // Treat a new peer as active. Otherwise CheckQuorum could make the leader step down before the peer has
+    // had time to respond.
     peer.isRecentlyActive = true;
     this.#progress.set(id, peer);
     return peer;
@@ -206,8 +218,11 @@ function checkInvariants({ config, progress }: Membership): void {
 }
 
 /**
- * The membership that a snapshot or the disk describes. Throws AssertionError when it describes none. A few kilobytes of a stranger
- * name thousands of members: what this takes must not grow with the square of their number.
+ * Rebuilds the membership described by a ConfState from a snapshot or from disk.
+ *
+ * A few kilobytes of untrusted input can list thousands of members, so the running time must not be quadratic
+ * in their number.
+ * @throws AssertionError if the ConfState is inconsistent.
  */
 export function restoreMembership(
   confState: ConfState,
@@ -225,22 +240,25 @@ export function restoreMembership(
     ...learnersNext.map(addLearner),
   ];
 
-  const nobody: Membership = { config: emptyTrackerConfig, progress: new Map() };
-  if (incoming.length === 0) return nobody;
+  const empty: Membership = { config: emptyTrackerConfig, progress: new Map() };
+  if (incoming.length === 0) return empty;
   const changerOf = (from: Membership) => new Changer(from, lastIndex, limits);
   const membership =
     votersOutgoing.length === 0
-      ? changerOf(nobody).whole(incoming)
-      : changerOf(changerOf(nobody).whole(votersOutgoing.map(add))).enterJoint(confState.autoLeave, incoming);
+      ? changerOf(empty).applyUnchecked(incoming)
+      : changerOf(changerOf(empty).applyUnchecked(votersOutgoing.map(add))).enterJoint(
+          confState.autoLeave,
+          incoming,
+        );
   assert(
-    isSame(confState, confStateOf(membership.config)),
-    "the configuration restored is not the one given",
+    isEquivalent(confState, confStateOf(membership.config)),
+    "the restored configuration differs from the given ConfState",
   );
   return membership;
 }
 
-/** The order of ids says nothing. */
-function isSame(left: ConfState, right: ConfState): boolean {
+/** Compares two ConfStates. The ids in `left` may be in any order; those in `right` must be sorted. */
+function isEquivalent(left: ConfState, right: ConfState): boolean {
   const lists = ["voters", "learners", "votersOutgoing", "learnersNext"] as const;
   return (
     left.autoLeave === right.autoLeave &&

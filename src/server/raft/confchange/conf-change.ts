@@ -1,24 +1,43 @@
+/**
+ * Types of Raft configuration changes (membership changes) and their encoding as log entries. The types
+ * mirror `ConfChange` and `ConfChangeV2` of etcd-io/raft, but the byte layout is MetaStore's own.
+ */
+
 import { DecodeError } from "../../../lib/errors.ts";
 import { type Entry, entryType } from "../types.ts";
 
 export const confChangeType = { addNode: 0, removeNode: 1, updateNode: 2, addLearnerNode: 3 } as const;
 export type ConfChangeType = (typeof confChangeType)[keyof typeof confChangeType];
 
-/** A change of one member (V1). `context` is the caller's: the state machine keeps the member's URLs in it. */
+/**
+ * A configuration change that affects one member (V1). `context` is opaque to Raft; the state machine stores
+ * the member's URLs in it.
+ */
 export interface ConfChange {
   readonly type: ConfChangeType;
-  /** 0: no change; what an application hands to the core in place of a change that it refuses. */
+  /**
+   * Id of the affected member. The application passes 0 to turn a change that it has rejected into a no-op.
+   */
   readonly nodeId: bigint;
   readonly context: Uint8Array;
 }
 
-/** auto: joint only for more than one change, left by itself. jointImplicit: left by itself. jointExplicit: not. */
+/**
+ * Controls whether a ConfChangeV2 uses joint consensus.
+ *
+ * - `auto`: only if it contains more than one change. The joint configuration is left automatically.
+ * - `jointImplicit`: always. The joint configuration is left automatically.
+ * - `jointExplicit`: always. The application must propose an empty change to leave the joint configuration.
+ */
 export const confChangeTransition = { auto: 0, jointImplicit: 1, jointExplicit: 2 } as const;
 export type ConfChangeTransition = (typeof confChangeTransition)[keyof typeof confChangeTransition];
 
 export type ConfChangeSingle = Pick<ConfChange, "type" | "nodeId">;
 
-/** Any number of changes at once (V2), by joint consensus where they need it. None, with auto: leave the joint state. */
+/**
+ * A configuration change that affects any number of members (V2), using joint consensus if necessary. An
+ * empty list of changes with the `auto` transition leaves the current joint configuration.
+ */
 export interface ConfChangeV2 {
   readonly transition: ConfChangeTransition;
   readonly changes: readonly ConfChangeSingle[];
@@ -28,7 +47,7 @@ export interface ConfChangeV2 {
 const HEADER_BYTES = 9;
 const V2_HEADER_BYTES = 5;
 
-/** Layout: type (1 byte), node id (8 bytes, big-endian), context. */
+/** Encodes a V1 change as type (1 byte), node id (8 bytes, big-endian) and context. */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + change.context.length);
   bytes[0] = change.type;
@@ -37,7 +56,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   return bytes;
 }
 
-/** Throws DecodeError. */
+/** Decodes a V1 configuration change. Throws DecodeError if the bytes are malformed. */
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   const type = bytes[0];
   if (type === undefined || type > confChangeType.addLearnerNode || bytes.length < HEADER_BYTES) {
@@ -51,8 +70,9 @@ export function decodeConfChange(bytes: Uint8Array): ConfChange {
 }
 
 /**
- * Layout: transition (1 byte), count of changes (4 bytes, big-endian), each as type (1 byte) and node id (8 bytes,
- * big-endian), context. A change that only leaves the joint state has no bytes at all.
+ * Encodes a V2 change as transition (1 byte), number of changes (4 bytes, big-endian), the changes, and
+ * context. Each change is a type (1 byte) and a node id (8 bytes, big-endian). A change that only leaves the
+ * joint configuration is encoded as zero bytes.
  */
 export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   const { transition, changes, context } = change;
@@ -73,7 +93,7 @@ export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   return bytes;
 }
 
-/** Throws DecodeError. */
+/** Decodes a V2 configuration change. Throws DecodeError if the bytes are malformed. */
 export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
   if (bytes.length === 0) return { transition: confChangeTransition.auto, changes: [], context: bytes };
   const malformed = () => new DecodeError(`joint membership change of ${bytes.length} bytes is malformed`);
@@ -104,29 +124,35 @@ export function isV2(change: ConfChange | ConfChangeV2): change is ConfChangeV2 
   return "changes" in change;
 }
 
-/** A change of one member as one of many. */
+/** Converts a V1 change to the equivalent V2 change. Returns a V2 change as it is. */
 export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
   if (isV2(change)) return change;
   const { type, nodeId, context } = change;
   return { transition: confChangeTransition.auto, changes: [{ type, nodeId }], context };
 }
 
-/** The change that an entry of type confChange or confChangeV2 holds. Throws DecodeError. */
+/**
+ * Decodes the change in an entry of type confChange or confChangeV2. Throws DecodeError if the data is
+ * malformed.
+ */
 export function confChangeOf(entry: Pick<Entry, "type" | "data">): ConfChange | ConfChangeV2 {
   return entry.type === entryType.confChange ? decodeConfChange(entry.data) : decodeConfChangeV2(entry.data);
 }
 
-/** Whether the change goes through a joint configuration. */
+/** Returns true if the change uses joint consensus. */
 export function entersJoint({ transition, changes }: ConfChangeV2): boolean {
   return transition !== confChangeTransition.auto || changes.length > 1;
 }
 
-/** Whether the joint configuration that the change enters is left as soon as it is applied. */
-export function leavesByItself({ transition }: ConfChangeV2): boolean {
+/**
+ * Returns true if the leader automatically leaves the joint configuration that this change enters, once the
+ * change is applied.
+ */
+export function isAutoLeave({ transition }: ConfChangeV2): boolean {
   return transition !== confChangeTransition.jointExplicit;
 }
 
-/** Whether all the change does is to leave the joint configuration. */
+/** Returns true if the change only leaves the current joint configuration. */
 export function leavesJoint({ transition, changes }: ConfChangeV2): boolean {
   return transition === confChangeTransition.auto && changes.length === 0;
 }

@@ -1,17 +1,18 @@
 import type { Entry } from "../types.ts";
 
-/** Stands where an entry was dropped, so that its data can be freed. */
+/** Placeholder that overwrites a dropped entry, so that the entry's data can be garbage-collected. */
 const DROPPED: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
-/** Dropped places below which the array is not worth moving. */
+/** Minimum number of dropped slots before the array is copied to reclaim them. */
 const DROPPED_MIN = 64;
 
 /**
- * Entries with consecutive indexes. Adding at the end, dropping at the front and cutting the end cost constant time
- * per entry, however long the run is. Slices are copies: they stay as they were.
+ * An in-memory sequence of log entries with consecutive indexes, used by both the stable and the unstable
+ * log. Appending, dropping from the front and truncating the end take amortized constant time per entry.
+ * Slices are copies, so later changes do not affect them.
  */
-export class EntryRun {
+export class EntryBuffer {
   #entries: Entry[] = [];
-  /** Where the run begins in #entries; dropped places stand before it. */
+  /** Position of the first entry in #entries. Earlier slots hold the DROPPED placeholder. */
   #start = 0;
   #firstIndex: number;
 
@@ -19,7 +20,7 @@ export class EntryRun {
     this.#firstIndex = firstIndex;
   }
 
-  /** Index of the first entry, or of the one that would come first. */
+  /** Index of the first entry or, if the buffer is empty, of the next entry to be appended. */
   get firstIndex(): number {
     return this.#firstIndex;
   }
@@ -28,7 +29,7 @@ export class EntryRun {
     return this.#entries.length - this.#start;
   }
 
-  /** One past the last entry. */
+  /** Index of the last entry plus one. */
   get endIndex(): number {
     return this.#firstIndex + this.length;
   }
@@ -42,7 +43,7 @@ export class EntryRun {
     this.#entries.push(entry);
   }
 
-  /** Drops entries up to and including `index`, which is in the run or just before it. */
+  /** Drops the entries up to and including `index`, which must be in [firstIndex - 1, endIndex). */
   dropThrough(index: number): void {
     const start = this.#start + index + 1 - this.#firstIndex;
     this.#entries.fill(DROPPED, this.#start, start);
@@ -57,19 +58,22 @@ export class EntryRun {
     }
   }
 
-  /** Drops entries from `index` on. */
-  cutFrom(index: number): void {
+  /** Removes the entry at `index` and all later entries. */
+  truncateFrom(index: number): void {
     if (index < this.endIndex) this.#entries.length = this.#start + index - this.#firstIndex;
   }
 
-  /** Starts over, empty. */
+  /** Removes all entries. The next entry appended has index `firstIndex`. */
   reset(firstIndex: number): void {
     this.#entries.length = 0;
     this.#start = 0;
     this.#firstIndex = firstIndex;
   }
 
-  /** Entries in [from, to) as far as they stay within `bytesMax`; at least one when the range has any. */
+  /**
+   * Returns the entries in [from, to), limited to `bytesMax` in total. Returns at least one entry if the
+   * range is not empty.
+   */
   slice(from: number, to: number, bytesMax: number): Entry[] {
     const start = this.#start + from - this.#firstIndex;
     const end = this.#start + to - this.#firstIndex;
@@ -85,7 +89,10 @@ export class EntryRun {
   }
 }
 
-/** Size of an entry as the size limits count it: its data and a fixed share for term, index and type. */
+/**
+ * Returns the size of an entry for the purpose of size limits: its data plus 16 bytes for term, index and
+ * type.
+ */
 export function entryBytes(entry: Entry): number {
   return entry.data.length + 16;
 }
@@ -96,7 +103,10 @@ export function entriesBytes(entries: readonly Entry[]): number {
   return bytes;
 }
 
-/** Size of the data alone, as in-flight and proposal limits count it; empty entries weigh nothing. */
+/**
+ * Returns the total size of the entries' data, without per-entry overhead. The in-flight and proposal limits
+ * use this size.
+ */
 export function payloadBytes(entries: readonly Pick<Entry, "data">[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;

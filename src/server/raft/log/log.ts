@@ -5,18 +5,20 @@ import { entriesBytes, entryBytes } from "./entry-buffer.ts";
 import type { StableLog } from "./memory-log.ts";
 import { UnstableLog } from "./unstable-log.ts";
 
-/** Entries that a search through the log holds at a time. */
+/** Maximum size of the entries loaded at a time while scanning the log, in bytes. */
 const SCAN_BYTES = 1_048_576;
 
-/** A place in a log: what two members compare. */
+/** Identifies a log entry by its index and term. */
 export interface EntryId {
   readonly index: number;
   readonly term: number;
 }
 
 /**
- * The log as the core sees it: the stable part in storage, behind it what is not durable yet, and the cursors
- * applied <= applying <= committed <= lastIndex (raft-core-spec section 5).
+ * The Raft log: the durable entries in storage, followed by the unstable entries that are not persisted yet.
+ * Corresponds to `raftLog` in etcd-io/raft.
+ *
+ * Invariant: applied <= applying <= committed <= lastIndex.
  */
 export class RaftLog {
   readonly unstable: UnstableLog;
@@ -54,7 +56,10 @@ export class RaftLog {
     return term;
   }
 
-  /** Undefined: the entry is not here, or no longer. The one before the first is known. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if that entry is compacted or beyond the end of
+   * the log. The term at firstIndex - 1 is still available.
+   */
   term(index: number): number | undefined {
     const unstable = this.unstable.term(index);
     if (unstable !== undefined) return unstable;
@@ -66,18 +71,21 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Whether a log that ends with (index, term) holds all that this one may have committed (Raft section 5.4.1). */
+  /**
+   * Returns true if a log that ends with (index, term) is at least as up to date as this log (Raft paper,
+   * section 5.4.1).
+   */
   isUpToDate(index: number, term: number): boolean {
     const lastTerm = this.lastTerm();
     return term > lastTerm || (term === lastTerm && index >= this.lastIndex());
   }
 
-  /** One entry, at the end. */
+  /** Appends one entry to the end of the log. */
   push(entry: Entry): void {
     this.unstable.push(entry);
   }
 
-  /** Adds entries, in place of those from the first one's index on. */
+  /** Appends entries, replacing any existing entries at or after the index of the first new entry. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -89,8 +97,8 @@ export class RaftLog {
   }
 
   /**
-   * A follower takes entries behind (prevIndex, prevTerm). Returns the index of the last of them, or undefined when
-   * that place does not match.
+   * Appends a leader's entries after (prevIndex, prevTerm) and advances the commit index. Returns the index
+   * of the last new entry, or undefined if this log has no entry that matches (prevIndex, prevTerm).
    */
   maybeAppend(
     prevIndex: number,
@@ -112,7 +120,10 @@ export class RaftLog {
     return last;
   }
 
-  /** Index of the first entry that is not here with the same term; 0 when all are. */
+  /**
+   * Returns the index of the first given entry that is missing from this log or has a different term here, or
+   * 0 if all match.
+   */
   #findConflict(entries: readonly Entry[]): number {
     for (const { index, term } of entries) {
       const existing = this.term(index);
@@ -129,8 +140,9 @@ export class RaftLog {
   }
 
   /**
-   * The last place at or before `index` that may match a log whose entry there has `term`: the first with a term no
-   * higher. A place whose term is unknown may match too, and has term 0.
+   * Returns the last position at or before `index` whose term is at most `term`. This is the best guess at
+   * where this log matches another log that has `term` at `index`. If the search reaches an entry whose term
+   * is unknown, it returns that index with term 0.
    */
   findConflictByTerm(index: number, term: number): EntryId {
     for (let at = index; at > 0; at--) {
@@ -151,14 +163,20 @@ export class RaftLog {
     this.committed = index;
   }
 
-  /** Commits by counting only an entry of the leader's own term (Raft section 5.4.2). */
+  /**
+   * Advances the commit index to `index`, but only if that entry belongs to the leader's current `term` (Raft
+   * paper, section 5.4.2). Returns true if the commit index changed.
+   */
   maybeCommit(term: number, index: number): boolean {
     if (index <= this.committed || term === 0 || !this.matchTerm(index, term)) return false;
     this.commitTo(index);
     return true;
   }
 
-  /** The snapshot to send to a peer; one that is still being installed is newer than what storage has. */
+  /**
+   * Returns the snapshot to send to a peer. A snapshot that is still being installed takes precedence,
+   * because it is newer than storage's.
+   */
   snapshot(): Snapshot | undefined {
     return this.unstable.snapshot ?? this.#stable.snapshot();
   }
@@ -178,7 +196,10 @@ export class RaftLog {
     return this.applying < this.#appliableIndex(allowUnstable);
   }
 
-  /** Committed and not yet handed out: none while what is being applied exceeds its budget. */
+  /**
+   * Returns the committed entries that have not been passed to the application yet. Returns none while the
+   * apply budget is used up.
+   */
   nextCommitted(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return [];
     const to = this.#appliableIndex(allowUnstable) + 1;
@@ -194,7 +215,10 @@ export class RaftLog {
       this.#applyingBytes >= this.#applyBytesMax || last.index < this.#appliableIndex(allowUnstable);
   }
 
-  /** `bytes` as entriesBytes counts what acceptApplying was given; 0 for a snapshot. */
+  /**
+   * Records that the entries up to `index` are applied. `bytes` is their size according to `entriesBytes`, or
+   * 0 for a snapshot.
+   */
   appliedTo(index: number, bytes: number): void {
     assert(
       index <= this.committed && index >= this.applied,
@@ -210,7 +234,10 @@ export class RaftLog {
     return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
   }
 
-  /** Entries in [from, to), stable or not; at least one when the range has any. */
+  /**
+   * Returns the stable and unstable entries in [from, to), limited to `bytesMax`. Returns at least one entry
+   * if the range is not empty.
+   */
   slice(from: number, to: number, bytesMax: number): Entry[] {
     if (from < this.firstIndex() || to > this.lastIndex() + 1) {
       const held = `[${this.firstIndex()},${this.lastIndex()}]`;
@@ -222,19 +249,19 @@ export class RaftLog {
     const stableTo = Math.min(to, offset);
     const entries = this.#stable.entries(from, stableTo, bytesMax);
     if (entries.length < stableTo - from || to <= offset) return entries;
-    const rest = bytesMax - entriesBytes(entries);
-    if (rest <= 0) return entries;
-    const tail = this.unstable.slice(offset, to, rest);
-    if (tail.length === 1 && entryBytes(tail[0]!) > rest) return entries;
+    const remainingBytes = bytesMax - entriesBytes(entries);
+    if (remainingBytes <= 0) return entries;
+    const tail = this.unstable.slice(offset, to, remainingBytes);
+    if (tail.length === 1 && entryBytes(tail[0]!) > remainingBytes) return entries;
     return entries.concat(tail);
   }
 
-  /** Entries from `from` to the end. */
+  /** Returns the entries from index `from` to the end of the log, limited to `bytesMax`. */
   entriesFrom(from: number, bytesMax: number): Entry[] {
     return this.slice(from, this.lastIndex() + 1, bytesMax);
   }
 
-  /** Whether there is a membership change in [from, to). */
+  /** Returns true if any entry in [from, to) is a configuration change. */
   hasConfChange(from: number, to: number): boolean {
     for (let at = from; at < to; ) {
       const page = this.slice(at, to, SCAN_BYTES);

@@ -1,39 +1,44 @@
 import { assert } from "../../../lib/assert.ts";
 import type { Entry, Snapshot } from "../types.ts";
-import { EntryRun } from "./entry-buffer.ts";
+import { EntryBuffer } from "./entry-buffer.ts";
 
-/** What the core reads of the durable log. Terms and entries outside what is kept read as undefined. */
+/** Read-only access to the durable part of the Raft log. Corresponds to `Storage` in etcd-io/raft. */
 export interface StableLog {
   firstIndex(): number;
   lastIndex(): number;
-  /** The term at `index`; also of firstIndex - 1, where the snapshot ends. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if `index` is outside [firstIndex - 1, lastIndex].
+   */
   term(index: number): number | undefined;
-  /** Entries in [from, to); the range must lie within the log. At least one, then up to `bytesMax`. */
+  /**
+   * Returns the entries in [from, to), limited to `bytesMax` but at least one. The range must lie within the
+   * log.
+   */
   entries(from: number, to: number, bytesMax: number): Entry[];
   /**
-   * A snapshot at firstIndex - 1 or later, for a peer that needs entries which are dropped here. Undefined: there is
-   * none at the moment, ask again.
+   * Returns a snapshot at index firstIndex - 1 or later, for a peer that needs compacted entries. Returns
+   * undefined if no snapshot is available right now, in which case Raft retries later.
    */
   snapshot(): Snapshot | undefined;
 }
 
 /**
- * The durable entries since the last snapshot, in memory (raft-core-spec section 3). The caller appends what the
- * WAL has made durable and drops what a snapshot covers.
+ * An in-memory copy of the durable log entries, like `MemoryStorage` in etcd-io/raft. The caller appends
+ * entries once the WAL has persisted them, and compacts entries once a snapshot covers them.
  */
 export class MemoryLog implements StableLog {
-  readonly #entries = new EntryRun(1);
+  readonly #entries = new EntryBuffer(1);
   readonly #openSnapshot: () => Snapshot | undefined;
-  /** Of the entry before the first. */
+  /** Term of the entry at firstIndex - 1. */
   #snapshotTerm = 0;
   #sizeBytes = 0;
 
-  /** `openSnapshot` answers for snapshot(); without it there never is one. */
+  /** `openSnapshot` supplies the result of `snapshot()`. By default no snapshot is ever available. */
   constructor(openSnapshot: () => Snapshot | undefined = () => undefined) {
     this.#openSnapshot = openSnapshot;
   }
 
-  /** What the data of all entries take. */
+  /** Total size of the data of all entries, in bytes. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
@@ -58,7 +63,7 @@ export class MemoryLog implements StableLog {
     );
     assert(
       to <= this.lastIndex() + 1,
-      () => `entries up to ${to} wanted, the log ends at ${this.lastIndex()}`,
+      () => `cannot read entries before index ${to}: the log ends at ${this.lastIndex()}`,
     );
     return this.#entries.slice(from, to, bytesMax);
   }
@@ -67,7 +72,10 @@ export class MemoryLog implements StableLog {
     return this.#openSnapshot();
   }
 
-  /** Adds entries, replacing a conflicting tail. A gap is a programmer error. */
+  /**
+   * Appends entries, replacing any existing entries with the same or higher indexes. Throws AssertionError if
+   * this would leave a gap.
+   */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -76,7 +84,7 @@ export class MemoryLog implements StableLog {
     const from = first.index + skip;
     assert(from <= this.lastIndex() + 1, () => `log gap: entry ${from} after ${this.lastIndex()}`);
     this.#sizeBytes -= this.#bytesOf(from, this.#entries.endIndex);
-    this.#entries.cutFrom(from);
+    this.#entries.truncateFrom(from);
     for (let i = skip; i < entries.length; i++) {
       const entry = entries[i]!;
       this.#entries.push(entry);
@@ -94,7 +102,10 @@ export class MemoryLog implements StableLog {
     this.#snapshotTerm = term;
   }
 
-  /** Drops entries from the front, none behind `index`, until the rest takes `sizeBytesMax` at most. */
+  /**
+   * Drops the oldest entries until the log takes at most `sizeBytesMax`. Entries after `index` are always
+   * kept.
+   */
   trim(sizeBytesMax: number, index: number): void {
     let last = this.firstIndex() - 1;
     for (let bytes = this.#sizeBytes; bytes > sizeBytesMax && last < index; ) {
@@ -104,7 +115,7 @@ export class MemoryLog implements StableLog {
     this.compact(last);
   }
 
-  /** Starts over behind a snapshot that ends with entry (term, index). */
+  /** Discards all entries and restarts the log after a snapshot whose last entry is (index, term). */
   reset(index: number, term: number): void {
     this.#entries.reset(index + 1);
     this.#snapshotTerm = term;

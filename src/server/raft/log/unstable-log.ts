@@ -1,27 +1,27 @@
 import { assert } from "../../../lib/assert.ts";
 import type { RaftLogger } from "../logger.ts";
 import type { Entry, Snapshot } from "../types.ts";
-import { EntryRun } from "./entry-buffer.ts";
+import { EntryBuffer } from "./entry-buffer.ts";
 
 /**
- * The end of the log that is not durable yet, or a snapshot that is not installed yet (raft-core-spec section 4).
- * What is here hides what storage has from `offset` on.
+ * Holds the entries at the end of the log that are not durable yet, and any snapshot that is not installed
+ * yet. These entries override those in storage from `offset` on. Corresponds to `unstable` in etcd-io/raft.
  */
 export class UnstableLog {
   readonly #logger: RaftLogger;
-  readonly #entries: EntryRun;
+  readonly #entries: EntryBuffer;
   snapshot: Snapshot | undefined;
   #isSnapshotInProgress = false;
-  /** First index not handed to the caller for persisting. */
+  /** Index of the first entry that has not been passed to the caller for persisting. */
   #offsetInProgress: number;
 
   constructor(offset: number, logger: RaftLogger) {
     this.#logger = logger;
-    this.#entries = new EntryRun(offset);
+    this.#entries = new EntryBuffer(offset);
     this.#offsetInProgress = offset;
   }
 
-  /** Index of the first entry, or of the one that would come first. */
+  /** Index of the first unstable entry or, if there is none, of the next entry to be appended. */
   get offset(): number {
     return this.#entries.firstIndex;
   }
@@ -34,7 +34,10 @@ export class UnstableLog {
     return this.#entries.length;
   }
 
-  /** Undefined: nothing is unstable. */
+  /**
+   * Returns the index of the last unstable entry, or else of the unstable snapshot. Returns undefined if
+   * there is neither.
+   */
   lastIndex(): number | undefined {
     if (this.#entries.length > 0) return this.#entries.endIndex - 1;
     return this.snapshot?.metadata.index;
@@ -46,7 +49,7 @@ export class UnstableLog {
     return metadata?.index === index ? metadata.term : undefined;
   }
 
-  /** Entries not yet handed out for persisting. */
+  /** Returns the entries that have not been passed to the caller for persisting yet. */
   nextEntries(): Entry[] {
     return this.#entries.slice(this.#offsetInProgress, this.#entries.endIndex, Number.POSITIVE_INFINITY);
   }
@@ -59,13 +62,16 @@ export class UnstableLog {
     return this.#isSnapshotInProgress ? undefined : this.snapshot;
   }
 
-  /** All of it has been handed out. */
+  /** Records that all current entries and the snapshot have been passed to the caller for persisting. */
   acceptInProgress(): void {
     this.#offsetInProgress = this.#entries.endIndex;
     this.#isSnapshotInProgress = this.snapshot !== undefined;
   }
 
-  /** The entries up to (term, index) are durable; ignored when the log has changed under them. */
+  /**
+   * Drops the entries up to (term, index), which are now durable. Does nothing if that entry was replaced
+   * during the write.
+   */
   stableTo(term: number, index: number): void {
     const found = this.term(index);
     if (found === undefined) {
@@ -87,7 +93,9 @@ export class UnstableLog {
     this.#offsetInProgress = Math.max(this.#offsetInProgress, this.offset);
   }
 
-  /** The snapshot at `index` is installed; ignored when another came after it. */
+  /**
+   * Drops the snapshot at `index`, which is now installed. Does nothing if a newer snapshot has replaced it.
+   */
   stableSnapshotTo(index: number): void {
     if (this.snapshot?.metadata.index !== index) return;
     this.snapshot = undefined;
@@ -101,12 +109,12 @@ export class UnstableLog {
     this.#isSnapshotInProgress = false;
   }
 
-  /** One entry, at the end. */
+  /** Appends one entry to the end of the log. */
   push(entry: Entry): void {
     this.#entries.push(entry);
   }
 
-  /** Adds entries, in place of those from the first one's index on. */
+  /** Appends entries, replacing any existing entries at or after the index of the first new entry. */
   truncateAndAppend(entries: readonly Entry[]): void {
     const from = entries[0]!.index;
     assert(from <= this.#entries.endIndex, () => `append at ${from} leaves a gap`);
@@ -116,7 +124,7 @@ export class UnstableLog {
       this.#offsetInProgress = from;
     } else if (from < this.#entries.endIndex) {
       this.#logger.info(() => `truncate the unstable entries before index ${from}`);
-      this.#entries.cutFrom(from);
+      this.#entries.truncateFrom(from);
       this.#offsetInProgress = Math.min(this.#offsetInProgress, from);
     }
     for (const entry of entries) this.#entries.push(entry);

@@ -1,11 +1,17 @@
+/** Appends entries to the leader's own log and enforces the limit on uncommitted bytes. */
+
 import { hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Entry, messageType } from "../types.ts";
 
-/** Counts `bytes` of proposed data toward the quota. False: there is too much already, the proposal is dropped. */
-export function takeQuota(raft: RaftState, bytes: number): boolean {
+/**
+ * Counts `bytes` of proposed data against `uncommittedBytesMax`. Returns false if the proposal exceeds the
+ * limit and must be dropped.
+ */
+export function increaseUncommittedSize(raft: RaftState, bytes: number): boolean {
   const { uncommittedBytes, settings } = raft;
-  // The first on an empty tail always passes, whatever its size; so do empty entries, or no leader could begin.
+  // A proposal of any size is accepted if nothing is outstanding. Empty entries are always accepted, because
+  // a new leader must append one.
   if (bytes > 0 && uncommittedBytes > 0 && uncommittedBytes + bytes > settings.uncommittedBytesMax) {
     raft.logger.warn(
       () =>
@@ -17,13 +23,16 @@ export function takeQuota(raft: RaftState, bytes: number): boolean {
   return true;
 }
 
-/** Adds one entry with the next index; acknowledgeOwn must follow. */
+/** Appends one entry at the next index. The caller must call `acknowledgeSelf` afterwards. */
 export function pushEntry(raft: RaftState, type: Entry["type"], data: Uint8Array): void {
   raft.log.push({ term: raft.term, index: raft.log.lastIndex() + 1, type, data });
 }
 
-/** The leader's own acknowledgement is a message like any other's, stepped once its write is durable. */
-export function acknowledgeOwn(raft: RaftState): void {
+/**
+ * Queues the leader's acknowledgement of its own entries. Like a follower's acknowledgement, it counts only
+ * once the write is durable.
+ */
+export function acknowledgeSelf(raft: RaftState): void {
   if (raft.settings.coalesceAppends) raft.isSelfAckDue = true;
   else raft.send({ type: messageType.appResp, to: raft.id, index: raft.log.lastIndex() });
 }

@@ -1,14 +1,17 @@
 import { describeRole, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Message, messageType, role } from "../types.ts";
-import { receiveVote } from "./election.ts";
-import { followLeader } from "./follower.ts";
+import { handleVoteResponse } from "./election.ts";
+import { handleLeaderMessage } from "./follower.ts";
 import { becomeFollower } from "./roles.ts";
 
-/** Messages to a candidate or pre-candidate (raft-core-spec 10.4). False: a proposal was dropped. */
+/**
+ * Handles a message in the candidate or pre-candidate role (Raft paper, section 5.2). Returns false if a
+ * proposal was dropped.
+ */
 export function stepCandidate(raft: RaftState, message: Message): boolean {
   const { logger } = raft;
-  const answerType = raft.role === role.preCandidate ? messageType.preVoteResp : messageType.voteResp;
+  const voteResponseType = raft.role === role.preCandidate ? messageType.preVoteResp : messageType.voteResp;
   switch (message.type) {
     case messageType.prop:
       logger.info(() => `${hex(raft.id)} no leader at term ${raft.term}; dropping proposal`);
@@ -16,12 +19,12 @@ export function stepCandidate(raft: RaftState, message: Message): boolean {
     case messageType.app:
     case messageType.heartbeat:
     case messageType.snap:
-      // Somebody else leads this term.
+      // Another member is already the leader of this term.
       becomeFollower(raft, message.term, message.from);
-      followLeader(raft, message);
+      handleLeaderMessage(raft, message);
       return true;
-    case answerType:
-      receiveVote(raft, message);
+    case voteResponseType:
+      handleVoteResponse(raft, message);
       return true;
     case messageType.timeoutNow:
       logger.debug(

@@ -5,12 +5,18 @@ import { type Message, messageType, NONE, role } from "../types.ts";
 import { broadcastAppend } from "./replication.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 
-/** Elections (raft-core-spec 9.3, 10.2, 10.4). */
+/**
+ * Leader election: starting campaigns, casting votes and counting them (Raft paper, section 5.2). Includes
+ * the Pre-Vote phase (Raft dissertation, section 9.6).
+ */
 
-/** transfer: the leader asked for it, so no lease keeps the others from voting. */
+/**
+ * The kind of campaign. A `transfer` campaign is requested by the current leader, so voters disregard the
+ * leader lease.
+ */
 export type CampaignKind = "preElection" | "election" | "transfer";
 
-/** In the context of votes of a transfer. */
+/** Context that identifies the vote requests of a leadership transfer. */
 const TRANSFER_CONTEXT = new TextEncoder().encode("CampaignTransfer");
 
 export function isTransferVote(message: Message): boolean {
@@ -20,7 +26,10 @@ export function isTransferVote(message: Message): boolean {
   );
 }
 
-/** Starts an election, unless this member may not lead or has a membership change to apply first. */
+/**
+ * Starts an election, unless this member is already the leader, is not eligible, or has an unapplied
+ * configuration change.
+ */
 export function hup(raft: RaftState, kind: CampaignKind): void {
   const { log, logger } = raft;
   if (raft.role === role.leader) {
@@ -43,18 +52,18 @@ export function hup(raft: RaftState, kind: CampaignKind): void {
 }
 
 function campaign(raft: RaftState, kind: CampaignKind): void {
-  const isPre = kind === "preElection";
-  if (isPre) becomePreCandidate(raft);
+  const isPreVote = kind === "preElection";
+  if (isPreVote) becomePreCandidate(raft);
   else becomeCandidate(raft);
-  // A pre-candidate asks about the term that it does not enter yet.
-  const term = isPre ? raft.term + 1 : raft.term;
-  const type = isPre ? messageType.preVote : messageType.vote;
+  // A pre-candidate requests votes for the next term without incrementing its own term.
+  const term = isPreVote ? raft.term + 1 : raft.term;
+  const type = isPreVote ? messageType.preVote : messageType.vote;
   const index = raft.log.lastIndex();
   const logTerm = raft.log.lastTerm();
   for (const id of votersOf(raft.tracker.config)) {
     if (id === raft.id) {
-      // Its own vote counts once it is durable, like any other.
-      raft.send({ type: isPre ? messageType.preVoteResp : messageType.voteResp, to: id, term });
+      // The candidate's own vote is sent as a message, so that it counts only once it is durable.
+      raft.send({ type: isPreVote ? messageType.preVoteResp : messageType.voteResp, to: id, term });
       continue;
     }
     raft.logger.info(
@@ -66,14 +75,14 @@ function campaign(raft: RaftState, kind: CampaignKind): void {
   }
 }
 
-/** A vote or pre-vote is asked of this member, whatever its role. */
-export function answerVote(raft: RaftState, message: Message): void {
+/** Grants or rejects a vote or pre-vote request. Members handle these requests the same way in every role. */
+export function handleVoteRequest(raft: RaftState, message: Message): void {
   const { log, vote } = raft;
   const { from, type } = message;
-  const isPre = type === messageType.preVote;
-  const responseType = isPre ? messageType.preVoteResp : messageType.voteResp;
+  const isPreVote = type === messageType.preVote;
+  const responseType = isPreVote ? messageType.preVoteResp : messageType.voteResp;
   const canVote =
-    vote === from || (vote === NONE && raft.leader === NONE) || (isPre && message.term > raft.term);
+    vote === from || (vote === NONE && raft.leader === NONE) || (isPreVote && message.term > raft.term);
   const isGranted = canVote && log.isUpToDate(message.index, message.logTerm);
   raft.logger.info(
     () =>
@@ -83,15 +92,18 @@ export function answerVote(raft: RaftState, message: Message): void {
     raft.send({ type: responseType, to: from, term: raft.term, reject: true });
     return;
   }
-  // The term of the request: a pre-vote is for a term that nobody is in yet.
+  // Respond with the request's term. For a pre-vote it is a future term, and the requester would ignore a
+  // response with an older term.
   raft.send({ type: responseType, to: from, term: message.term });
-  if (isPre) return;
+  if (isPreVote) return;
   raft.electionElapsed = 0;
   raft.vote = from;
 }
 
-/** An answer to this candidate's or pre-candidate's request. */
-export function receiveVote(raft: RaftState, message: Message): void {
+/**
+ * Counts a response to this member's vote or pre-vote request, and changes role if the election is decided.
+ */
+export function handleVoteResponse(raft: RaftState, message: Message): void {
   const { tracker, logger } = raft;
   const name = describeMessageType(message.type);
   logger.info(
@@ -102,7 +114,8 @@ export function receiveVote(raft: RaftState, message: Message): void {
   const { granted, rejected, result } = tracker.tallyVotes();
   logger.info(() => `${hex(raft.id)} has received ${granted} ${name} votes and ${rejected} vote rejections`);
   if (result === "lost") {
-    // A pre-candidate's lost question says nothing of the term it asked about, so it stays in its own.
+    // Use this member's term, not the message's. A pre-vote concerns a future term, which the loser must not
+    // enter.
     becomeFollower(raft, raft.term, NONE);
   } else if (result === "won") {
     if (raft.role === role.preCandidate) {

@@ -1,13 +1,21 @@
+/**
+ * The follower role: accepts entries, heartbeats and snapshots from the leader (Raft paper, section 5.3), and
+ * forwards proposals and read index requests to the leader.
+ */
+
 import { describeMessageType, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Entry, type Message, messageType, NONE } from "../types.ts";
 import { hup } from "./election.ts";
 import { handleSnapshot } from "./snapshots.ts";
 
-/** More of them are a message of their own: it is lost as a whole. */
+/**
+ * Number of entries at which a forwarded proposal message stops accepting more. This limits how many
+ * proposals one lost message takes with it.
+ */
 const FORWARDED_ENTRIES_MAX = 64;
 
-/** Messages to a follower (raft-core-spec 10.5 and 10.6). False: a proposal was dropped. */
+/** Handles a message in the follower role. Returns false if a proposal was dropped. */
 export function stepFollower(raft: RaftState, message: Message): boolean {
   const { logger } = raft;
   switch (message.type) {
@@ -18,7 +26,7 @@ export function stepFollower(raft: RaftState, message: Message): boolean {
     case messageType.snap:
       raft.electionElapsed = 0;
       raft.leader = message.from;
-      followLeader(raft, message);
+      handleLeaderMessage(raft, message);
       return true;
     case messageType.transferLeader:
       forward(raft, message, "leader transfer msg");
@@ -37,15 +45,15 @@ export function stepFollower(raft: RaftState, message: Message): boolean {
       hup(raft, "transfer");
       return true;
     case messageType.readIndexResp:
-      receiveReadIndex(raft, message);
+      handleReadIndexResponse(raft, message);
       return true;
     default:
       return true;
   }
 }
 
-/** An append, a heartbeat or a snapshot from the leader. */
-export function followLeader(raft: RaftState, message: Message): void {
+/** Handles an append, heartbeat or snapshot message from the leader. */
+export function handleLeaderMessage(raft: RaftState, message: Message): void {
   if (message.type === messageType.app) handleAppend(raft, message);
   else if (message.type === messageType.heartbeat) handleHeartbeat(raft, message);
   else handleSnapshot(raft, message);
@@ -55,7 +63,7 @@ function handleAppend(raft: RaftState, message: Message): void {
   const { log } = raft;
   const { index, logTerm, from } = message;
   if (index < log.committed) {
-    // Out of date; what is committed matches for certain.
+    // The append is stale. Acknowledge the commit index, up to which the two logs are known to match.
     raft.send({ type: messageType.appResp, to: from, index: log.committed });
     return;
   }
@@ -68,7 +76,8 @@ function handleAppend(raft: RaftState, message: Message): void {
     () =>
       `${hex(raft.id)} [logterm: ${log.term(index) ?? 0}, index: ${index}] rejected MsgApp [logterm: ${logTerm}, index: ${index}] from ${hex(from)}`,
   );
-  // The leader skips at once what cannot match: all entries of terms above its own at that place.
+  // The hint lets the leader skip, in one round trip, all local entries whose term is higher than the term
+  // the leader has at `index`.
   const hint = log.findConflictByTerm(Math.min(index, log.lastIndex()), logTerm);
   raft.send({
     type: messageType.appResp,
@@ -97,15 +106,18 @@ function forwardProposal(raft: RaftState, message: Message): boolean {
     );
     return false;
   }
-  if (!joinForwarded(raft, message)) {
-    // A list of its own, for more may join it.
+  if (!coalesceForwarded(raft, message)) {
+    // Copy the array, because later proposals may be added to this message.
     raft.send({ type: messageType.prop, to: leader, from: message.from, entries: [...message.entries] });
   }
   return true;
 }
 
-/** Adds what is proposed to the proposal that leaves with the next Ready already (coalesceAppends). */
-function joinForwarded({ settings, messages, leader }: RaftState, { from, entries }: Message): boolean {
+/**
+ * Adds the entries to a forwarded proposal that is already queued for the next Ready, if `coalesceAppends` is
+ * on. Returns true on success.
+ */
+function coalesceForwarded({ settings, messages, leader }: RaftState, { from, entries }: Message): boolean {
   const last = messages[messages.length - 1];
   if (!settings.coalesceAppends || last?.type !== messageType.prop) return false;
   if (last.to !== leader || last.from !== from || last.entries.length >= FORWARDED_ENTRIES_MAX) return false;
@@ -113,7 +125,9 @@ function joinForwarded({ settings, messages, leader }: RaftState, { from, entrie
   return true;
 }
 
-/** Passes the request on to the leader as it came. */
+/**
+ * Forwards a request to the leader, preserving the original sender. Drops the request if no leader is known.
+ */
 function forward(raft: RaftState, message: Message, name: string): void {
   if (raft.leader === NONE) {
     raft.logger.info(() => `${hex(raft.id)} no leader at term ${raft.term}; dropping ${name}`);
@@ -122,7 +136,10 @@ function forward(raft: RaftState, message: Message, name: string): void {
   raft.send({ type: message.type, to: raft.leader, from: message.from, entries: message.entries });
 }
 
-/** Forgets whom it follows, so that it votes for another at once; its timers go on. */
+/**
+ * Forgets the current leader, so that this follower can grant votes immediately. The election timer is not
+ * reset.
+ */
 function forgetLeader(raft: RaftState): void {
   const { logger, leader } = raft;
   if (!raft.reads.isSafe) {
@@ -134,7 +151,7 @@ function forgetLeader(raft: RaftState): void {
   raft.leader = NONE;
 }
 
-function receiveReadIndex(raft: RaftState, message: Message): void {
+function handleReadIndexResponse(raft: RaftState, message: Message): void {
   const [entry] = message.entries;
   if (entry === undefined || message.entries.length !== 1) {
     raft.logger.error(

@@ -1,3 +1,8 @@
+/**
+ * The leader role: processes the followers' responses, advances the commit index (Raft paper, section 5.3)
+ * and transfers leadership (Raft dissertation, section 3.10).
+ */
+
 import { describeProgress, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Progress, progressState } from "../tracker/progress.ts";
@@ -7,7 +12,7 @@ import { acknowledgeReads, releasePendingReads, requestRead } from "./reads.ts";
 import { broadcastAppend, broadcastHeartbeat, maybeSendAppend, sendAppends } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 
-/** Messages to a leader (raft-core-spec 10.3). False: a proposal was dropped. */
+/** Handles a message in the leader role. Returns false if a proposal was dropped. */
 export function stepLeader(raft: RaftState, message: Message): boolean {
   switch (message.type) {
     case messageType.beat:
@@ -32,8 +37,8 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
   switch (message.type) {
     case messageType.appResp:
       peer.isRecentlyActive = true;
-      if (message.reject) rejected(raft, peer, message);
-      else accepted(raft, peer, message.index);
+      if (message.reject) handleAppendRejected(raft, peer, message);
+      else handleAppendAccepted(raft, peer, message.index);
       return true;
     case messageType.heartbeatResp:
       peer.isRecentlyActive = true;
@@ -44,10 +49,10 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
       acknowledgeReads(raft, peer.id, message.context);
       return true;
     case messageType.snapStatus:
-      snapshotEnded(raft, peer, !message.reject);
+      handleSnapshotStatus(raft, peer, !message.reject);
       return true;
     case messageType.unreachable:
-      // Appends ahead of their answers were probably lost.
+      // The pipelined appends were probably lost, so go back to probing.
       if (peer.state === progressState.replicate) peer.becomeProbe();
       raft.logger.debug(
         () =>
@@ -62,7 +67,10 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
   }
 }
 
-/** A leader that no quorum was heard of since the last check leads nobody. */
+/**
+ * Makes the leader step down if it has not heard from a quorum since the previous check (Raft dissertation,
+ * section 6.2).
+ */
 function checkQuorum(raft: RaftState): void {
   if (!raft.tracker.isQuorumActive()) {
     raft.logger.warn(() => `${hex(raft.id)} stepped down to follower since quorum is not active`);
@@ -71,15 +79,18 @@ function checkQuorum(raft: RaftState): void {
   for (const peer of raft.tracker.peers) if (peer.id !== raft.id) peer.isRecentlyActive = false;
 }
 
-/** The peer's log does not match at the index that an append was for. */
-function rejected(raft: RaftState, peer: Progress, message: Message): void {
+/**
+ * Handles a rejected append, which means that the peer's log does not match at the append's previous index.
+ */
+function handleAppendRejected(raft: RaftState, peer: Progress, message: Message): void {
   const { log, logger } = raft;
   const { index, rejectHint, logTerm } = message;
   logger.debug(
     () =>
       `${hex(raft.id)} received MsgAppResp(rejected, hint: (index ${rejectHint}, term ${logTerm})) from ${hex(peer.id)} for index ${index}`,
   );
-  // With the peer's term there, all of this log that is above it is skipped at once.
+  // The hint includes the peer's term at that index. Leader entries with a higher term cannot match, so skip
+  // them all.
   const next = logTerm > 0 ? log.findConflictByTerm(rejectHint, logTerm).index : rejectHint;
   if (!peer.maybeDecreaseTo(index, next)) return;
   logger.debug(() => `${hex(raft.id)} decreased progress of ${hex(peer.id)} to [${describeProgress(peer)}]`);
@@ -87,17 +98,17 @@ function rejected(raft: RaftState, peer: Progress, message: Message): void {
   maybeSendAppend(raft, peer, true);
 }
 
-/** The peer has all entries up to `index`. */
-function accepted(raft: RaftState, peer: Progress, index: number): void {
+/** Handles a peer's acknowledgement that it has all entries up to `index`. */
+function handleAppendAccepted(raft: RaftState, peer: Progress, index: number): void {
   const { log, logger } = raft;
-  const isNews = peer.maybeUpdate(index);
-  if (!isNews && !(peer.match === index && peer.state === progressState.probe)) return;
+  const hasAdvanced = peer.maybeUpdate(index);
+  if (!hasAdvanced && !(peer.match === index && peer.state === progressState.probe)) return;
   if (peer.state === progressState.probe) {
     peer.becomeReplicate();
   } else if (peer.state === progressState.replicate) {
     peer.inflights.freeThrough(index);
   } else if (peer.match + 1 >= log.firstIndex()) {
-    // Whatever snapshot it has got, the log goes on from there.
+    // The peer can now catch up from the log, regardless of which snapshot it installed.
     logger.debug(
       () =>
         `${hex(raft.id)} recovered from needing snapshot, resumed sending replication messages to ${hex(peer.id)} [${describeProgress(peer)}]`,
@@ -109,7 +120,7 @@ function accepted(raft: RaftState, peer: Progress, index: number): void {
     releasePendingReads(raft);
     broadcastAppend(raft);
   } else if (peer.id !== raft.id && peer.canBumpCommit(log.committed)) {
-    // Its appends were held back, and the commit index with them.
+    // The peer may have missed the latest commit index while its appends were paused.
     maybeSendAppend(raft, peer, true);
   }
   if (peer.id === raft.id) return;
@@ -120,10 +131,13 @@ function accepted(raft: RaftState, peer: Progress, index: number): void {
   }
 }
 
-/** The caller reports how sending a snapshot ended; the peer's own answer, or a heartbeat's, resumes appends. */
-function snapshotEnded(raft: RaftState, peer: Progress, succeeded: boolean): void {
+/**
+ * Handles the reported outcome of a snapshot transfer. Appends stay paused until the peer acknowledges the
+ * snapshot or a heartbeat.
+ */
+function handleSnapshotStatus(raft: RaftState, peer: Progress, succeeded: boolean): void {
   if (peer.state !== progressState.snapshot) return;
-  // Without a snapshot the peer is where it was.
+  // After a failed transfer, probing must resume from the peer's match index, not from the snapshot.
   if (!succeeded) peer.pendingSnapshot = 0;
   peer.becomeProbe();
   raft.logger.debug(
@@ -133,16 +147,16 @@ function snapshotEnded(raft: RaftState, peer: Progress, succeeded: boolean): voi
   peer.isFlowPaused = true;
 }
 
-/** Hands leadership to the peer as soon as it has the whole log. */
+/** Starts a leadership transfer. The peer is sent MsgTimeoutNow as soon as its log has caught up. */
 function transferLeader(raft: RaftState, peer: Progress): void {
   const { id, logger, term } = raft;
   if (peer.isLearner) {
     logger.debug(() => `${hex(id)} is learner. Ignored transferring leadership`);
     return;
   }
-  const before = raft.leadTransferee;
-  if (before !== NONE) {
-    if (before === peer.id) {
+  const previousTransferee = raft.leadTransferee;
+  if (previousTransferee !== NONE) {
+    if (previousTransferee === peer.id) {
       logger.info(
         () =>
           `${hex(id)} [term ${term}] transfer leadership to ${hex(peer.id)} is in progress, ignores request to same node ${hex(peer.id)}`,
@@ -150,14 +164,16 @@ function transferLeader(raft: RaftState, peer: Progress): void {
       return;
     }
     raft.leadTransferee = NONE;
-    logger.info(() => `${hex(id)} [term ${term}] abort previous transferring leadership to ${hex(before)}`);
+    logger.info(
+      () => `${hex(id)} [term ${term}] abort previous transferring leadership to ${hex(previousTransferee)}`,
+    );
   }
   if (peer.id === id) {
     logger.debug(() => `${hex(id)} is already leader. Ignored transferring leadership to self`);
     return;
   }
   logger.info(() => `${hex(id)} [term ${term}] starts to transfer leadership to ${hex(peer.id)}`);
-  // It should be over within one election timeout; after that the transfer is given up.
+  // Restart the timer, because the transfer is aborted if it does not finish within one election timeout.
   raft.electionElapsed = 0;
   raft.leadTransferee = peer.id;
   if (peer.match === raft.log.lastIndex()) {

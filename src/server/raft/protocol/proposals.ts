@@ -1,3 +1,5 @@
+/** Validates proposals on the leader and appends them to its log. */
+
 import { assert } from "../../../lib/assert.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import { asV2, type ConfChange, type ConfChangeV2, confChangeOf } from "../confchange/conf-change.ts";
@@ -6,42 +8,46 @@ import { payloadBytes } from "../log/entry-buffer.ts";
 import type { RaftState } from "../state.ts";
 import { isJoint } from "../tracker/tracker.ts";
 import { type Entry, entryType, NONE } from "../types.ts";
-import { acknowledgeOwn, pushEntry, takeQuota } from "./append.ts";
+import { acknowledgeSelf, increaseUncommittedSize, pushEntry } from "./append.ts";
 import { broadcastAppend } from "./replication.ts";
 
-/** What is proposed has neither term nor index yet. */
+/** A proposed entry, which has not been assigned a term and an index yet. */
 export type ProposedEntry = Pick<Entry, "type" | "data">;
 
 const emptyEntry: ProposedEntry = { type: entryType.normal, data: new Uint8Array(0) };
 
-/** False: dropped, nothing was appended. */
+/**
+ * Appends the proposed entries to the leader's log and replicates them. Returns false if the proposal was
+ * dropped.
+ */
 export function propose(raft: RaftState, entries: readonly ProposedEntry[]): boolean {
   assert(entries.length > 0, () => `${hex(raft.id)} stepped empty MsgProp`);
-  if (!takesProposals(raft)) return false;
+  if (!acceptsProposals(raft)) return false;
   let accepted: readonly ProposedEntry[] = entries;
   if (entries.some((entry) => entry.type !== entryType.normal)) {
     const checked = checkConfChanges(raft, entries);
     if (checked === undefined) return false;
     accepted = checked;
   }
-  if (!takeQuota(raft, payloadBytes(accepted))) return false;
+  if (!increaseUncommittedSize(raft, payloadBytes(accepted))) return false;
   for (const { type, data } of accepted) pushEntry(raft, type, data);
-  acknowledgeOwn(raft);
+  acknowledgeSelf(raft);
   broadcastAppend(raft);
   return true;
 }
 
-/** As propose, of one normal entry. */
+/** Fast path of `propose` for a single normal entry. */
 export function proposeData(raft: RaftState, data: Uint8Array): boolean {
-  if (!takesProposals(raft) || !takeQuota(raft, data.length)) return false;
+  if (!acceptsProposals(raft) || !increaseUncommittedSize(raft, data.length)) return false;
   pushEntry(raft, entryType.normal, data);
-  acknowledgeOwn(raft);
+  acknowledgeSelf(raft);
   broadcastAppend(raft);
   return true;
 }
 
-function takesProposals(raft: RaftState): boolean {
-  // This member was removed while it leads: it may still commit what it has, and takes nothing new.
+function acceptsProposals(raft: RaftState): boolean {
+  // A leader that was removed from the cluster may still commit its existing entries, but it accepts no new
+  // proposals.
   if (raft.tracker.get(raft.id) === undefined) return false;
   if (raft.leadTransferee === NONE) return true;
   raft.logger.debug(
@@ -52,8 +58,9 @@ function takesProposals(raft: RaftState): boolean {
 }
 
 /**
- * A membership change that does not fit now becomes an empty entry: the proposal still takes its place in the log,
- * and whoever waits for it learns that nothing changed. Undefined: one is malformed.
+ * Returns the entries to append, with each configuration change that is not allowed right now replaced by an
+ * empty entry. The rejected change thus still occupies a log index but has no effect. Returns undefined if a
+ * change is malformed.
  */
 function checkConfChanges(
   raft: RaftState,
@@ -65,13 +72,13 @@ function checkConfChanges(
       accepted.push(entry);
       continue;
     }
-    const change = changeOf(raft, entry);
+    const change = tryDecodeConfChange(raft, entry);
     if (change === undefined) return undefined;
-    const refusal = raft.settings.disableConfChangeValidation ? undefined : refusalOf(raft, change);
-    if (refusal !== undefined) {
+    const reason = raft.settings.disableConfChangeValidation ? undefined : validateConfChange(raft, change);
+    if (reason !== undefined) {
       raft.logger.info(
         () =>
-          `${hex(raft.id)} ignoring conf change ${describeConfChange(change)} at config ${describeConfig(raft.tracker.config)}: ${refusal}`,
+          `${hex(raft.id)} ignoring conf change ${describeConfChange(change)} at config ${describeConfig(raft.tracker.config)}: ${reason}`,
       );
       accepted.push(emptyEntry);
       continue;
@@ -82,13 +89,18 @@ function checkConfChanges(
   return accepted;
 }
 
-/** This leader has a membership change in its log, or may have one, that it has not applied: another would be ignored. */
+/**
+ * Returns true if the leader's log may contain an unapplied configuration change. Until that is applied,
+ * further changes are ignored.
+ */
 export function hasPendingConfChange({ pendingConfIndex, log }: RaftState): boolean {
   return pendingConfIndex > log.applied;
 }
 
-/** Why the change does not fit now. */
-function refusalOf(raft: RaftState, change: ConfChange | ConfChangeV2): string | undefined {
+/**
+ * Returns the reason why the configuration change is not allowed right now, or undefined if it is allowed.
+ */
+function validateConfChange(raft: RaftState, change: ConfChange | ConfChangeV2): string | undefined {
   const { pendingConfIndex, log, tracker } = raft;
   if (hasPendingConfChange(raft)) {
     return `possible unapplied conf change at index ${pendingConfIndex} (applied to ${log.applied})`;
@@ -98,12 +110,12 @@ function refusalOf(raft: RaftState, change: ConfChange | ConfChangeV2): string |
   return wantsLeave ? "not in joint state; refusing empty conf change" : undefined;
 }
 
-function changeOf(raft: RaftState, entry: ProposedEntry): ConfChange | ConfChangeV2 | undefined {
+function tryDecodeConfChange(raft: RaftState, entry: ProposedEntry): ConfChange | ConfChangeV2 | undefined {
   try {
     return confChangeOf(entry);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    // Another member's bytes must not end this one.
+    // The proposal may have been forwarded by a peer, and a peer's malformed data must not crash the leader.
     raft.logger.warn(() => `${hex(raft.id)} dropping proposal: ${error.message}`);
     return undefined;
   }

@@ -3,7 +3,7 @@ import { jointIndex } from "../tracker/quorum.ts";
 import type { TrackerConfig } from "../tracker/tracker.ts";
 import type { Message } from "../types.ts";
 
-/** A read, and the commit index at the time it came. */
+/** A read index request, with the commit index at the time when the leader started to confirm it. */
 export interface PendingRead {
   readonly request: Message;
   readonly index: number;
@@ -12,14 +12,17 @@ export interface PendingRead {
 const POSITION_BYTES = 8;
 
 /**
- * The reads that wait for a quorum to say that this member still leads (raft-core-spec section 11). Every heartbeat
- * carries the position up to which reads have come; its answer confirms them all, so that lost ones lose nothing.
+ * Tracks the read index requests that are waiting for a quorum to confirm this member's leadership (Raft
+ * dissertation, section 6.4). Corresponds to `readOnly` in etcd-io/raft.
+ *
+ * Reads are numbered in order of arrival, and every heartbeat carries the position of the latest read. A
+ * response acknowledges all reads up to that position, so a later heartbeat makes up for a lost one.
  */
 export class ReadRounds {
   readonly option: ReadOnlyOption;
   readonly #acks = new Map<bigint, number>();
   #unconfirmed: PendingRead[] = [];
-  /** Reads confirmed so far: the position of the first that is not. */
+  /** Number of reads confirmed so far, which is also the position of the first unconfirmed read. */
   #confirmed = 0;
 
   constructor(option: ReadOnlyOption) {
@@ -34,7 +37,10 @@ export class ReadRounds {
     this.#unconfirmed.push(read);
   }
 
-  /** What a heartbeat carries now: the position, 8 bytes little-endian; nothing when no read waits. */
+  /**
+   * Returns the context for the next heartbeat: the latest read position (8 bytes, little-endian), or no
+   * bytes if no read is waiting.
+   */
   heartbeatContext(): Uint8Array {
     if (this.#unconfirmed.length === 0) return new Uint8Array(0);
     const context = new Uint8Array(POSITION_BYTES);
@@ -43,7 +49,7 @@ export class ReadRounds {
     return context;
   }
 
-  /** A peer has answered a heartbeat that carried `context`. */
+  /** Records that a member has responded to a heartbeat that carried `context`. */
   acknowledge(from: bigint, context: Uint8Array): void {
     if (context.length !== POSITION_BYTES) return;
     const view = new DataView(context.buffer, context.byteOffset, context.byteLength);
@@ -51,7 +57,7 @@ export class ReadRounds {
     this.#acks.set(from, Math.max(this.#acks.get(from) ?? 0, position));
   }
 
-  /** Takes the reads that a quorum has confirmed by now. */
+  /** Removes and returns the reads that a quorum has acknowledged. */
   takeConfirmed({ incoming, outgoing }: TrackerConfig): PendingRead[] {
     const position = jointIndex(incoming, outgoing, (id) => this.#acks.get(id));
     if (position <= this.#confirmed) return [];

@@ -2,20 +2,27 @@ import type { RaftState } from "../state.ts";
 import { type Message, messageType, NONE } from "../types.ts";
 import { broadcastHeartbeat } from "./replication.ts";
 
-/** Reads that a leader confirms (raft-core-spec section 11). */
+/**
+ * Handles a read index request on the leader. This file implements the leader's side of the ReadIndex
+ * protocol for linearizable reads (Raft dissertation, section 6.4).
+ */
 
 export function requestRead(raft: RaftState, request: Message): void {
-  // An earlier leader may have committed more than this one knows; alone too, after a restart.
+  // Until the leader commits an entry in its own term, its commit index may be stale. This also applies to a
+  // sole voter after a restart.
   if (raft.hasCommittedInTerm()) confirmRead(raft, request);
   else raft.pendingReads.push(request);
 }
 
-/** Asks a quorum whether this member still leads, unless there is nobody to ask or the lease says so. */
+/**
+ * Confirms leadership with a round of heartbeats before responding. A sole voter, or a leader using
+ * lease-based reads, responds immediately.
+ */
 function confirmRead(raft: RaftState, request: Message): void {
   const { reads, tracker, log } = raft;
-  // A leader that was removed may be left with one voter, which is not itself.
-  const isAlone = tracker.isSingleton && tracker.isVoter(raft.id);
-  if (isAlone || !reads.isSafe) {
+  // After the leader is removed, the only remaining voter may be a different member.
+  const isSoleVoter = tracker.isSingleton && tracker.isVoter(raft.id);
+  if (isSoleVoter || !reads.isSafe) {
     respondToRead(raft, request, log.committed);
     return;
   }
@@ -24,7 +31,7 @@ function confirmRead(raft: RaftState, request: Message): void {
   broadcastHeartbeat(raft);
 }
 
-/** The first entry of the term is committed: what waited for it goes on. */
+/** Starts confirming the reads that were waiting for the leader's first commit in its term. */
 export function releasePendingReads(raft: RaftState): void {
   if (raft.pendingReads.length === 0) return;
   const requests = raft.pendingReads;
@@ -32,7 +39,7 @@ export function releasePendingReads(raft: RaftState): void {
   for (const request of requests) confirmRead(raft, request);
 }
 
-/** A peer has answered a heartbeat. */
+/** Records a peer's heartbeat response and responds to the reads that a quorum has now confirmed. */
 export function acknowledgeReads(raft: RaftState, from: bigint, context: Uint8Array): void {
   if (!raft.reads.isSafe || context.length === 0) return;
   raft.reads.acknowledge(from, context);

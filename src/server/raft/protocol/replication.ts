@@ -5,9 +5,15 @@ import type { RaftState } from "../state.ts";
 import { type Progress, progressState } from "../tracker/progress.ts";
 import { type Entry, messageType } from "../types.ts";
 
-/** What a leader sends to keep its peers' logs like its own (raft-core-spec 10.8). */
+/**
+ * The sending side of log replication: the appends, snapshots and heartbeats that a leader sends to its peers
+ * (Raft paper, sections 5.3 and 7).
+ */
 
-/** One append to the peer, or a snapshot where entries are gone. False: nothing was sent. */
+/**
+ * Sends the peer one append, or a snapshot if the entries it needs are compacted. Returns false if nothing
+ * was sent.
+ */
 export function maybeSendAppend(raft: RaftState, peer: Progress, sendIfEmpty: boolean): boolean {
   if (peer.isPaused) return false;
   const { log, settings } = raft;
@@ -15,7 +21,8 @@ export function maybeSendAppend(raft: RaftState, peer: Progress, sendIfEmpty: bo
   const prevTerm = log.term(prevIndex);
   if (prevTerm === undefined) return maybeSendSnapshot(raft, peer);
   let entries: readonly Entry[] = [];
-  // With the window full an empty append still goes out: it keeps a stream alive whose messages were all lost.
+  // If the in-flight window is full, send an empty append. Its response lets replication recover if all
+  // in-flight appends were lost.
   if (peer.state !== progressState.replicate || !peer.inflights.isFull) {
     entries = log.entriesFrom(peer.next, settings.maxSizePerMessage);
   }
@@ -62,7 +69,10 @@ function maybeSendSnapshot(raft: RaftState, peer: Progress): boolean {
   return true;
 }
 
-/** Every peer is to hear of new entries or a new commit index: at once, or with the next Ready. */
+/**
+ * Sends new entries and the commit index to every peer. With `coalesceAppends`, sending is deferred to the
+ * next Ready.
+ */
 export function broadcastAppend(raft: RaftState): void {
   if (raft.settings.coalesceAppends) {
     raft.isBroadcastDue = true;
@@ -73,7 +83,10 @@ export function broadcastAppend(raft: RaftState): void {
   }
 }
 
-/** Sends what broadcastAppend has put off; the caller is about to hand out a Ready. */
+/**
+ * Sends the appends and the self-acknowledgement that `coalesceAppends` deferred. Called just before a Ready
+ * is assembled.
+ */
 export function flushAppends(raft: RaftState): void {
   if (raft.isSelfAckDue) {
     raft.isSelfAckDue = false;
@@ -88,17 +101,21 @@ export function flushAppends(raft: RaftState): void {
   }
 }
 
-/** All that the peer does not have, as far as it may be sent now. */
+/** Sends the peer as many of its missing entries as flow control allows. */
 export function sendAppends(raft: RaftState, peer: Progress): void {
   while (maybeSendAppend(raft, peer, false)) {}
 }
 
-/** Every peer hears that this member leads, and of the reads that wait. Nothing pauses a heartbeat. */
+/**
+ * Sends every peer a heartbeat, which also carries the position of pending reads. Flow control never pauses
+ * heartbeats.
+ */
 export function broadcastHeartbeat(raft: RaftState): void {
   const context = raft.reads.heartbeatContext();
   for (const peer of raft.tracker.peers) {
     if (peer.id === raft.id) continue;
-    // A peer must not commit what it may not have.
+    // Cap the commit index at the peer's match index, because the peer must not commit entries that it may
+    // not have.
     const commit = Math.min(peer.match, raft.log.committed);
     raft.send({ type: messageType.heartbeat, to: peer.id, commit, context });
     peer.sentCommit = commit;

@@ -2,10 +2,10 @@ import { assert } from "../../../lib/assert.ts";
 import { hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { entryType, NONE, role } from "../types.ts";
-import { acknowledgeOwn, pushEntry } from "./append.ts";
+import { acknowledgeSelf, pushEntry } from "./append.ts";
 import { ReadRounds } from "./read-rounds.ts";
 
-/** The changes of role (raft-core-spec section 9). */
+/** Transitions between the follower, pre-candidate, candidate and leader roles (Raft paper, figure 4). */
 
 const NO_DATA = new Uint8Array(0);
 
@@ -37,7 +37,7 @@ export function becomeFollower(raft: RaftState, term: number, leader: bigint): v
   raft.logger.info(() => `${hex(raft.id)} became follower at term ${raft.term}`);
 }
 
-/** Asks only: term, vote and timers stay as they are. */
+/** Enters the Pre-Vote phase. The term, the vote and the timers are left unchanged. */
 export function becomePreCandidate(raft: RaftState): void {
   assert(raft.role !== role.leader, "invalid transition [leader -> pre-candidate]");
   raft.tracker.resetVotes();
@@ -54,7 +54,10 @@ export function becomeCandidate(raft: RaftState): void {
   raft.logger.info(() => `${hex(raft.id)} became candidate at term ${raft.term}`);
 }
 
-/** The caller broadcasts the first entry of the term. */
+/**
+ * Makes this member the leader and appends an empty entry for the new term. The caller must broadcast that
+ * entry.
+ */
 export function becomeLeader(raft: RaftState): void {
   assert(raft.role !== role.follower, "invalid transition [follower -> leader]");
   reset(raft, raft.term);
@@ -63,10 +66,11 @@ export function becomeLeader(raft: RaftState): void {
   const own = raft.tracker.get(raft.id)!;
   own.becomeReplicate();
   own.isRecentlyActive = true;
-  // Whatever the tail of the log holds, a new membership change has to wait until it is applied.
+  // Assume that the log ends with a configuration change, so that no new change is accepted until the
+  // existing entries are applied.
   raft.pendingConfIndex = raft.log.lastIndex();
-  // The empty entry of the new term carries everything before it to commitment.
+  // Committing an entry of the new term also commits all earlier entries (Raft paper, section 5.4.2).
   pushEntry(raft, entryType.normal, NO_DATA);
-  acknowledgeOwn(raft);
+  acknowledgeSelf(raft);
   raft.logger.info(() => `${hex(raft.id)} became leader at term ${raft.term}`);
 }

@@ -4,7 +4,9 @@ import type { RaftState } from "../state.ts";
 import { type Message, messageType, type Snapshot } from "../types.ts";
 import { switchMembership } from "./reconfiguration.ts";
 
-/** Snapshots that reach a follower (raft-core-spec 10.6 and 10.7). */
+/**
+ * Handles a snapshot that a follower receives from the leader, and acknowledges it (Raft paper, section 7).
+ */
 
 export function handleSnapshot(raft: RaftState, message: Message): void {
   const { snapshot, from } = message;
@@ -19,7 +21,10 @@ export function handleSnapshot(raft: RaftState, message: Message): void {
   raft.send({ type: messageType.appResp, to: from, index: isRestored ? log.lastIndex() : log.committed });
 }
 
-/** Puts the snapshot in place of a follower's log. False: it is not needed, or not for this member. */
+/**
+ * Replaces the follower's log with the snapshot. Returns false if the snapshot is not needed or does not list
+ * this member.
+ */
 function restore(raft: RaftState, snapshot: Snapshot): boolean {
   const { log, logger } = raft;
   const { index, term, confState } = snapshot.metadata;
@@ -35,7 +40,8 @@ function restore(raft: RaftState, snapshot: Snapshot): boolean {
   const at = (): string =>
     `${hex(raft.id)} [commit: ${log.committed}, lastindex: ${log.lastIndex()}, lastterm: ${log.lastTerm()}]`;
   if (log.matchTerm(index, term)) {
-    // The log holds all of it: only the commit index is news.
+    // The log already contains every entry that the snapshot covers, so only the commit index needs to
+    // advance.
     logger.info(() => `${at()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
     log.commitTo(index);
     return false;

@@ -1,18 +1,19 @@
 import { assert } from "../../../lib/assert.ts";
 
-/** Dropped places below which the array is not worth moving. */
+/** Minimum number of freed slots before the arrays are copied to reclaim them. */
 const DROPPED_MIN = 64;
 
 /**
- * The appends on their way to one peer: the last index and the bytes of each, oldest first, limited by count and,
- * softly, by bytes: one append may cross that limit (raft-core-spec 7.2).
+ * A sliding window of the unacknowledged appends to one peer, used for flow control. It stores each append's
+ * last index and size, oldest first. The count limit is strict, but one append may exceed the byte limit.
+ * Corresponds to `Inflights` in etcd-io/raft.
  */
 export class Inflights {
   readonly #countMax: number;
   readonly #bytesMax: number;
   #indexes: number[] = [];
   #sizes: number[] = [];
-  /** Where the oldest stands. */
+  /** Array position of the oldest in-flight append. */
   #start = 0;
   #bytes = 0;
 
@@ -29,7 +30,7 @@ export class Inflights {
     return this.count >= this.#countMax || this.#bytes >= this.#bytesMax;
   }
 
-  /** The indexes must ascend. */
+  /** Records a sent append whose last entry is `index`. Indexes must be added in ascending order. */
   add(index: number, bytes: number): void {
     assert(!this.isFull, "cannot add into a Full inflights");
     this.#indexes.push(index);
@@ -37,7 +38,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Frees those that end at or before `index`. */
+  /** Frees the appends whose last entry is at or before `index`. */
   freeThrough(index: number): void {
     while (this.#start < this.#indexes.length && this.#indexes[this.#start]! <= index) {
       this.#bytes -= this.#sizes[this.#start]!;

@@ -1,14 +1,19 @@
+/** The leader's replication state for each member. Corresponds to `tracker.Progress` in etcd-io/raft. */
+
 import { assert } from "../../../lib/assert.ts";
 import type { Inflights } from "./inflights.ts";
 
 /**
- * probe: what the peer has is not known, one append at a time. replicate: appends are sent ahead of their answers.
- * snapshot: the peer is being sent a snapshot.
+ * How the leader replicates to a peer.
+ *
+ * - `probe`: the leader does not know where the peer's log matches, and sends one append at a time.
+ * - `replicate`: the leader pipelines appends without waiting for responses.
+ * - `snapshot`: the leader is sending the peer a snapshot, and sends no appends.
  */
 export const progressState = { probe: "probe", replicate: "replicate", snapshot: "snapshot" } as const;
 export type ProgressState = (typeof progressState)[keyof typeof progressState];
 
-/** What can be told of a progress. */
+/** A read-only view of a peer's replication progress. */
 export interface ProgressView {
   readonly id: bigint;
   /** Index of the last entry the peer is known to have. */
@@ -17,32 +22,36 @@ export interface ProgressView {
   readonly next: number;
   readonly state: ProgressState;
   readonly isLearner: boolean;
-  /** Appends wait for an answer. */
+  /** True if the leader is holding back appends until the peer responds. */
   readonly isPaused: boolean;
-  /** Heard from since the last check of the quorum; always, of the leader itself. */
+  /** True if the peer has responded since the last quorum check. Always true for the leader itself. */
   readonly isRecentlyActive: boolean;
-  /** Index of the snapshot on its way; 0: none. */
+  /** Index of the snapshot being sent to the peer, or 0 if there is none. */
   readonly pendingSnapshot: number;
   readonly inflightCount: number;
   readonly isInflightFull: boolean;
 }
 
 /**
- * A leader's view of one peer, or of itself (raft-core-spec 7.1). match < next; while a snapshot is on its way
- * next is the index after it.
+ * The leader's view of one member's log. The leader also keeps a Progress for itself.
+ *
+ * Invariant: match < next. While a snapshot is being sent, next == pendingSnapshot + 1.
  */
 export class Progress implements ProgressView {
   readonly id: bigint;
   match = 0;
   next: number;
-  /** Highest commit index that a message to the peer carried; lower again after a heartbeat that clamped it. */
+  /**
+   * Commit index most recently sent to the peer. It can decrease, for example because heartbeats cap it at
+   * `match`.
+   */
   sentCommit = 0;
   state: ProgressState = progressState.probe;
-  /** Index of the snapshot on its way; 0 otherwise. */
+  /** Index of the snapshot being sent to the peer, or 0 if there is none. */
   pendingSnapshot = 0;
-  /** Whether the peer was heard from since the last check of the quorum. */
+  /** True if the peer has responded since the last quorum check. */
   isRecentlyActive = false;
-  /** Appends wait for an answer, of whatever kind. */
+  /** True if appends are paused until the peer responds to an append or a heartbeat. */
   isFlowPaused = false;
   isLearner = false;
   readonly inflights: Inflights;
@@ -53,7 +62,7 @@ export class Progress implements ProgressView {
     this.inflights = inflights;
   }
 
-  /** The same, changed independently; what is in flight is shared. */
+  /** Returns a copy of this progress. The copy shares the `inflights` window with the original. */
   clone(): Progress {
     const copy = new Progress(this.id, this.next, this.inflights);
     copy.match = this.match;
@@ -66,7 +75,10 @@ export class Progress implements ProgressView {
     return copy;
   }
 
-  /** As a new leader begins: nothing is known but where its own log ends. */
+  /**
+   * Discards what is known about the peer and returns to the probe state. Called when this member's term or
+   * role changes.
+   */
   reset(match: number, next: number): void {
     this.#enter(progressState.probe);
     this.match = match;
@@ -84,9 +96,9 @@ export class Progress implements ProgressView {
 
   becomeProbe(): void {
     const { pendingSnapshot } = this;
-    const behindSnapshot = this.state === progressState.snapshot ? pendingSnapshot + 1 : 0;
+    const afterSnapshot = this.state === progressState.snapshot ? pendingSnapshot + 1 : 0;
     this.#enter(progressState.probe);
-    this.next = Math.max(this.match + 1, behindSnapshot);
+    this.next = Math.max(this.match + 1, afterSnapshot);
     this.#clampSentCommit();
   }
 
@@ -102,7 +114,10 @@ export class Progress implements ProgressView {
     this.sentCommit = index;
   }
 
-  /** An append of `count` entries left for the peer. An empty one pauses nothing. */
+  /**
+   * Records that an append with `count` entries was sent to the peer. An empty probe does not pause further
+   * appends.
+   */
   sentEntries(count: number, bytes: number): void {
     assert(this.state !== progressState.snapshot, "sending append in unhandled state StateSnapshot");
     if (this.state === progressState.replicate) {
@@ -116,12 +131,12 @@ export class Progress implements ProgressView {
     }
   }
 
-  /** Whether a message that only tells the commit index would tell the peer something it can use. */
+  /** Returns true if sending `committed` in an empty append could advance the peer's commit index. */
   canBumpCommit(committed: number): boolean {
     return committed > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** The peer has all entries up to `index`. False: that was known. */
+  /** Records that the peer has all entries up to `index`. Returns false if this was already known. */
   maybeUpdate(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -130,7 +145,10 @@ export class Progress implements ProgressView {
     return true;
   }
 
-  /** The peer refused an append behind `rejected`; it may match at `hint`. False: the answer is out of date. */
+  /**
+   * Lowers `next` after the peer rejected an append whose previous index was `rejected`. `hint` is the last
+   * index at which the logs may match. Returns false if the rejection is stale.
+   */
   maybeDecreaseTo(rejected: number, hint: number): boolean {
     if (this.state === progressState.replicate) {
       if (rejected <= this.match) return false;

@@ -1,12 +1,13 @@
 /**
- * Majorities, alone and joint (raft-core-spec section 6). Voters are given as distinct ids; the empty majority agrees
- * to everything, so that a joint configuration with an empty half is the other half.
+ * Quorum calculations for simple and joint configurations, like the `quorum` package of etcd-io/raft. Voter
+ * ids must be distinct. An empty set of voters agrees to everything, so a joint configuration with one empty
+ * half behaves like the other half.
  */
 export type VoteResult = "won" | "pending" | "lost";
 
 /**
- * The highest index that a majority of voters has reached, from the index of each; Infinity without voters. Sorts
- * `indexes` in place: a few numbers, sorted faster by insertion than by a call.
+ * Returns the highest index that a majority has reached, given each voter's index. Returns Infinity if there
+ * are no voters. Sorts `indexes` in place by insertion sort, which beats `Array.sort` for so few elements.
  */
 export function majorityIndex(indexes: number[]): number {
   const count = indexes.length;
@@ -20,7 +21,10 @@ export function majorityIndex(indexes: number[]): number {
   return indexes[count - (Math.floor(count / 2) + 1)]!;
 }
 
-/** `acked` answers undefined for voters that nothing is known of. */
+/**
+ * Returns the highest index that a majority of both voter sets has reached. `acked` returns undefined for a
+ * voter whose index is unknown.
+ */
 export function jointIndex(
   incoming: readonly bigint[],
   outgoing: readonly bigint[],
@@ -32,7 +36,7 @@ export function jointIndex(
   );
 }
 
-/** `votes` answers undefined for voters that have not answered. */
+/** Returns the outcome of a majority vote. `votes` returns undefined for a voter that has not voted yet. */
 export function majorityVote(
   voters: readonly bigint[],
   votes: (id: bigint) => boolean | undefined,

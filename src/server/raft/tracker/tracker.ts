@@ -1,11 +1,16 @@
+/**
+ * Tracks the active cluster configuration and each member's replication progress. Corresponds to the
+ * `tracker` package of etcd-io/raft.
+ */
+
 import type { ConfState } from "../types.ts";
 import { Inflights } from "./inflights.ts";
 import { Progress } from "./progress.ts";
 import { jointVote, majorityIndex, type VoteResult } from "./quorum.ts";
 
 /**
- * Who takes part. `outgoing` has members only in a joint configuration. All lists ascend and are never changed in
- * place.
+ * The voters and learners of a cluster. `outgoing` is empty except in a joint configuration. All lists are
+ * sorted and immutable.
  */
 export interface TrackerConfig {
   readonly incoming: readonly bigint[];
@@ -43,7 +48,7 @@ export function isJoint(config: TrackerConfig): boolean {
   return config.outgoing.length > 0;
 }
 
-/** Ids of both halves, ascending. */
+/** Returns the ids of all incoming and outgoing voters, in ascending order. */
 export function votersOf({ incoming, outgoing }: TrackerConfig): bigint[] {
   return [...new Set([...incoming, ...outgoing])].sort(compareIds);
 }
@@ -52,10 +57,10 @@ export function compareIds(left: bigint, right: bigint): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-/** The members, their progress, and the votes of an election (raft-core-spec 7.3). */
+/** Holds the active configuration, the progress of each member, and the votes of the current election. */
 export class Tracker {
   config: TrackerConfig = emptyTrackerConfig;
-  /** Ascending by id, which is the order of all that is sent. */
+  /** Progress of every member, sorted by id so that messages are sent in a deterministic order. */
   peers: readonly Progress[] = [];
   #byId: ReadonlyMap<bigint, Progress> = new Map();
   #incoming: readonly Progress[] = [];
@@ -85,12 +90,15 @@ export class Tracker {
     return this.config.incoming.includes(id) || this.config.outgoing.includes(id);
   }
 
-  /** One voter and nobody to ask. */
+  /** True if the configuration has exactly one voter and is not joint. */
   get isSingleton(): boolean {
     return this.config.incoming.length === 1 && this.config.outgoing.length === 0;
   }
 
-  /** The highest index that both majorities have. */
+  /**
+   * Returns the highest index that is replicated on a quorum. In a joint configuration this requires a
+   * majority of both voter sets.
+   */
   committed(): number {
     return Math.min(this.#majorityMatch(this.#incoming), this.#majorityMatch(this.#outgoing));
   }
@@ -102,14 +110,14 @@ export class Tracker {
     return majorityIndex(indexes);
   }
 
-  /** Whether majorities of the voters were heard from since the last check. */
+  /** Returns true if a quorum of voters has responded since the last quorum check. */
   isQuorumActive(): boolean {
     const { incoming, outgoing } = this.config;
     const isActive = (id: bigint) => this.#byId.get(id)?.isRecentlyActive === true;
     return jointVote(incoming, outgoing, isActive) === "won";
   }
 
-  /** The first answer of a voter counts. */
+  /** Records a member's vote. Only its first vote in an election counts. */
   recordVote(id: bigint, granted: boolean): void {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
   }

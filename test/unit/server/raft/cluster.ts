@@ -20,7 +20,7 @@ import {
   type ReadState,
   type Snapshot,
 } from "../../../../src/server/raft/index.ts";
-import { objectionTo } from "../../../../src/server/raft/message-validation.ts";
+import { validateMessage } from "../../../../src/server/raft/message-validation.ts";
 
 /** What a member keeps over a crash: what it has made durable. */
 interface Disk {
@@ -229,7 +229,7 @@ export class TestCluster {
     if (this.isolated.has(message.to) || this.isolated.has(message.from)) return;
     if (message.type === messageType.prop || message.type === messageType.readIndex)
       assert.equal(message.term, 0);
-    assert.equal(objectionTo(target.raw.state, message), undefined, "what sound members send is taken");
+    assert.equal(validateMessage(target.raw.state, message), undefined, "what sound members send is taken");
     target.raw.receive(message);
     if (message.type === messageType.snap)
       this.members.get(message.from)?.raw.reportSnapshot(message.to, true);

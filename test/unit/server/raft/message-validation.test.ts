@@ -8,7 +8,7 @@ import {
   type MessageType,
   messageType,
 } from "../../../../src/server/raft/index.ts";
-import { objectionTo } from "../../../../src/server/raft/message-validation.ts";
+import { validateMessage } from "../../../../src/server/raft/message-validation.ts";
 import { makeMessage } from "../../../../src/server/raft/messages.ts";
 import { TestCluster } from "./cluster.ts";
 
@@ -94,7 +94,7 @@ describe("Messages of other members that raft refuses", () => {
     const last = state.log.lastIndex();
     const from = leader.id === 2n ? 3n : 2n;
     const object = (type: MessageType, fields: Partial<Message>): string =>
-      objectionTo(state, makeMessage({ type, from, to: leader.id, term, ...fields })) ?? "";
+      validateMessage(state, makeMessage({ type, from, to: leader.id, term, ...fields })) ?? "";
     const { app, appResp, heartbeat, prop, readIndex, vote, snap, hup, storageAppendResp } = messageType;
     assert.match(object(vote, { from: 0n }), /from no member/);
     assert.match(object(vote, { from: leader.id }), /from this member/);
@@ -176,7 +176,9 @@ describe("Messages of other members that raft refuses", () => {
       const metadata = { index: 100, term: 9, confState: { ...emptyConfState, ...part } };
       const snapshot = { metadata, data: nothing };
       const before = process.cpuUsage();
-      target.raw.objectionTo(makeMessage({ type: messageType.snap, from: 2n, to: 1n, term: 9, snapshot }));
+      target.raw.validateMessage(
+        makeMessage({ type: messageType.snap, from: 2n, to: 1n, term: 9, snapshot }),
+      );
       const tookMs = process.cpuUsage(before).user / 1_000;
       assert.ok(tookMs < 1_000, `${tookMs} ms`);
     }

@@ -13,7 +13,7 @@ import {
   encodeConfChange,
   encodeConfChangeV2,
   entersJoint,
-  leavesByItself,
+  isAutoLeave,
   leavesJoint,
 } from "../../../../../src/server/raft/confchange/conf-change.ts";
 
@@ -131,7 +131,7 @@ describe("A joint membership change as bytes", () => {
         [true, false],
       ],
     );
-    assert.deepEqual([of(0, 2), of(1, 1), of(2, 1)].map(leavesByItself), [true, true, false]);
+    assert.deepEqual([of(0, 2), of(1, 1), of(2, 1)].map(isAutoLeave), [true, true, false]);
     assert.deepEqual(asV2({ ...one, context }), of(0, 1));
     assert.deepEqual(confChangeOf({ type: 1, data: encodeConfChange({ ...one, context }) }), {
       ...one,

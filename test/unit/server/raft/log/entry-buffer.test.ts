@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type Entry, entryType } from "../../../../../src/server/raft/index.ts";
 import {
-  EntryRun,
+  EntryBuffer,
   entriesBytes,
   entryBytes,
   payloadBytes,
@@ -23,7 +23,7 @@ describe("A run of entries", () => {
   it("holds what a plain array would, whatever is added, dropped and cut", () => {
     fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
-        const run = new EntryRun(1);
+        const run = new EntryBuffer(1);
         let first = 1;
         let model: Entry[] = [];
         for (const { kind, count } of actions) {
@@ -40,7 +40,7 @@ describe("A run of entries", () => {
             first += dropped;
           } else if (kind === "cut") {
             const kept = Math.min(count, model.length + 1);
-            run.cutFrom(first + kept);
+            run.truncateFrom(first + kept);
             model = model.slice(0, kept);
           } else {
             run.reset(count + 1);
@@ -62,11 +62,11 @@ describe("A run of entries", () => {
   });
 
   it("hands out copies that stay as they were", () => {
-    const run = new EntryRun(1);
+    const run = new EntryBuffer(1);
     for (let i = 1; i <= 5; i++) run.push(entry(i));
     const slice = run.slice(2, 5, Number.POSITIVE_INFINITY);
     run.dropThrough(3);
-    run.cutFrom(4);
+    run.truncateFrom(4);
     assert.deepEqual(
       slice.map(({ index }) => index),
       [2, 3, 4],
@@ -74,7 +74,7 @@ describe("A run of entries", () => {
   });
 
   it("limits a slice by bytes, with at least one entry, and none of an empty range", () => {
-    const run = new EntryRun(1);
+    const run = new EntryBuffer(1);
     for (let i = 1; i <= 5; i++) run.push(entry(i));
     const each = entryBytes(entry(1));
     for (const [bytes, count] of [
