@@ -265,7 +265,7 @@ function checkSameMembers(named: readonly InitialMember[], existing: readonly Me
   ];
   if (named.length !== existing.length) {
     throw new UsageError(
-      `\`member count is unequal: the flags list ${named.length}, the cluster has ${existing.length}\` + (problems.length === 0 ? "" : \`; ${problems.join("; ")}\`)` +
+      `member count is unequal: the flags list ${named.length}, the cluster has ${existing.length}` +
         (problems.length === 0 ? "" : `; ${problems.join("; ")}`),
       hint,
     );
