@@ -102,7 +102,7 @@ export function quotaBytesMax(engine: EngineKind, budget: MemoryBudget): number 
   return engine === "memory" ? budget.storeBytes : Number.MAX_SAFE_INTEGER;
 }
 
-/** Returns a sentence that tells the operator how to give a member enough memory for `storeBytes` of data. */
+/** Returns advice on how to give a member enough memory for `storeBytes` of data. */
 export function memoryAdvice(storeBytes: number): string {
   const heapMib = Math.ceil((storeBytes * HEAP_PER_STORED_BYTE + HEAP_RESERVE_BYTES) / MIB);
   const totalMib = Math.ceil((storeBytes * MEMORY_PER_STORED_BYTE + PROCESS_RESERVE_BYTES) / MIB);

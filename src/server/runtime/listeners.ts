@@ -51,9 +51,9 @@ export interface Listeners {
   readonly clientPorts: readonly number[];
   /**
    * Stops accepting requests and gives those in flight `graceMs` to finish. Pending writes get until
-   * `writesAnswered` resolves.
+   * `waitForPendingWrites` resolves.
    */
-  close(graceMs: number, writesAnswered?: WaitForPendingWrites): Promise<void>;
+  close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }
 
 export interface ListenersOptions {
@@ -122,12 +122,12 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     ...{ at, surface, port: at.port },
     endpoint: httpHandlers.open(surface, at),
   }));
-  const close = async (graceMs: number, writesAnswered?: WaitForPendingWrites): Promise<void> => {
+  const close = async (graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void> => {
     httpHandlers.close();
     await Promise.all([
-      transport.close(graceMs, writesAnswered),
-      sharedHttp?.close(graceMs, writesAnswered),
-      ...separate.map((each) => each.endpoint.close(graceMs, writesAnswered)),
+      transport.close(graceMs, waitForPendingWrites),
+      sharedHttp?.close(graceMs, waitForPendingWrites),
+      ...separate.map((each) => each.endpoint.close(graceMs, waitForPendingWrites)),
     ]);
     operations.credentials.close();
     auditLog?.close();

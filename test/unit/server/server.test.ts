@@ -115,8 +115,8 @@ describe("startServer", () => {
     const again = fixture.connect(await fixture.start({ storage: "rocksdb" }));
     assert.equal((await again.kv.get("k49"))?.value.toString(), "49");
     assert.equal(await again.kv.get("k1"), undefined);
-    await again.kv.put("k1", "anew");
-    assert.equal((await again.kv.get("k1"))?.value.toString(), "anew");
+    await again.kv.put("k1", "rewritten");
+    assert.equal((await again.kv.get("k1"))?.value.toString(), "rewritten");
   });
 
   it("reaches the latest cluster version before serving as a single member, and records it in the data directory", async () => {

@@ -175,7 +175,7 @@ async function copyDirectory({ hosts, writers }: IncidentContext): Promise<void>
   await hosts.runBlock(first);
   await writers.waitForProgress();
   const copy = `metastore serve --name n4 --listen-client-urls http://10.0.0.4:2379 --initial-advertise-peer-urls ${peerUrl(4)} --initial-cluster ${allPeers},n4=${peerUrl(4)}`;
-  await assertStartFails(hosts, copy, /member n1 .*runs already.*metastore member add/s);
+  await assertStartFails(hosts, copy, /member n1 .*is already running.*metastore member add/s);
   await hosts.lose("n4");
 }
 

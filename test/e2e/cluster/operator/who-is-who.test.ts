@@ -380,8 +380,8 @@ describe("Members whose data is not what their flags say", function () {
     renameSync(third.dataDir, second.dataDir);
     renameSync(join(folder, "x"), third.dataDir);
     spawn("memory", second, third);
-    assert.match(await lastWords(second), /is the data directory of member m3 .* those of member m2 /);
-    assert.match(await lastWords(third), /is the data directory of member m2 .* those of member m3 /);
+    assert.match(await lastWords(second), /is the data directory of member m3 .* describe member m2 /);
+    assert.match(await lastWords(third), /is the data directory of member m2 .* describe member m3 /);
   });
 
   it("a copied directory is refused while the member runs where the others know it to be", async () => {

@@ -502,7 +502,7 @@ describe("restoreSnapshot", function () {
         const found = await DataDir.open(survivor, path, silentLogger).catch((error: unknown) => error);
         if (found instanceof DataDir) assert.equal(found.identity, undefined);
         else {
-          usage(/a restore into the data directory \/restored did not end/)(found);
+          usage(/a restore into the data directory \/restored did not finish/)(found);
           rejections++;
         }
         const next = survivor.reboot("clean", { seed: crashAt });

@@ -6,7 +6,7 @@ import { newClusterOf, type RemoteCluster } from "../../../../src/server/bootstr
 import { defaultClusterToken, type InitialMembers } from "../../../../src/server/config/index.ts";
 
 const members = ["a", "b", "c"].map((name) => ({ name, peerUrls: [`http://${name}:2380`] }));
-const initial: InitialMembers = { self: members[0]!, members, state: "new", token: "anew" };
+const initial: InitialMembers = { self: members[0]!, members, state: "new", token: "second" };
 const old: RemoteCluster = {
   clusterId: 99n,
   members: members.map((each, i) => ({
