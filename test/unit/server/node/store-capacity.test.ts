@@ -13,7 +13,7 @@ const memory = {
   loadableBytes: 300_000,
   catchUpLogBytes: 1_000_000,
   proposalBytes: 1_000_000,
-  adviceFor: (storeBytes: number) => `Make room for ${storeBytes}.`,
+  adviceFor: (storeBytes: number) => `Add memory for ${storeBytes}.`,
 } satisfies NodeOptions["memory"];
 
 async function started(changed: Partial<NodeOptions>, database?: SimDiskDatabase): Promise<NodeFixture> {
@@ -65,7 +65,7 @@ describe("A member with limited memory", () => {
     await putKeys(world, 4, "x".repeat(100_000));
     await assert.rejects(world.settle(world.put("more")), /stopped/);
     assert.ok(failures[0] instanceof UsageError);
-    assert.match(failures[0].hint, /^Make room for 40\d{4}/);
+    assert.match(failures[0].hint, /^Add memory for 40\d{4}/);
   });
 
   it("rejects a snapshot that does not fit, without counting its tombstones", async () => {
@@ -81,7 +81,7 @@ describe("A member with limited memory", () => {
     await deleteAll(world);
     check();
     await putKeys(world, 100, "");
-    assert.throws(check, /snapshot is at least \d+ bytes, and this member has memory for 100000. Make room/);
+    assert.throws(check, /snapshot is at least \d+ bytes, and this member has memory for 100000. Add memory/);
   });
 
   it("reports growth, so that the alarm can be raised for writes that it did not admit", async () => {

@@ -5,7 +5,7 @@ import { Alarms } from "../../../../src/server/state/alarms.ts";
 const raise = { action: alarmAction.activate, memberId: 1n, alarm: alarmType.noSpace };
 
 describe("Alarms", () => {
-  it("raises an alarm once and clears it once", () => {
+  it("stores a repeated alarm once, and reports it only the first time it is cleared", () => {
     const alarms = new Alarms();
     assert.equal(alarms.isActive(alarmType.noSpace), false);
     assert.equal(alarms.apply(raise).length, 1);
@@ -18,7 +18,7 @@ describe("Alarms", () => {
     assert.equal(alarms.isActive(alarmType.noSpace), false);
   });
 
-  it("lists all alarms for NONE and one type otherwise", () => {
+  it("returns all alarms for a GET of type NONE, and otherwise only the requested type", () => {
     const alarms = new Alarms();
     alarms.apply(raise);
     alarms.apply({ ...raise, memberId: 2n, alarm: alarmType.corrupt });
@@ -33,7 +33,7 @@ describe("Alarms", () => {
     assert.deepEqual(alarms.list(), []);
   });
 
-  it("knows what is active whatever is raised twice, cleared twice or restored", () => {
+  it("keeps isActive correct after repeated raises, repeated clears and a restore", () => {
     const alarms = new Alarms();
     const clear = { ...raise, action: alarmAction.deactivate };
     for (const request of [raise, raise, { ...raise, memberId: 2n }, clear, clear]) alarms.apply(request);
@@ -52,7 +52,7 @@ describe("Alarms", () => {
     assert.ok(performance.now() - startMs < 1_000);
   });
 
-  it("is restored from what it listed", () => {
+  it("restores the alarms from its own list", () => {
     const alarms = new Alarms();
     alarms.apply(raise);
     const copy = new Alarms();

@@ -8,7 +8,7 @@ import { type AuthChange, authChange, type Caller, memberItself } from "../../..
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
 
-/** So many pairs of a command and what its caller was granted; ACCESS_PAIRS=1000000 for a long run. */
+/** Number of random pairs of request and permissions. Set ACCESS_PAIRS=1000000 for a long run. */
 const PAIRS = Number(process.env["ACCESS_PAIRS"] ?? 20_000);
 
 const keys = ["a", "b", "c", "d", "e"] as ByteString[];
@@ -28,7 +28,8 @@ function stateWith(grants: readonly Grant[]): StateMachine {
     authChange("userAdd", { name: "root" }),
     authChange("userGrantRole", { name: "root", role: "root" }),
     authChange("userAdd", { name: "alice" }),
-    // Of one role, the second permission for a range would take the place of the first.
+    // Each permission gets its own role, because a role's second permission for a range would replace its
+    // first.
     ...grants.flatMap((permission, at) => [
       authChange("roleAdd", { role: `r${at}` }),
       authChange("roleGrantPermission", { role: `r${at}`, permission }),
@@ -40,7 +41,7 @@ function stateWith(grants: readonly Grant[]): StateMachine {
   return state;
 }
 
-/** Never empty, so that what it reaches is told by its keys. */
+/** Returns a random range. It is never empty, so the sample keys show what it covers. */
 function randomRange(prng: Prng): { key: ByteString; rangeEnd: ByteString } {
   const from = prng.below(keys.length);
   const kind = prng.below(4);
@@ -49,7 +50,10 @@ function randomRange(prng: Prng): { key: ByteString; rangeEnd: ByteString } {
   return { key, rangeEnd: keys[from + 1 + prng.below(keys.length - 1 - from)] as ByteString };
 }
 
-/** What the request touches, as plain as can be: one row for each key, and for all that lies between and behind. */
+/**
+ * One access in the reference model. The model samples every key, a point between each two keys, and one
+ * after the last.
+ */
 type Touch = readonly [kind: "read" | "write", at: string];
 const places = [...keys.flatMap((key) => [key, `${key}x`]), "zz"];
 const touched = (kind: Touch[0], { key, rangeEnd }: { key: ByteString; rangeEnd: ByteString }): Touch[] =>
@@ -114,7 +118,7 @@ function randomTxn(prng: Prng, depth: number): { request: TxnRequest; touches: T
   };
 }
 
-/** The leases 1, 2 and 3 get random keys. */
+/** Grants leases 1, 2 and 3 and attaches random keys to them. */
 function attachKeys(state: StateMachine, prng: Prng): void {
   for (const id of [1n, 2n, 3n])
     state.apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 }, true, true, root);
@@ -127,7 +131,10 @@ function attachKeys(state: StateMachine, prng: Prng): void {
 const touchedByLease = (kind: Touch[0], state: StateMachine, id: bigint): Touch[] =>
   [...(state.lessor.keysOf(id) ?? [])].map((key) => [kind, key]);
 
-/** One of all that depends on grants, asked as its service asks. A watch is asked for as a range is. */
+/**
+ * Returns a random request, the accesses it needs, and the check that its service would run. Watches use the
+ * same check as ranges.
+ */
 function randomQuestion(
   prng: Prng,
   state: StateMachine,
@@ -186,9 +193,9 @@ function refusalOf(work: () => unknown): ErrorName | undefined {
   }
 }
 
-describe("What callers may do", () => {
+describe("Authorizer", () => {
   const seed = Number(process.env["METASTORE_SEED"] ?? 1);
-  it(`is what they were granted, for ${PAIRS} random requests and grants (seed ${seed}; CVE-2026-33343, CVE-2026-44283)`, function () {
+  it(`permits exactly what was granted, for ${PAIRS} random requests and grants (seed ${seed}; CVE-2026-33343, CVE-2026-44283)`, function () {
     this.timeout(600_000);
     const prng = createPrng(seed);
     let permitted = 0;
@@ -208,7 +215,7 @@ describe("What callers may do", () => {
         if (isAllowed && touches.length > 0) permitted++;
       }
     }
-    assert.ok(permitted > PAIRS / 100, "both outcomes were tried");
+    assert.ok(permitted > PAIRS / 100, "too few requests were permitted for the test to be meaningful");
   });
 
   const put = (key: string, lease = 0n): Command => ({
@@ -236,7 +243,7 @@ describe("What callers may do", () => {
     { kind: "leaseRevoke", request: { id: 1n } },
   ];
 
-  it("is nothing that changes the state, for who has no credentials, and everything for a member itself", () => {
+  it("rejects commands without credentials, allows all for root and members, and reserves admin commands for root", () => {
     const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(
@@ -263,12 +270,12 @@ describe("What callers may do", () => {
       );
   });
 
-  it("is everything while authentication is off", () => {
+  it("allows every command while authentication is disabled", () => {
     const { authorizer } = createState();
     for (const command of all) authorizer.assertCommand(command, undefined);
   });
 
-  it("is to use a lease only as long as all its keys are theirs to write", () => {
+  it("allows using a lease only while the caller may write all of its keys", () => {
     const state = stateWith([
       { permType: permissionType.write, key: "a" as ByteString, rangeEnd: "c" as ByteString },
     ]);
@@ -294,7 +301,7 @@ describe("What callers may do", () => {
     assert.equal(apply({ kind: "leaseRevoke", request: { id: 7n } }, alice), undefined);
   });
 
-  it("is told of a lease without looking at all its keys each time, whoever takes turns with it", () => {
+  it("caches lease permissions, so alternating users do not rescan the lease's keys", () => {
     const state = stateWith([{ permType: permissionType.write, key: "a" as ByteString, rangeEnd: OPEN_END }]);
     for (const change of [
       authChange("userAdd", { name: "bob" }),
@@ -327,7 +334,7 @@ describe("What callers may do", () => {
     assert.equal(looks, 2);
   });
 
-  it("is told of all leases over many turns, also where they have no keys", () => {
+  it("yields periodically while checking many leases, even if they have no keys", () => {
     const state = stateWith([]);
     const ids = Array.from({ length: 20_000 }, (_, at) => BigInt(at + 1));
     for (const id of ids) state.apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 }, true, true, root);

@@ -7,8 +7,8 @@ import {
 const id = { proposer: 7n, incarnationId: 1_000, sequence: 1 };
 const later = { proposer: 8n, incarnationId: 2_000, sequence: 1 };
 
-describe("The mark of a cluster", () => {
-  it("is that of its first command, and stays", () => {
+describe("ClusterFingerprint", () => {
+  it("is derived from the first command and does not change afterwards", () => {
     const mark = new ClusterFingerprint();
     assert.deepEqual([mark.text, mark.isUnset], ["", true]);
     mark.setIfUnset(id);
@@ -17,7 +17,7 @@ describe("The mark of a cluster", () => {
     assert.notEqual(clusterFingerprintOf(id), clusterFingerprintOf({ ...id, incarnationId: 1_001 }));
   });
 
-  it("is drawn anew where nobody has served yet, as after a restore", () => {
+  it("is derived again after restoring an empty fingerprint, as from a backup", () => {
     const mark = new ClusterFingerprint();
     mark.setIfUnset(id);
     mark.restore("");

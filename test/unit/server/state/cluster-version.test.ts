@@ -9,8 +9,8 @@ import {
 import { dataDirFormats } from "../../../../src/server/storage/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
 
-describe("cluster version", () => {
-  it("is the first one until the log names another, and never goes back", () => {
+describe("The cluster version", () => {
+  it("starts at the baseline and never decreases", () => {
     const state = createState();
     assert.equal(state.clusterVersion, clusterVersionBaseline);
     state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
@@ -18,7 +18,7 @@ describe("cluster version", () => {
     assert.equal(state.clusterVersion, clusterVersionKnown);
   });
 
-  it("that came after this build ends the member, with words for its operator", async () => {
+  it("causes a UsageError if a command, database or snapshot has a version newer than this build", async () => {
     const isTold = (error: unknown): boolean =>
       error instanceof UsageError &&
       /later than 3\.7\.0, which is the newest version that this MetaStore build supports/.test(

@@ -17,7 +17,9 @@ import {
 import { arbitraryMessage, toWire } from "../../codec/message-model.ts";
 import { referenceCodec, type WireObject } from "../../codec/reference.ts";
 
-/** The commands that are an etcd request: their kind, the field of metastorepb.Command, the message. */
+/**
+ * The commands that wrap an etcd request: the kind, the field of metastorepb.Command, and the message type.
+ */
 const requests = [
   ["put", "put", "etcdserverpb.PutRequest"],
   ["deleteRange", "delete_range", "etcdserverpb.DeleteRangeRequest"],
@@ -31,7 +33,7 @@ const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 const uint64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const milliseconds = fc.maxSafeNat();
 
-/** A command and how proto-loader shows its oneof. */
+/** A command and its oneof field as proto-loader represents it. */
 interface Sample {
   readonly command: Command;
   readonly wire: WireObject;
@@ -121,7 +123,7 @@ function callerOnWire(caller: Caller | undefined): WireObject | null {
 }
 
 describe("command codec", () => {
-  it("gives back every command, its id and who asks for it", () => {
+  it("round-trips every command with its id and caller", () => {
     fc.assert(
       fc.property(ids, samples, callers, (id, { command }, caller) => {
         const proposed = caller === undefined ? { id, command } : { id, command, caller };
@@ -131,7 +133,7 @@ describe("command codec", () => {
     );
   });
 
-  it("writes what proto/metastore.proto says", () => {
+  it("encodes commands as proto/metastore.proto defines them", () => {
     fc.assert(
       fc.property(ids, samples, callers, (id, { command, wire }, caller) => {
         assert.deepEqual(reference.decode(encodeProposed({ id, command, caller })), {
@@ -146,7 +148,7 @@ describe("command codec", () => {
     );
   });
 
-  it("reads what another encoder of proto/metastore.proto writes", () => {
+  it("decodes commands from a reference protobuf encoder", () => {
     fc.assert(
       fc.property(ids, samples, (id, { command, wire }) => {
         const bytes = reference.encode({
@@ -161,12 +163,12 @@ describe("command codec", () => {
     );
   });
 
-  it("reads a list of lease ids that is not packed", () => {
+  it("decodes an unpacked list of lease ids", () => {
     const { command } = decodeCommand(Buffer.from("5a0408010802", "hex"));
     assert.deepEqual(command, { kind: "leaseFloat", ids: [1n, 2n] });
   });
 
-  it("finds the sequence number of the commands of one run without decoding, and of no other", () => {
+  it("sequenceReader returns the sequence number only for one incarnation's commands", () => {
     const run = fc.record(
       { proposer: uint64, incarnationId: fc.nat(0xffff_ffff) },
       { noNullPrototype: true },
@@ -197,12 +199,12 @@ describe("command codec", () => {
       assert.equal(isMemberAttributes(Buffer.from(bytes, "hex")), false);
   });
 
-  it("refuses a command of no kind", () => {
+  it("rejects a command without a kind", () => {
     assert.throws(() => decodeCommand(Buffer.from("080110021803", "hex")), /no known kind/);
     assert.throws(() => decodeCommand(Buffer.alloc(0)), DecodeError);
   });
 
-  it("refuses fields of a newer version instead of passing over them", () => {
+  it("rejects unknown fields instead of skipping them", () => {
     const put = encodeCommand(
       { proposer: 1n, incarnationId: 2, sequence: 3 },
       { kind: "leaseFloat", ids: [1n] },
@@ -213,7 +215,7 @@ describe("command codec", () => {
     }
   });
 
-  it("refuses damaged commands with DecodeError alone", () => {
+  it("throws only DecodeError for corrupt or truncated commands", () => {
     fc.assert(
       fc.property(ids, samples, fc.nat(), fc.integer({ min: 0, max: 255 }), (id, { command }, at, byte) => {
         const bytes = Buffer.from(encodeCommand(id, command));

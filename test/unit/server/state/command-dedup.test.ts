@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { CommandDedup } from "../../../../src/server/state/command-dedup.ts";
 
-describe("Sessions", () => {
-  it("let each command of a run in once, in whatever order and however often it comes", () => {
+describe("CommandDedup", () => {
+  it("accepts each command once, despite reordering, duplicates and restores", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
       let sessions = new CommandDedup();
@@ -21,7 +21,7 @@ describe("Sessions", () => {
     }
   });
 
-  it("let nothing in of a run that is over, nor mix the runs of two members", () => {
+  it("reports an earlier incarnation's commands as outdated and tracks members separately", () => {
     const sessions = new CommandDedup();
     assert.equal(sessions.record(5n, 9, 1), "first");
     assert.equal(sessions.record(6n, 9, 1), "first");
@@ -36,7 +36,7 @@ describe("Sessions", () => {
     assert.equal(sessions.incarnationOf(5n), 0);
   });
 
-  it("keep no more than a bounded number of gaps: what is older is not applied any more", () => {
+  it("tracks a bounded number of gaps and treats commands in older gaps as duplicates", () => {
     const sessions = new CommandDedup();
     for (let sequence = 2; sequence <= 4_000; sequence += 2) sessions.record(5n, 1, sequence);
     assert.ok((sessions.list()[0]?.missing.length ?? 0) <= 2_000);

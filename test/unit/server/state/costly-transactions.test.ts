@@ -20,7 +20,7 @@ function range(key: string, rangeEnd: string): RequestOp {
   return { case: "range", request: { ...request, ...plain, ...unfiltered } };
 }
 
-/** Holds: no key from k to l has a lease. */
+/** A comparison that succeeds: no key from k to l has a lease. */
 const unleased: Compare = {
   result: 0,
   target: 4,
@@ -33,13 +33,16 @@ function txn(request: Partial<TxnRequest>): Command & { kind: "txn" } {
   return { kind: "txn", request: { compare: [], success: [], failure: [], ...request } };
 }
 
-/** Of a client that means harm: 30 times 30 compares, or as many ranges, each of all keys, and one put. */
+/**
+ * Returns a transaction that a malicious client might send: one put and 30 nested copies of `inner`, each of
+ * which scans all keys many times.
+ */
 const nested = (inner: Partial<TxnRequest>): Command =>
   txn({ success: [put("x"), ...times(30, { case: "txn" as const, request: txn(inner).request })] });
 const compares = nested({ compare: times(30, unleased) });
 const ranges = nested({ success: times(30, range("k", "l")) });
 
-/** A state with keys, and how many turns others had. */
+/** Creates a state with `KEYS` keys, and counts how often it yields to the event loop. */
 function createFilled(): { readonly state: StateMachine; readonly turns: () => number } {
   let turns = 0;
   const yieldControl = (): Promise<void> => {
@@ -51,8 +54,8 @@ function createFilled(): { readonly state: StateMachine; readonly turns: () => n
   return { state, turns: () => turns };
 }
 
-describe("Transactions that look at very many keys", () => {
-  it("are refused on every member, before anything has changed", async () => {
+describe("Transactions that access very many keys", () => {
+  it("are rejected without changing the state, whether or not a caller waits", async () => {
     const { state } = createFilled();
     const before = await digestOf(state);
     for (const command of [compares, ranges]) {
@@ -62,12 +65,12 @@ describe("Transactions that look at very many keys", () => {
     assert.equal(await digestOf(state), before);
   });
 
-  it("read nothing for an answer where nobody waits for one, and write the same", async () => {
+  it("skip their range reads if no caller waits, but make the same writes", async () => {
     const [waiting, following] = [createFilled(), createFilled()];
     const affordable = nested({ success: times(5, range("k", "l")) });
     await waiting.state.apply(affordable, true);
     const answer = following.state.apply(affordable, false);
-    assert.ok(!(answer instanceof Promise), "it takes no time");
+    assert.ok(!(answer instanceof Promise), "the transaction must complete synchronously");
     const [, inner] = (answer as TxnResponse).responses;
     assert.ok(inner?.case === "txn" && inner.response.responses.length === 0);
     assert.equal(following.turns(), 0);

@@ -13,17 +13,17 @@ import {
 const id = { proposer: 2n, incarnationId: 1, sequence: 1 };
 const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
 const change = { type: confChangeType.addNode, nodeId: 5n, context: encodePeerUrls(["http://a:1"]) };
-/** Field 31, a number: as a newer version would write it. */
+/** An unknown varint field (number 31), as a newer version might write it. */
 const newer = Buffer.from([0xf8, 0x01, 0x01]);
 
-describe("An entry of the log", () => {
-  it("means what its proposer meant", () => {
+describe("Decoding a log entry", () => {
+  it("returns the command or membership change that was encoded", () => {
     assert.deepEqual(decodeCommandEntry(encodeCommand(id, command)), { id, command });
     const found = decodeConfChangeEntry(encodeConfChange(change));
     assert.deepEqual({ ...found, context: Buffer.from(found?.context ?? []) }, change);
   });
 
-  it("stops a member that is too old for it: to pass over it would make another state of it", () => {
+  it("throws on a well-formed entry with a field from a newer version", () => {
     assert.throws(
       () => decodeCommandEntry(Buffer.concat([encodeCommand(id, command), newer])),
       /newer version/,
@@ -32,7 +32,7 @@ describe("An entry of the log", () => {
     assert.throws(() => decodeConfChangeEntry(encodeConfChange({ ...change, context })), /newer version/);
   });
 
-  it("means nothing when no version can have written it", () => {
+  it("returns undefined for a malformed entry", () => {
     const grant = (leaseId: bigint, ttl: number): Buffer =>
       encodeCommand(id, { kind: "leaseGrant", id: leaseId, ttl, leaseTimeMs: -1 });
     assert.notEqual(decodeCommandEntry(grant(1n, 1)), undefined);
@@ -47,7 +47,7 @@ describe("An entry of the log", () => {
     }
   });
 
-  it("never ends a member with anything else, whatever its bytes", () => {
+  it("throws only the newer-version error, for arbitrary bytes", () => {
     const starts = [Buffer.alloc(0), encodeCommand(id, command), encodeConfChange(change), newer];
     fc.assert(
       fc.property(fc.constantFrom(...starts), fc.uint8Array({ maxLength: 20 }), (start, rest) => {

@@ -7,7 +7,7 @@ import { createState, digestOf } from "../../../simulation/members/state-member.
 
 const bytes = (text: string): ByteString => text as ByteString;
 const VALUE_BYTES = 1_048_576;
-/** With one byte for each key they have just what one delete may give back. */
+/** With one-byte keys, `KEYS` of these values add up to exactly `limits.previousBytesMax`. */
 const value = bytes("x".repeat(VALUE_BYTES - 1));
 const KEYS = limits.previousBytesMax / VALUE_BYTES;
 
@@ -24,8 +24,8 @@ function createFilled(keys: number): StateMachine {
   return state;
 }
 
-describe("A delete that gives back what it deletes", () => {
-  it("is refused beyond limits.previousBytesMax, and deletes nothing; without that it is done", async () => {
+describe("A delete with prevKv", () => {
+  it("is rejected and deletes nothing beyond limits.previousBytesMax, but succeeds without prevKv", async () => {
     const state = createFilled(KEYS + 1);
     const before = await digestOf(state);
     assert.throws(() => state.apply(deleteAll(true)), { code: "responseTooLarge" });

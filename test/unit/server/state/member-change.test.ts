@@ -8,8 +8,8 @@ import {
   encodePeerUrls,
 } from "../../../../src/server/state/member-change.ts";
 
-describe("A membership change in the log", () => {
-  it("is read as it was written", () => {
+describe("MemberChange codec", () => {
+  it("round-trips every change", () => {
     fc.assert(
       fc.property(
         fc.record({
@@ -28,7 +28,7 @@ describe("A membership change in the log", () => {
     );
   });
 
-  it("of the first members is waited for by nobody", () => {
+  it("encodes an initial member with an all-zero command id", () => {
     assert.deepEqual(decodeMemberChange(encodePeerUrls(["http://a:1", "https://ü:2"])), {
       id: { proposer: 0n, incarnationId: 0, sequence: 0 },
       peerUrls: ["http://a:1", "https://ü:2"],
@@ -38,11 +38,11 @@ describe("A membership change in the log", () => {
     });
   });
 
-  it("with a field of a later version is refused", () => {
+  it("rejects an unknown field", () => {
     assert.throws(() => decodeMemberChange(Buffer.from([0x40, 1])), /unknown field 8/);
   });
 
-  it("that another member asks for is of a member, which others can reach", () => {
+  it("rejects a forwarded change with a reserved member id or without peer URLs", () => {
     const { addNode, updateNode, removeNode } = confChangeType;
     const urls = encodePeerUrls(["http://a:1"]);
     const none = encodePeerUrls([]);
@@ -53,6 +53,9 @@ describe("A membership change in the log", () => {
     for (const type of [addNode, updateNode]) {
       assert.throws(() => decodeForwardedChange({ type, nodeId: 5n, context: none }), /without peer URLs/);
     }
-    assert.throws(() => decodeForwardedChange({ type: addNode, nodeId: 0n, context: urls }), /of no member/);
+    assert.throws(
+      () => decodeForwardedChange({ type: addNode, nodeId: 0n, context: urls }),
+      /reserved member id/,
+    );
   });
 });

@@ -31,7 +31,7 @@ const refused = (members: Membership, applied: ReturnType<typeof change>, code: 
 };
 
 describe("Membership", () => {
-  it("lists members in order of id and tells learners from voters", () => {
+  it("lists members in order of id, with their learner flag and peer URLs", () => {
     assert.deepEqual(
       membership()
         .list()
@@ -43,7 +43,7 @@ describe("Membership", () => {
     );
   });
 
-  it("never takes an id back that was removed", () => {
+  it("never accepts the id of a removed member again", () => {
     const members = membership();
     members.applyConfChange(change(removeNode, 3n));
     assert.ok(members.isRemoved(3n));
@@ -51,7 +51,7 @@ describe("Membership", () => {
     refused(members, change(removeNode, 3n), "memberNotFound");
   });
 
-  it("refuses a member that is there, a peer URL in use, and changes of nobody", () => {
+  it("rejects an existing member, a peer URL in use, and changes to an unknown member", () => {
     const members = membership();
     refused(members, change(addNode, 9n, { peerUrls: ["http://new:2380"] }), "memberExists");
     refused(members, change(addNode, 5n, { peerUrls: ["http://x:1", "http://nine:2380"] }), "peerUrlExists");
@@ -61,7 +61,7 @@ describe("Membership", () => {
     refused(members, change(addNode, 5n, { isPromotion: true }), "memberNotFound");
   });
 
-  it("promotes a learner with its URLs and attributes, and nobody else", () => {
+  it("promotes a learner and keeps its URLs and attributes, but rejects promoting a voter", () => {
     const members = membership();
     members.setAttributes(3n, "three", ["http://three:2379"]);
     members.applyConfChange(change(addNode, 3n, { isPromotion: true }));
@@ -81,7 +81,7 @@ describe("Membership", () => {
     assert.deepEqual(members.get(3n)?.peerUrls, ["http://three:2380", "http://three:2381"]);
   });
 
-  it("takes no more learners than the change allows", () => {
+  it("rejects a learner beyond the change's learnersMax", () => {
     const members = membership();
     refused(
       members,
@@ -92,7 +92,7 @@ describe("Membership", () => {
     assert.equal(members.list().length, 3);
   });
 
-  it("keeps in mind which learner is to vote until it does or goes, and counts it as no learner", () => {
+  it("tracks pending voters until they are promoted or removed, and excludes them from the learner limit", () => {
     const members = membership();
     const add = (id: bigint) =>
       change(addLearnerNode, id, { peerUrls: [`http://m${id}:2380`], isPendingVoter: true });
@@ -109,7 +109,7 @@ describe("Membership", () => {
     assert.deepEqual(members.pendingVoters, []);
   });
 
-  it("is restored with those that were removed, and those that are to vote", () => {
+  it("restores its members, removed ids and pending voters", () => {
     const members = membership();
     members.applyConfChange(change(removeNode, 3n));
     members.applyConfChange(change(addLearnerNode, 4n, { isPendingVoter: true }));

@@ -37,8 +37,8 @@ const entries = [
   normal(5, encodeCommand({ ...id, proposer: 2n }, attributes(2n))),
 ];
 
-describe("What the log of a member that starts says of the past", () => {
-  it("are the members with their names, also those that may not be committed", () => {
+describe("recoverMembership", () => {
+  it("returns the members with their names, even from uncommitted entries", () => {
     const { members, clusterFingerprint } = recoverMembership(createState(), entries, 4);
     assert.deepEqual(
       members.map(({ name, peerUrls }) => [name, ...peerUrls]),
@@ -50,7 +50,7 @@ describe("What the log of a member that starts says of the past", () => {
     assert.equal(clusterFingerprint, clusterFingerprintOf(id));
   });
 
-  it("are those too whose removal may not be committed: whose the directory is must be told by name", () => {
+  it("keeps a member whose removal is not known to be committed", () => {
     const removal = encodeConfChange({
       type: confChangeType.removeNode,
       nodeId: 2n,
@@ -62,11 +62,11 @@ describe("What the log of a member that starts says of the past", () => {
     assert.deepEqual([namesUpTo(5), namesUpTo(6)], [["m1", "m2"], ["m1"]]);
   });
 
-  it("is no mark that another leader may still replace", () => {
+  it("returns no fingerprint if the first command is not known to be committed", () => {
     assert.equal(recoverMembership(createState(), entries, 3).clusterFingerprint, "");
   });
 
-  it("is nothing but what the state has where the log adds nothing", () => {
+  it("returns no members and no fingerprint for an empty state and log", () => {
     assert.deepEqual(recoverMembership(createState(), [], 0), { members: [], clusterFingerprint: "" });
   });
 });

@@ -72,7 +72,7 @@ const chunks = record<StateChunk>({
   ),
 });
 
-/** The chunk as proto-loader shows it. */
+/** Returns the chunk as proto-loader represents it. */
 function toWire({ meta, leases, records }: StateChunk): object {
   return {
     meta:
@@ -121,8 +121,8 @@ function toWire({ meta, leases, records }: StateChunk): object {
   };
 }
 
-describe("state chunks", () => {
-  it("are what proto/metastore.proto says, and come back whole", () => {
+describe("State chunk wire format", () => {
+  it("matches proto/metastore.proto and round-trips", () => {
     fc.assert(
       fc.property(chunks, (chunk) => {
         const encoded = encodeStateChunk(chunk);

@@ -62,11 +62,11 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
   ),
 });
 
-/** fast-check makes objects without a prototype; equality here is of content. */
+/** Copies a chunk into ordinary objects, because fast-check creates objects without a prototype. */
 const plain = (chunk: StateChunk): StateChunk => structuredClone(chunk);
 
-describe("State chunks", () => {
-  it("come back as they were written", () => {
+describe("State chunk codec", () => {
+  it("round-trips every chunk", () => {
     fc.assert(
       fc.property(chunks, (chunk) => {
         assert.deepEqual(decodeStateChunk(encodeStateChunk(chunk)), plain(chunk));
@@ -74,7 +74,7 @@ describe("State chunks", () => {
     );
   });
 
-  it("tell a floating lease from one whose deadline is 0", () => {
+  it("distinguishes a floating lease from one whose deadline is 0", () => {
     const leases = [
       { id: 1n, ttlSeconds: 5, deadlineMs: 0 },
       { id: 2n, ttlSeconds: 5, deadlineMs: undefined },
@@ -85,7 +85,7 @@ describe("State chunks", () => {
     );
   });
 
-  it("refuse bytes that are no chunk", () => {
+  it("throws only DecodeError for arbitrary bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
@@ -97,7 +97,7 @@ describe("State chunks", () => {
     );
   });
 
-  it("pass over fields of a later format", () => {
+  it("skips unknown fields", () => {
     const known = encodeStateChunk({ meta: undefined, leases: [], records: [] });
     const later = Buffer.concat([known, Buffer.from([0x7a, 0x02, 0x01, 0x02])]);
     assert.deepEqual(decodeStateChunk(later), { meta: undefined, leases: [], records: [] });

@@ -41,7 +41,7 @@ function grant(id: bigint, ttl = 10): Command {
   return { kind: "leaseGrant", id, ttl, leaseTimeMs: 0 };
 }
 
-/** All leases, by id. */
+/** Returns all leases in order of id. */
 function leasesOf({ lessor }: StateMachine): LeaseRecord[] {
   const view = lessor.openSnapshot();
   const leases = [...view.leases].sort((left, right) => (left.id < right.id ? -1 : 1));
@@ -49,7 +49,7 @@ function leasesOf({ lessor }: StateMachine): LeaseRecord[] {
   return leases;
 }
 
-/** A copy made through a snapshot. */
+/** Copies a state through a snapshot and a restore. */
 async function copyOf(state: StateMachine, copy = createState()): Promise<StateMachine> {
   const snapshot = state.openSnapshot();
   const restore = copy.beginRestore();
@@ -60,12 +60,12 @@ async function copyOf(state: StateMachine, copy = createState()): Promise<StateM
   return copy;
 }
 
-/** Of a state that has all in memory. */
+/** Returns the snapshot chunks of a state that uses the memory engine. */
 function chunksOf(state: StateMachine): Iterable<Buffer> {
   return state.openSnapshot().chunks as Iterable<Buffer>;
 }
 
-/** A state whose engine must load; commands are applied as a member applies them. */
+/** Creates a state whose engine needs prefetching, with an `apply` that prefetches like the applier. */
 function createLoadingState() {
   const { engine, close } = createLoadingEngine();
   const lessor = new Lessor();
@@ -73,7 +73,9 @@ function createLoadingState() {
   const state = new StateMachine(new Store({ engine, leases: lessor, yieldControl }), lessor);
   return {
     state,
-    /** Commands one by one, or those that touch keys only together. */
+    /**
+     * Applies commands one at a time or, if `isTogether` is set, batches those that access only single keys.
+     */
     async apply(commands: readonly Command[], isTogether: boolean): Promise<void> {
       for (let next = 0; next < commands.length; ) {
         const wants: PrefetchRequest[] = [];
@@ -102,7 +104,7 @@ async function gathered(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 }
 
 describe("StateMachine", () => {
-  it("refuses what takes space while a NOSPACE alarm is active, and nothing else", () => {
+  it("rejects only commands that need space while a NOSPACE alarm is active", () => {
     const state = createState();
     state.apply(grant(1n));
     state.apply(put("a"));
@@ -124,7 +126,7 @@ describe("StateMachine", () => {
     state.apply(put("b"));
   });
 
-  it("refuses every change while a CORRUPT alarm is active", () => {
+  it("rejects all changes to keys and leases while a CORRUPT alarm is active", () => {
     const state = createState();
     state.apply(grant(1n));
     state.apply(put("a"));
@@ -140,7 +142,7 @@ describe("StateMachine", () => {
     for (const change of changes) assert.throws(() => state.apply(change), /corrupt cluster/, change.kind);
   });
 
-  it("keeps its alarms over a snapshot", async () => {
+  it("keeps its alarms across a snapshot and restore", async () => {
     const state = createState();
     state.apply(raise(alarmType.noSpace));
     const copy = await copyOf(state);
@@ -161,7 +163,7 @@ describe("StateMachine", () => {
     assert.throws(() => state.apply({ kind: "leaseRevoke", request: { id: 7n } }), /lease not found/);
   });
 
-  it("keeps the members that the log names, with what they told of themselves", () => {
+  it("tracks members and their attributes, and rejects removing the last voter", () => {
     const state = createState();
     const urls = ["http://a:2380", "http://b:2380"];
     state.applyConfChange({ type: confChangeType.addNode, nodeId: 5n, context: encodePeerUrls(urls) });
@@ -191,7 +193,7 @@ describe("StateMachine", () => {
     assert.deepEqual(state.position.confState.learners, [6n]);
   });
 
-  it("stands at an entry when all that the entry changes is there, however many turns it takes", async () => {
+  it("advances the applied index together with the revision during a time-sliced delete", async () => {
     const state = createState({ deletesPerSliceMax: 1 });
     for (const [i, key] of ["a", "b", "c"].entries()) {
       state.beginEntry({ index: i + 1, term: 1 });
@@ -210,7 +212,7 @@ describe("StateMachine", () => {
     assert.deepEqual([...new Set(revisions)], ["3: 4", "4: 5"]);
   });
 
-  it("knows after a snapshot which commands it has applied", async () => {
+  it("still detects duplicate commands after a snapshot and restore", async () => {
     const state = createState();
     const id = { proposer: 5n, incarnationId: 9, sequence: 1 };
     assert.equal(state.recordCommandId(id), "first");
@@ -219,7 +221,7 @@ describe("StateMachine", () => {
     assert.equal(copy.recordCommandId({ ...id, sequence: 2 }), "first");
   });
 
-  it("applies nothing more of a member that was removed: what comes of it late may have been applied", () => {
+  it("treats late commands of a removed member as outdated", () => {
     const state = createState();
     for (const nodeId of [5n, 6n]) {
       const context = encodePeerUrls([`http://m${nodeId}:2380`]);
@@ -231,7 +233,7 @@ describe("StateMachine", () => {
     assert.equal(state.recordCommandId({ proposer: 6n, incarnationId: 9, sequence: 1 }), "first");
   });
 
-  it("is not to be kept after a command that ended with what is no answer", () => {
+  it("is marked as torn after an unexpected error, but not after a RequestError", () => {
     const state = createState();
     state.store.onCommit(() => {
       throw new Error("a bug");
@@ -242,7 +244,7 @@ describe("StateMachine", () => {
     assert.equal(state.isTorn, true);
   });
 
-  it("is the same state after a snapshot and a restore, whatever it had been through", async () => {
+  it("has the same state after a snapshot and restore, for random command sequences", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const state = createState();
       state.applyConfChange({
@@ -263,7 +265,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("goes on from an earlier snapshot as if all had been written again, until a compaction", async () => {
+  it("produces a complete snapshot from an earlier one's records, and a full one after a compaction", async () => {
     const counts = { continued: 0, whole: 0 };
     for (let seed = 1; seed <= 60; seed++) {
       const state = createState();
@@ -291,7 +293,7 @@ describe("StateMachine", () => {
     assert.ok(counts.continued > 5 && counts.whole > 5, JSON.stringify(counts));
   });
 
-  it("does not change a snapshot that is being read, by writes or by compaction", async () => {
+  it("keeps an open snapshot unchanged by later writes and compactions", async () => {
     const state = createState({ yieldControl: () => new Promise((resolve) => setImmediate(resolve)) });
     for (let i = 0; i < 10; i++) state.apply(put("k", `${i}`.padEnd(200_000)));
     const before = await digestOf(state);
@@ -317,7 +319,7 @@ describe("StateMachine", () => {
     assert.ok(state.store.stats().records < 10);
   });
 
-  it("holds the leases of its moment, whatever becomes of them while it is read", async () => {
+  it("snapshots the leases as of the opening, even if they change while it is read", async () => {
     const state = createState();
     for (let id = 1n; id <= 12_000n; id++) state.apply(grant(id, 10 + Number(id % 7n)));
     state.apply(put("k", "v", 9_000n));
@@ -350,7 +352,7 @@ describe("StateMachine", () => {
     assert.equal(await digestOf(copy), await digestOf(state));
   });
 
-  it("fails rather than leave leases out when another state takes the place of this one meanwhile", async () => {
+  it("fails an open snapshot instead of omitting leases if the state is replaced meanwhile", async () => {
     const state = createState();
     for (let id = 1n; id <= 12_000n; id++) state.apply(grant(id));
     state.apply(put("k"));
@@ -366,7 +368,7 @@ describe("StateMachine", () => {
     snapshot.close();
   });
 
-  it("brings no deleted key back when a compaction was under way as the snapshot began", async () => {
+  it("does not resurrect deleted keys if a snapshot is opened during a compaction", async () => {
     const state = createState({ yieldControl: () => new Promise((resolve) => setImmediate(resolve)) });
     for (let i = 0; i < 2_000; i++) state.apply(put(`k${i}`, "x".repeat(300)));
     for (let i = 0; i < 2_000; i++) state.apply(remove(`k${i}`));
@@ -401,15 +403,15 @@ describe("StateMachine", () => {
     assert.equal((await copyOf(state)).lessor.size, 12_000);
   });
 
-  it("refuses a snapshot without its meta data", () => {
+  it("rejects a snapshot without metadata", () => {
     const state = createState();
     state.apply(put("a"));
     const chunks = [...chunksOf(state)];
-    assert.throws(() => createState().beginRestore().load(chunks[1]!), /begins with its meta data/);
-    assert.throws(() => createState().beginRestore().finish(), /holds its meta data/);
+    assert.throws(() => createState().beginRestore().load(chunks[1]!), /must begin with its metadata/);
+    assert.throws(() => createState().beginRestore().finish(), /must contain its metadata/);
   });
 
-  it("names all that its commands touch: an engine that must load ends in the same state as one in memory", async () => {
+  it("prefetches every key that its commands access, so a prefetching engine matches the memory engine", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const memory = createState();
       const loading = createLoadingState();
@@ -421,7 +423,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("deletes the keys that commands loaded together with a revoke have attached", async () => {
+  it("revokes keys that earlier commands of the same prefetch batch have attached to the lease", async () => {
     const { state, apply, close } = createLoadingState();
     const revoke: Command = { kind: "leaseRevoke", request: { id: 7n } };
     await apply([grant(7n), put("a", "v", 7n)], true);
@@ -431,7 +433,7 @@ describe("StateMachine", () => {
     await close();
   });
 
-  it("goes through a snapshot to and from an engine that must load, leases too, and on from there", async () => {
+  it("snapshots and restores keys and leases with a prefetching engine, and continues identically", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const [source, target] = [createLoadingState(), createLoadingState()];
       const commands = randomCommands(createPrng(seed), 200);

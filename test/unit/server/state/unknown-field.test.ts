@@ -4,11 +4,11 @@ import { decodeCommand } from "../../../../src/server/state/command-codec.ts";
 import { decodeMemberChange } from "../../../../src/server/state/member-change.ts";
 import { UnknownFieldError } from "../../../../src/server/state/unknown-field.ts";
 
-describe("A field of the log that this version does not know", () => {
-  /** Field 31, a number. */
+describe("UnknownFieldError", () => {
+  /** An unknown varint field (number 31). */
   const newer = Buffer.from([0xf8, 0x01, 0x01]);
 
-  it("is told apart from bytes that are no field, and named by its number", () => {
+  it("names the field number, and is not thrown for malformed bytes", () => {
     for (const decode of [decodeCommand, decodeMemberChange]) {
       assert.throws(
         () => decode(newer),

@@ -24,7 +24,7 @@ describe("LogRetention", () => {
     holds = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
   });
 
-  it("retain the entries after a snapshot until its receiver has them", () => {
+  it("retains the entries after a snapshot until its receiver has them", () => {
     assert.equal(holds.droppable(500), 500);
     holds.begin(2n, 100);
     holds.begin(3n, 200);
@@ -38,26 +38,26 @@ describe("LogRetention", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("do not return if a member that has caught up falls behind again", () => {
+  it("does not retain entries again if a member that has caught up falls behind", () => {
     holds.begin(2n, 100);
     matchIndexes.set(2n, 500);
     holds.droppable(500);
     assert.equal(holds.droppable(900), 900);
   });
 
-  it("end if this member is no longer the receiver's leader", () => {
+  it("releases the entries if this member is no longer the receiver's leader", () => {
     holds.begin(2n, 100);
     matchIndexes.delete(2n);
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("begin again with the next snapshot", () => {
+  it("replaces a peer's hold when another snapshot is sent to it", () => {
     holds.begin(2n, 100);
     holds.begin(2n, 300);
     assert.equal(holds.droppable(500), 300);
   });
 
-  it("end, oldest first, if the log takes more than bytesMax", () => {
+  it("releases holds, oldest first, if the log exceeds bytesMax", () => {
     holds.begin(2n, 100);
     holds.begin(3n, 200);
     log.sizeBytes = bytesMax / 2;
@@ -69,7 +69,7 @@ describe("LogRetention", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("end after LOG_RETENTION_MS_MAX", () => {
+  it("releases a hold after LOG_RETENTION_MS_MAX", () => {
     holds.begin(2n, 100);
     nowMs = LOG_RETENTION_MS_MAX;
     assert.equal(holds.droppable(500), 100);
@@ -77,11 +77,12 @@ describe("LogRetention", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("spare a member a second snapshot when the first takes longer than the log reaches back", async () => {
+  it("avoids a second snapshot if more than catchUpEntries are written during the first", async () => {
     const [self, other, late] = [simIdentity.memberId, 2n, 3n];
     const world = new NodeFixture();
     const network = new ScriptedNetwork(() => world.clock);
-    // Down, it says nothing. Up, it takes what follows on what it has.
+    // While the late member is down it does not respond. Afterwards it accepts only appends that continue its
+    // log.
     let isDown = true;
     let lateIndex = 0;
     network.responseTo = (sent: Message) => {

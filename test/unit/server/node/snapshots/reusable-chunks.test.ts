@@ -3,7 +3,10 @@ import { ReusableChunks } from "../../../../../src/server/node/snapshots/reusabl
 
 const chunksOf = (text: string): Buffer[] => [...text].map((letter) => Buffer.from(letter));
 
-/** Chunks in small letters are at hand, those of the earlier snapshot in capitals: as many heads as told, then records. */
+/**
+ * Merges two snapshots in which each letter is one chunk: lower case for the new snapshot, upper case for the
+ * previous one. The numbers say how many chunks precede the records.
+ */
 async function continued(later: string, headChunks: number, earlier: string, earlierHeads: number) {
   async function* read(): AsyncGenerator<Uint8Array> {
     yield* chunksOf(earlier);
@@ -15,16 +18,16 @@ async function continued(later: string, headChunks: number, earlier: string, ear
 }
 
 describe("ReusableChunks", () => {
-  it("stand behind the first chunks of the later snapshot and leave those of the earlier one out", async () => {
+  it("inserts the previous snapshot's record chunks after the new snapshot's head chunks", async () => {
     assert.equal(await continued("abxy", 2, "HIJKLM", 3), "abKLMxy");
     assert.equal(await continued("abxy", 1, "H", 1), "abxy");
   });
 
-  it("stand at the end when nothing has come since", async () => {
+  it("appends the previous records if the new snapshot has no records of its own", async () => {
     assert.equal(await continued("ab", 2, "HKL", 1), "abKL");
   });
 
-  it("tell what reading them has ended with, at the opening and later", async () => {
+  it("records and rethrows an error from opening or reading the previous snapshot", async () => {
     const gone = new Error("gone");
     async function* broken(): AsyncGenerator<Uint8Array> {
       yield* chunksOf("HK");

@@ -55,7 +55,8 @@ function setUp() {
         return 1;
       },
       open: async () => ({ chunks: stream(stored) }),
-      removeBefore: async () => assert.fail("the snapshotter does that, in the background"),
+      removeBefore: async () =>
+        assert.fail("old files must be removed by the snapshotter, in the background"),
     },
     wal: {
       appendSnapshotRecord: async ({ index }) => void events.push(`marked ${index}`),
@@ -88,8 +89,8 @@ function otherState(): Uint8Array[] {
   return chunks;
 }
 
-describe("Snapshots between members", () => {
-  it("go out as the state is now, whatever raft named", () => {
+describe("SnapshotTransfer", () => {
+  it("sends the current applied state, even if Raft's message names an earlier index", () => {
     const { exchange, sent, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("key", "value") });
     exchange.send(message);
@@ -98,20 +99,20 @@ describe("Snapshots between members", () => {
     assert.equal(sent[0]?.to, message.to);
   });
 
-  it("are durable before raft hears of them", async () => {
+  it("stores a received snapshot before passing its message to Raft", async () => {
     const { exchange, events } = setUp();
     await exchange.receive(message, stream(otherState()));
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
-  it("that bring nothing new are not stored", async () => {
+  it("does not store a snapshot at or below the commit index", async () => {
     const { exchange, events, world } = setUp();
     world.committed = 9;
     await exchange.receive(message, stream(otherState()));
     assert.deepEqual(events, ["stepped 9"]);
   });
 
-  it("end early, and are no failure, when the member has caught up by the log meanwhile", async () => {
+  it("stops receiving without an error if the member catches up from the log meanwhile", async () => {
     const { exchange, events, world } = setUp();
     let read = 0;
     async function* slow(): AsyncGenerator<Uint8Array> {
@@ -126,7 +127,7 @@ describe("Snapshots between members", () => {
     assert.equal(read, 2);
   });
 
-  it("of a leader that leads no longer end early, for the next one may have one too", async () => {
+  it("stops receiving if the sender's term has ended", async () => {
     const { exchange, events, world } = setUp();
     async function* slow(): AsyncGenerator<Uint8Array> {
       for (const chunk of [...otherState(), ...otherState()]) {
@@ -138,7 +139,7 @@ describe("Snapshots between members", () => {
     assert.deepEqual(events, ["stepped 9"]);
   });
 
-  it("of a leader that has fallen silent give way to that of the next one", async () => {
+  it("cancels a silent leader's snapshot when the next leader sends one", async () => {
     const { exchange, events, world } = setUp();
     async function* silent(): AsyncGenerator<Uint8Array> {
       yield otherState()[0]!;
@@ -152,7 +153,7 @@ describe("Snapshots between members", () => {
     assert.deepEqual(events, ["stepped 9", "stored", "stepped 9"]);
   });
 
-  it("come in one at a time, and one that fails does not reach raft", async () => {
+  it("receives one snapshot at a time, and does not pass a failed one to Raft", async () => {
     const { exchange, events, world } = setUp();
     let release = (): void => {};
     world.hold = new Promise((resolve) => (release = resolve));
@@ -167,7 +168,7 @@ describe("Snapshots between members", () => {
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
-  it("take the place of the state after their mark is durable, then what is older goes", async () => {
+  it("installs in order: WAL record, state, sync, release of the WAL, removal of old files", async () => {
     const { exchange, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("gone", "1") });
     await exchange.receive(message, stream(otherState()));
@@ -184,19 +185,19 @@ describe("Snapshots between members", () => {
     assert.equal(state.store.stats().liveKeys, 1);
   });
 
-  it("are told in etcd's words when they are open, and when they are the state", async () => {
+  it("logs etcd's messages when it opens and when it has applied a snapshot", async () => {
     const { exchange, said } = setUp();
     await exchange.receive(message, stream(otherState()));
     await exchange.install(metadata);
     assert.deepEqual(said.slice(1), ["applySnapshot: opened snapshot backend at 0", "applied snapshot at 9"]);
   });
 
-  it("without a snapshot in the message are a defect", async () => {
+  it("rejects a snapshot message without snapshot metadata", async () => {
     const { exchange } = setUp();
     const bare = makeMessage({ type: messageType.snap, to: 1n, from: 2n });
-    await assert.rejects(exchange.receive(bare, stream([])), /without a snapshot/);
+    await assert.rejects(exchange.receive(bare, stream([])), /has no snapshot metadata/);
   });
-  it("that could not be restored, or that raft would refuse, do not get as far as the disk", async () => {
+  it("does not store a snapshot that is malformed or whose message Raft would reject", async () => {
     const { exchange, events, world } = setUp();
     const meta = {
       ...{ currentRevision: 4, compactRevision: 0, finishedCompactRevision: 0, leaseTimeMs: 0 },
@@ -224,11 +225,11 @@ describe("Snapshots between members", () => {
         otherState()
           .slice(1)
           .concat(chunk({ records: [record] })),
-        /begins with its meta data/,
+        /does not begin with its metadata/,
       ],
       [[...otherState(), chunk({ meta })], /twice/],
-      [[chunk({ meta, records: [record] })], /of its future/],
-      [[chunk({ meta: { ...meta, compactRevision: 9 } })], /contradict/],
+      [[chunk({ meta, records: [record] })], /newer than its revision/],
+      [[chunk({ meta: { ...meta, compactRevision: 9 } })], /inconsistent current and compaction revisions/],
     ];
     for (const [chunks, reason] of unsound) {
       await assert.rejects(exchange.receive(message, stream(chunks)), {
@@ -236,8 +237,8 @@ describe("Snapshots between members", () => {
         message: reason,
       });
     }
-    world.objection = "it lies";
-    await assert.rejects(exchange.receive(message, stream(otherState())), /it lies/);
+    world.objection = "invalid term";
+    await assert.rejects(exchange.receive(message, stream(otherState())), /invalid term/);
     assert.deepEqual(events, []);
   });
 });

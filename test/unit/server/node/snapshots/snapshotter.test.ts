@@ -30,12 +30,12 @@ function setUp(
   options: {
     writeFails?: boolean;
     logBytesMax?: number;
-    /** Whether there is room on the disk now. */
+    /** Returns whether the disk currently has free space. */
     hasRoom?: () => boolean;
     written?: Promise<void>;
     chunkWritten?: (clock: SimClock, count: number) => Promise<void>;
     removed?: Promise<void>;
-    /** The system's name of the error for which older ones cannot be removed. */
+    /** The system error code with which removing older snapshots fails. */
     removalFails?: string;
   } = {},
 ) {
@@ -67,7 +67,7 @@ function setUp(
         await options.written;
         return 40_000;
       },
-      open: () => Promise.reject(new Error("nobody sends one")),
+      open: () => Promise.reject(new Error("no snapshot is opened in this test")),
       async removeBefore(index) {
         events.push(`remove before ${index}`);
         await options.removed;
@@ -101,7 +101,7 @@ function setUp(
 }
 
 describe("Snapshotter", () => {
-  it("waits with a warning where the disk has no room, and takes one when it has", async () => {
+  it("warns and retries after a minute if the disk is full", async () => {
     let hasRoom = false;
     const world = setUp({ hasRoom: () => hasRoom });
     const { clock, snapshotter, events, failures, warnings, settle } = world;
@@ -114,14 +114,14 @@ describe("Snapshotter", () => {
     await settle();
     assert.deepEqual(events, ["close"]);
     clock.advance(1_000);
-    // What had gathered before still counts.
+    // The log growth from before the failed attempt still counts.
     snapshotter.applied(entries(1, 1));
     await settle();
     assert.equal(events[1], "write 42 2");
     assert.equal(warnings.length, 1);
   });
 
-  it("leaves older ones for later where there is no file descriptor to find them, and ends where the disk fails", async () => {
+  it("tolerates EMFILE while removing older snapshots, but fails on EIO", async () => {
     for (const [removalFails, failures] of [
       ["EMFILE", 0],
       ["EIO", 1],
@@ -136,7 +136,7 @@ describe("Snapshotter", () => {
     }
   });
 
-  it("makes the file durable, then its mark, before anything old goes", async () => {
+  it("makes the file and then its WAL record durable before removing anything", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(10, 500));
     await settle();
@@ -144,7 +144,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, order);
   });
 
-  it("waits for enough entries and for enough bytes", async () => {
+  it("takes no snapshot until both the entry and the byte minimum are reached", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(9, 10_000));
     await settle();
@@ -155,7 +155,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(other.events, []);
   });
 
-  it("does not wait for more entries when a few take appliedLogBytesMax", async () => {
+  it("ignores the entry minimum once the entries add up to appliedLogBytesMax", async () => {
     const { snapshotter, events, settle } = setUp();
     const [large] = entries(1, limits.appliedLogBytesMax / 2);
     snapshotter.applied([large!]);
@@ -175,30 +175,30 @@ describe("Snapshotter", () => {
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("lets more log gather the larger the state is", async () => {
+  it("waits for twice the last snapshot's size in log before taking the next", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(10, 500));
     await settle();
     snapshotter.applied(entries(10, 1_000));
     await settle();
-    // With these the log has gathered what the snapshot weighs.
+    // The log is now about as large as the snapshot.
     snapshotter.applied(entries(50, 0));
     await settle();
     assert.equal(events.filter((event) => event.startsWith("write")).length, 1);
-    // And with these twice as much.
+    // The log is now twice as large as the snapshot.
     snapshotter.applied(entries(80, 0));
     await settle();
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("counts many small entries too, since each takes time to replay", async () => {
+  it("counts a fixed overhead per entry, so many small entries trigger a snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(20, 1));
     await settle();
     assert.equal(events[0], "write 42 2");
   });
 
-  it("takes one after a start that had enough entries to apply, however few bytes", async () => {
+  it("takes a snapshot after a startup that replayed enough entries, whatever their size", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(9, 1));
     snapshotter.started();
@@ -210,7 +210,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("reports a failed write, lets compaction go on and keeps the old files", async () => {
+  it("reports a failed write, closes the state view and keeps the old files", async () => {
     const { snapshotter, events, failures, settle } = setUp({ writeFails: true });
     snapshotter.applied(entries(10, 500));
     await settle();
@@ -218,7 +218,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, ["close"]);
   });
 
-  it("takes none while it is paused, and counts from the end of the pause on", async () => {
+  it("takes no snapshot while paused, and counts log growth from the end of the pause", async () => {
     const { snapshotter, events, settle } = setUp();
     let end = (): void => {};
     const pause = snapshotter.pauseFor(() => new Promise((resolve) => (end = resolve)));
@@ -235,7 +235,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("ends the one that is being written, its mark included, before a pause begins", async () => {
+  it("finishes the snapshot in progress, including its WAL record, before a pause begins", async () => {
     const written = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ written: written.promise });
     snapshotter.applied(entries(10, 500));
@@ -252,7 +252,7 @@ describe("Snapshotter", () => {
     assert.equal(events.at(-1), "pause");
   });
 
-  it("rests after each chunk three times as long as the chunk took, and does not once somebody waits for the end", async () => {
+  it("pauses for three times each chunk's duration, except while stopping", async () => {
     const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
     const { clock, snapshotter, events, settle } = setUp({ chunkWritten });
     snapshotter.applied(entries(10, 500));
@@ -275,7 +275,7 @@ describe("Snapshotter", () => {
     assert.equal(other.events[0], "write 42 2");
   });
 
-  it("takes none after it was stopped", async () => {
+  it("takes no snapshot after stop()", async () => {
     const { snapshotter, events, settle } = setUp();
     await snapshotter.stop();
     snapshotter.applied(entries(10, 500));
@@ -283,7 +283,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, []);
   });
 
-  it("takes none while old files go, and stops only when they are gone", async () => {
+  it("takes no snapshot while old files are being removed, and stop() waits for the removal", async () => {
     const removed = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ removed: removed.promise });
     snapshotter.removeBefore(30);
@@ -296,7 +296,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, ["remove before 30", "stopped"]);
   });
 
-  it("leaves old files to the next start once it was stopped", async () => {
+  it("does not remove old files after stop()", async () => {
     const { snapshotter, events, settle } = setUp();
     await snapshotter.stop();
     snapshotter.removeBefore(30);
@@ -304,7 +304,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, []);
   });
 
-  it("stops only when what it was paused for has ended, well or not", async () => {
+  it("stop() waits for the work of a pause, whether it succeeds or fails", async () => {
     for (const end of ["resolve", "reject"] as const) {
       const { snapshotter, events, settle } = setUp();
       const work = createDeferred<void>();
@@ -313,14 +313,17 @@ describe("Snapshotter", () => {
       await settle();
       assert.deepEqual(events, []);
       if (end === "resolve") work.resolve();
-      else work.reject(new Error("no room"));
+      else work.reject(new Error("no space"));
       await Promise.all([paused, stopped]);
       assert.equal(events.at(-1), "stopped");
     }
   });
 });
 
-/** A state whose snapshots go to files; what is read back from each of them is the state. */
+/**
+ * Creates a snapshotter that writes real snapshot files. `save` checks that each file restores to the current
+ * state.
+ */
 async function setUpFiles() {
   const fs = new SimFs({ seed: 1 });
   await fs.createDirectory(snapshotDirectory);
@@ -329,7 +332,7 @@ async function setUpFiles() {
   const clock = new SimClock();
   const failures: Error[] = [];
   const errors: string[] = [];
-  /** Of each snapshot that was begun: whether it goes on from the one before. */
+  /** For each snapshot that was started, whether it reused the previous one's records. */
   const begun: boolean[] = [];
   let saved = 0;
   let index = 0;
@@ -371,8 +374,8 @@ async function setUpFiles() {
   return { fs, state, snapshotter, failures, errors, begun, put, save };
 }
 
-describe("Snapshotter over files", () => {
-  it("takes over what the last snapshot holds, with leases that are other ones by now", async () => {
+describe("Snapshotter with snapshot files", () => {
+  it("reuses the previous snapshot's records while the set of leases changes", async () => {
     const { state, begun, put, save } = await setUpFiles();
     await save();
     for (let round = 0; round < 4; round++) {
@@ -388,7 +391,7 @@ describe("Snapshotter over files", () => {
     assert.deepEqual(begun, [false, true, true, true, true, true]);
   });
 
-  it("writes all again after a compaction, and after the state became that of another snapshot", async () => {
+  it("writes a full snapshot after a compaction and after a snapshot was installed", async () => {
     const { state, snapshotter, begun, put, save } = await setUpFiles();
     for (const value of ["1", "2", "3"]) put("a", value);
     await save();
@@ -402,11 +405,11 @@ describe("Snapshotter over files", () => {
     assert.deepEqual(begun, [false, false, true, false, true]);
   });
 
-  it("takes nothing over from one that was being written when the state became that of another snapshot", async () => {
+  it("does not reuse a snapshot that was being written when another was installed", async () => {
     const { snapshotter, begun, put, save } = await setUpFiles();
     put("a", "1");
     const saved = save();
-    // Begun by now, and waited for by what replaces the state.
+    // The snapshot has already been scheduled, so the installation waits for it.
     const paused = snapshotter.pauseFor(async () => {});
     await Promise.all([saved, paused]);
     await save();
@@ -414,7 +417,7 @@ describe("Snapshotter over files", () => {
     assert.deepEqual(begun, [false, false, true]);
   });
 
-  it("names a last snapshot that is damaged or gone, and writes all again from memory", async () => {
+  it("logs an error and writes a full snapshot if the previous file is corrupt or missing", async () => {
     const { fs, errors, failures, begun, put, save } = await setUpFiles();
     put("a", "1".repeat(1_000));
     await save();
@@ -427,7 +430,10 @@ describe("Snapshotter over files", () => {
     await fs.unlink(`${snapshotDirectory}/${second}`);
     await save();
     assert.deepEqual(begun, [false, true, false, true, false]);
-    assert.deepEqual(errors, Array(2).fill("cannot read the last snapshot; writing all of the next one"));
+    assert.deepEqual(
+      errors,
+      Array(2).fill("failed to read the previous snapshot; writing the next snapshot in full"),
+    );
     assert.deepEqual(failures, []);
   });
 });

@@ -53,8 +53,8 @@ async function checked(chunks: readonly Uint8Array[]): Promise<Uint8Array[] | un
   }
 }
 
-describe("The chunks of another member's state", () => {
-  it("come through as they are, and only those over which a restore does not fail", async () => {
+describe("validateChunks", () => {
+  it("passes chunks through unchanged, and accepts only snapshots that can be restored", async () => {
     let taken = 0;
     await fc.assert(
       fc.asyncProperty(fc.array(chunk, { maxLength: 3 }), async (each) => {
@@ -70,6 +70,6 @@ describe("The chunks of another member's state", () => {
       }),
       { numRuns: 2_000 },
     );
-    assert.ok(taken > 20, `${taken} were taken`);
+    assert.ok(taken > 20, `only ${taken} snapshots were accepted`);
   });
 });
