@@ -103,7 +103,7 @@ function layerEntries(
 ): LayerEntry[] {
   const layers = point.layers.map((layer) => {
     const entries = layer.entries(interval, revision);
-    return { answers: entries, next: entries.next().value };
+    return { entries, next: entries.next().value };
   });
   const found: LayerEntry[] = [];
   for (let alive = 0; limit === 0 || alive <= limit; ) {
@@ -115,7 +115,7 @@ function layerEntries(
     for (const layer of layers) {
       if (layer.next?.key !== key) continue;
       record = layer.next.record?.tombstone ? undefined : layer.next.record;
-      layer.next = layer.answers.next().value;
+      layer.next = layer.entries.next().value;
     }
     found.push({ key, record });
     if (record !== undefined) alive++;

@@ -1,50 +1,21 @@
 import assert from "node:assert/strict";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { type ByteString, OPEN_END } from "../../../../../src/lib/bytes.ts";
 import { createPrng, type Prng } from "../../../../../src/lib/prng.ts";
-import type { DiskDatabase } from "../../../../../src/server/storage/disk/database.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { rootKey } from "../../../../../src/server/storage/disk/layout.ts";
-import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { type EngineUnderTest, put, tombstone } from "../../../../contract/engine-fixture.ts";
 import { engineSuite } from "../../../../contract/engine-suite.ts";
 import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
+import { open, openWith } from "./disk-engine-fixture.ts";
 import { PlainDiskDatabase } from "./plain-disk-database.ts";
-
-async function open(
-  database: DiskDatabase,
-  onFailure = (error: Error): void => assert.fail(error),
-  cacheSizeBytes = 1_048_576,
-) {
-  return await DiskEngine.open({ database, cacheSizeBytes, yieldControl: turn, onFailure });
-}
-
-/** Opens an engine, appends `record` and syncs it. */
-async function openWith(database: DiskDatabase, record: VersionedRecord): Promise<DiskEngine> {
-  const engine = await open(database);
-  await engine.loader.load([{ kind: "key", key: record.key, revision: undefined }]);
-  engine.append([record]);
-  await engine.sync();
-  return engine;
-}
-
-/** Returns a function that reports how often the database files have been rewritten since this call. */
-function countRewrites(database: PlainDiskDatabase): () => number {
-  let rewrites = 0;
-  const { compact } = database;
-  database.compact = () => {
-    rewrites++;
-    return compact.call(database);
-  };
-  return () => rewrites;
-}
 
 /**
  * Returns a database whose calls take a random number of event-loop iterations, fewer than `iterationsMax`.
  */
 function slowDatabase(prng: Prng, iterationsMax: number): PlainDiskDatabase {
   return new PlainDiskDatabase(async () => {
-    for (let i = prng.below(iterationsMax); i > 0; i--) await turn();
+    for (let i = prng.below(iterationsMax); i > 0; i--) await nextIteration();
   });
 }
 
@@ -261,7 +232,7 @@ describe("DiskEngine", () => {
           await engine.loader.load([{ kind: "key", key: record.key, revision: undefined }]);
           engine.append([record]);
           engine.flushSoon();
-          for (let i = prng.below(6); i > 0; i--) await turn();
+          for (let i = prng.below(6); i > 0; i--) await nextIteration();
         }
       };
       const cursor = engine.records(0, last);
@@ -274,7 +245,7 @@ describe("DiskEngine", () => {
             Array.from(seen, (_, i) => 2 + i),
             `seed ${seed}`,
           );
-          await turn();
+          await nextIteration();
         }
       };
       await Promise.all([write(), read()]);
@@ -321,7 +292,7 @@ describe("DiskEngine", () => {
     const pairs = database.sizeBytes();
     const replacement = first.beginReplacement();
     await replacement.append([put("b", 2, 0), put("c", 3, 0)]);
-    await replacement.prepare(turn);
+    await replacement.prepare(nextIteration);
     assert.ok(database.sizeBytes() > pairs);
     const second = await open(database);
     assert.equal(database.sizeBytes(), pairs);
@@ -338,7 +309,7 @@ describe("DiskEngine", () => {
     await first.sync();
     const replacement = first.beginReplacement();
     await replacement.append([put("b", 2, 0), put("b", 3, 0), put("c", 4, 0)]);
-    await replacement.prepare(turn);
+    await replacement.prepare(nextIteration);
     first.setCheckpointSource(() => ({ meta: Buffer.from("new"), changes: [] }));
     replacement.commit();
     assert.equal(first.stats().liveKeys, 2);
@@ -359,7 +330,7 @@ describe("DiskEngine", () => {
       await engine.sync();
       const replacement = engine.beginReplacement();
       await replacement.append([put("new", 30, 0)]);
-      await replacement.prepare(turn);
+      await replacement.prepare(nextIteration);
       const { key } = put("k3", 5, 0);
       const interval = { start: put("k", 1, 0).key, end: OPEN_END };
       const reading = engine.loader.view([
@@ -367,7 +338,7 @@ describe("DiskEngine", () => {
         { kind: "key", key, revision: 11 },
         { kind: "range", interval, revision: 11, limit: 0 },
       ]);
-      for (let iterations = seed % 8; iterations > 0; iterations--) await turn();
+      for (let iterations = seed % 8; iterations > 0; iterations--) await nextIteration();
       replacement.commit();
       engine.flushSoon();
       const view = await reading;
@@ -385,50 +356,16 @@ describe("DiskEngine", () => {
       const engine = await openWith(database, put("old", 2, 0));
       const replacement = engine.beginReplacement();
       await replacement.append([put("new", 3, 0)]);
-      await replacement.prepare(turn);
+      await replacement.prepare(nextIteration);
       replacement.commit();
       engine.append([put("new", 4, 0)]);
       engine.flushSoon();
-      for (let iterations = seed % 10; iterations > 0; iterations--) await turn();
+      for (let iterations = seed % 10; iterations > 0; iterations--) await nextIteration();
       const found = await open(database.reboot("torn", { seed }));
       const records = await found.records(0, 9).next(9);
       assert.match(records.map(({ key }) => key).join(), /^(old|new,new)$/, `seed ${seed}`);
       await found.close();
     }
-  });
-
-  it("does not start a file rewrite if a compaction finishes after close()", async () => {
-    const failures: Error[] = [];
-    const engine = await open(new SimDiskDatabase({ seed: 1 }), (failure) => failures.push(failure));
-    await engine.loader.load([{ kind: "key", key: put("a", 2, 0).key, revision: undefined }]);
-    for (let revision = 2; revision < 30; revision++) engine.append([put("a", revision, 0)]);
-    await engine.sync();
-    assert.equal(await engine.compactStep(29, 20), false);
-    await engine.close(false);
-    assert.equal(await engine.compactStep(29, 20), true);
-    await turn();
-    assert.deepEqual(failures, []);
-  });
-
-  it("never loses compacted records in a crash unless the checkpoint records the compaction", async () => {
-    let removed = 0;
-    for (let seed = 1; seed <= 60; seed++) {
-      const database = new SimDiskDatabase({ seed });
-      const engine = await openWith(database, put("a", 2, 0));
-      let compactRevision = -1;
-      engine.setCheckpointSource(() => ({ meta: Buffer.from(`${compactRevision}`), changes: [] }));
-      engine.append([put("a", 3, 0)]);
-      await engine.sync();
-      compactRevision = 3;
-      await engine.compactStep(3, 10);
-      const found = await open(database.reboot("torn", { seed }));
-      const isKnown = found.recovered.meta?.toString() === "3";
-      const { length } = await found.records(0, 9).next(9);
-      assert.ok(length === 2 || isKnown, `seed ${seed}`);
-      if (length < 2) removed++;
-      await found.close();
-    }
-    assert.ok(removed > 5, `${removed} crashes came after the removal`);
   });
 
   it("fetches large old versions in small batches", async () => {
@@ -477,7 +414,7 @@ describe("DiskEngine", () => {
       database: new PlainDiskDatabase(),
       cacheSizeBytes: 0,
       readBytesMax: 10_000,
-      yieldControl: turn,
+      yieldControl: nextIteration,
       onFailure: (error) => assert.fail(error),
     });
     const records = Array.from({ length: 20 }, (_, i) => put(`k${i + 10}`, 2 + i, 0, "x".repeat(1_000)));
@@ -503,7 +440,7 @@ describe("DiskEngine", () => {
     database.write = async (operations, ...rest) => {
       const sizeBytes = operations.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
       writeBytesMax = Math.max(writeBytesMax, sizeBytes);
-      await turn();
+      await nextIteration();
       await write(operations, ...rest);
     };
     const onFailure = (error: Error) => assert.fail(error);
@@ -511,7 +448,7 @@ describe("DiskEngine", () => {
       database,
       cacheSizeBytes: 0,
       readBytesMax,
-      yieldControl: turn,
+      yieldControl: nextIteration,
       onFailure,
     });
     for (let i = 0; i < 100; i++) {
@@ -521,94 +458,6 @@ describe("DiskEngine", () => {
     }
     await engine.close();
     assert.ok(writeBytesMax > 0 && writeBytesMax < readBytesMax / 4, `a write had ${writeBytesMax} bytes`);
-  });
-
-  /** Opens an engine with `keys` keys that have two versions each. */
-  async function openWithOldVersions(database: PlainDiskDatabase, keys: number): Promise<DiskEngine> {
-    const engine = await open(database);
-    const records = Array.from({ length: 2 * keys }, (_, i) => put(`k${i % keys}`, 2 + i, 0));
-    await engine.loader.load(records.map(({ key }) => ({ kind: "key", key, revision: undefined })));
-    for (const record of records) engine.append([record]);
-    await engine.sync();
-    return engine;
-  }
-
-  it("defragment() rewrites the files only if there is space to reclaim, and concurrent calls share one rewrite", async () => {
-    const database = new PlainDiskDatabase(() => turn());
-    const rewrites = countRewrites(database);
-    const engine = await openWithOldVersions(database, 500);
-    await Promise.all([engine.defragment(), engine.defragment()]);
-    assert.equal(rewrites(), 1);
-    await engine.defragment();
-    assert.equal(rewrites(), 1, "nothing has been removed since the last rewrite");
-    await engine.compactStep(503, 10);
-    await engine.defragment();
-    assert.equal(rewrites(), 2);
-    while (!(await engine.compactStep(1_001, 100)));
-    await engine.defragment();
-    assert.equal(rewrites(), 3, "defragment() must share the rewrite that the compaction started");
-    await engine.close();
-  });
-
-  it("rewrites the files automatically once the removed records exceed 30 % of the remaining ones", async () => {
-    const database = new PlainDiskDatabase();
-    const rewrites = countRewrites(database);
-    const engine = await openWithOldVersions(database, 500);
-    const removeTo = async (revision: number): Promise<void> => {
-      while (!(await engine.compactStep(revision, 100)));
-    };
-    await removeTo(701);
-    assert.deepEqual([engine.stats().records, rewrites()], [800, 0]);
-    await removeTo(751);
-    assert.deepEqual([engine.stats().records, rewrites()], [750, 1]);
-    await removeTo(901);
-    assert.deepEqual([engine.stats().records, rewrites()], [600, 1]);
-    await removeTo(1_001);
-    assert.deepEqual([engine.stats().records, rewrites()], [500, 2]);
-    await engine.close();
-  });
-
-  it("skips the rewrite after a compaction and rejects a defragmentation if the disk is nearly full", async () => {
-    const database = new PlainDiskDatabase();
-    await (await openWithOldVersions(database, 500)).sync();
-    const noSpace = Object.assign(new Error("no space"), { code: "ENOSPC" });
-    const failures: Error[] = [];
-    const skipped: Error[] = [];
-    const engine = await DiskEngine.open({
-      database,
-      cacheSizeBytes: 0,
-      yieldControl: turn,
-      onFailure: (error) => failures.push(error),
-      onRewriteSkipped: (error) => skipped.push(error),
-    });
-    const { compact } = database;
-    database.compact = () => Promise.reject(noSpace);
-    while (!(await engine.compactStep(1_001, 100)));
-    await assert.rejects(engine.defragment(), noSpace);
-    assert.deepEqual({ failures, skipped }, { failures: [], skipped: [noSpace] });
-    database.compact = compact;
-    const rewrites = countRewrites(database);
-    await engine.defragment();
-    assert.equal(rewrites(), 1);
-    await engine.close();
-  });
-
-  it("starts each compaction batch where the previous one ended", async () => {
-    const database = new PlainDiskDatabase();
-    const engine = await openWithOldVersions(database, 500);
-    const starts: Uint8Array[] = [];
-    const { iterate } = database;
-    database.iterate = (range) => {
-      starts.push(range.start);
-      return iterate.call(database, range);
-    };
-    while (!(await engine.compactStep(1_001, 100)));
-    assert.ok(starts.length >= 5, `${starts.length} batches`);
-    for (let i = 1; i < starts.length - 1; i++) {
-      assert.ok(Buffer.compare(starts[i - 1]!, starts[i]!) < 0, `batch ${i}`);
-    }
-    assert.equal(engine.stats().records, 500);
-    await engine.close();
   });
 
   it("reports a failed write once, and rejects all later reads and writes", async () => {

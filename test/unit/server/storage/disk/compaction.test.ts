@@ -1,0 +1,142 @@
+import assert from "node:assert/strict";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
+import { put } from "../../../../contract/engine-fixture.ts";
+import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
+import { open, openWith } from "./disk-engine-fixture.ts";
+import { PlainDiskDatabase } from "./plain-disk-database.ts";
+
+/** Returns a function that reports how often the database files have been rewritten since this call. */
+function countRewrites(database: PlainDiskDatabase): () => number {
+  let rewrites = 0;
+  const { compact } = database;
+  database.compact = () => {
+    rewrites++;
+    return compact.call(database);
+  };
+  return () => rewrites;
+}
+
+describe("DiskEngine compaction", () => {
+  it("does not start a file rewrite if a compaction finishes after close()", async () => {
+    const failures: Error[] = [];
+    const engine = await open(new SimDiskDatabase({ seed: 1 }), (failure) => failures.push(failure));
+    await engine.loader.load([{ kind: "key", key: put("a", 2, 0).key, revision: undefined }]);
+    for (let revision = 2; revision < 30; revision++) engine.append([put("a", revision, 0)]);
+    await engine.sync();
+    assert.equal(await engine.compactStep(29, 20), false);
+    await engine.close(false);
+    assert.equal(await engine.compactStep(29, 20), true);
+    await nextIteration();
+    assert.deepEqual(failures, []);
+  });
+
+  it("never loses compacted records in a crash unless the checkpoint records the compaction", async () => {
+    let removed = 0;
+    for (let seed = 1; seed <= 60; seed++) {
+      const database = new SimDiskDatabase({ seed });
+      const engine = await openWith(database, put("a", 2, 0));
+      let compactRevision = -1;
+      engine.setCheckpointSource(() => ({ meta: Buffer.from(`${compactRevision}`), changes: [] }));
+      engine.append([put("a", 3, 0)]);
+      await engine.sync();
+      compactRevision = 3;
+      await engine.compactStep(3, 10);
+      const found = await open(database.reboot("torn", { seed }));
+      const isKnown = found.recovered.meta?.toString() === "3";
+      const { length } = await found.records(0, 9).next(9);
+      assert.ok(length === 2 || isKnown, `seed ${seed}`);
+      if (length < 2) removed++;
+      await found.close();
+    }
+    assert.ok(removed > 5, `${removed} crashes came after the removal`);
+  });
+
+  /** Opens an engine with `keys` keys that have two versions each. */
+  async function openWithOldVersions(database: PlainDiskDatabase, keys: number): Promise<DiskEngine> {
+    const engine = await open(database);
+    const records = Array.from({ length: 2 * keys }, (_, i) => put(`k${i % keys}`, 2 + i, 0));
+    await engine.loader.load(records.map(({ key }) => ({ kind: "key", key, revision: undefined })));
+    for (const record of records) engine.append([record]);
+    await engine.sync();
+    return engine;
+  }
+
+  it("defragment() rewrites the files only if there is space to reclaim, and concurrent calls share one rewrite", async () => {
+    const database = new PlainDiskDatabase(() => nextIteration());
+    const rewrites = countRewrites(database);
+    const engine = await openWithOldVersions(database, 500);
+    await Promise.all([engine.defragment(), engine.defragment()]);
+    assert.equal(rewrites(), 1);
+    await engine.defragment();
+    assert.equal(rewrites(), 1, "nothing has been removed since the last rewrite");
+    await engine.compactStep(503, 10);
+    await engine.defragment();
+    assert.equal(rewrites(), 2);
+    while (!(await engine.compactStep(1_001, 100)));
+    await engine.defragment();
+    assert.equal(rewrites(), 3, "defragment() must share the rewrite that the compaction started");
+    await engine.close();
+  });
+
+  it("rewrites the files automatically once the removed records exceed 30 % of the remaining ones", async () => {
+    const database = new PlainDiskDatabase();
+    const rewrites = countRewrites(database);
+    const engine = await openWithOldVersions(database, 500);
+    const removeTo = async (revision: number): Promise<void> => {
+      while (!(await engine.compactStep(revision, 100)));
+    };
+    await removeTo(701);
+    assert.deepEqual([engine.stats().records, rewrites()], [800, 0]);
+    await removeTo(751);
+    assert.deepEqual([engine.stats().records, rewrites()], [750, 1]);
+    await removeTo(901);
+    assert.deepEqual([engine.stats().records, rewrites()], [600, 1]);
+    await removeTo(1_001);
+    assert.deepEqual([engine.stats().records, rewrites()], [500, 2]);
+    await engine.close();
+  });
+
+  it("skips the rewrite after a compaction and rejects a defragmentation if the disk is nearly full", async () => {
+    const database = new PlainDiskDatabase();
+    await (await openWithOldVersions(database, 500)).sync();
+    const noSpace = Object.assign(new Error("no space"), { code: "ENOSPC" });
+    const failures: Error[] = [];
+    const skipped: Error[] = [];
+    const engine = await DiskEngine.open({
+      database,
+      cacheSizeBytes: 0,
+      yieldControl: nextIteration,
+      onFailure: (error) => failures.push(error),
+      onRewriteSkipped: (error) => skipped.push(error),
+    });
+    const { compact } = database;
+    database.compact = () => Promise.reject(noSpace);
+    while (!(await engine.compactStep(1_001, 100)));
+    await assert.rejects(engine.defragment(), noSpace);
+    assert.deepEqual({ failures, skipped }, { failures: [], skipped: [noSpace] });
+    database.compact = compact;
+    const rewrites = countRewrites(database);
+    await engine.defragment();
+    assert.equal(rewrites(), 1);
+    await engine.close();
+  });
+
+  it("starts each compaction batch where the previous one ended", async () => {
+    const database = new PlainDiskDatabase();
+    const engine = await openWithOldVersions(database, 500);
+    const starts: Uint8Array[] = [];
+    const { iterate } = database;
+    database.iterate = (range) => {
+      starts.push(range.start);
+      return iterate.call(database, range);
+    };
+    while (!(await engine.compactStep(1_001, 100)));
+    assert.ok(starts.length >= 5, `${starts.length} batches`);
+    for (let i = 1; i < starts.length - 1; i++) {
+      assert.ok(Buffer.compare(starts[i - 1]!, starts[i]!) < 0, `batch ${i}`);
+    }
+    assert.equal(engine.stats().records, 500);
+    await engine.close();
+  });
+});
