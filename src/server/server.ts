@@ -300,7 +300,8 @@ function asUsageError(error: unknown): unknown {
     case "EADDRINUSE":
       return new UsageError(
         `cannot listen: ${error.message}`,
-        "Another process is using this port. Stop it, or choose a different port with --listen-client-urls, --listen-peer-urls, --grpc-addr or --port.",
+        "Another process is using this port. Stop it, or choose a different port with --listen-client-urls, " +
+          "--listen-peer-urls, --grpc-addr or --port.",
       );
     case "EADDRNOTAVAIL":
     case "EACCES":

@@ -36,7 +36,8 @@ export interface BackupEnd {
 }
 
 const corruptHint =
-  "Do not use this file. Copy it again from its source, use another backup, or create a new one with metastore snapshot save FILE.";
+  "Do not use this file. Copy it again from its source, use another backup, or create a new one with " +
+  "metastore snapshot save FILE.";
 
 export function corruptBackupError(name: string, reason: string, cause?: unknown): StorageFailure {
   return new StorageFailure(`the snapshot is corrupt: ${name}: ${reason}`, corruptHint, { cause });

@@ -21,7 +21,8 @@ export function assertRestoredMembers(
     `the data directory was restored for the member at ${self?.peerUrls.join(",") ?? "(none)"} in a cluster of ` +
       `${restoredUrls}, but the flags describe the member at ${initial.self.peerUrls.join(",")} in a cluster of ` +
       `${initial.members.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}`,
-    "Start with the same --name, --initial-cluster and --initial-advertise-peer-urls as the restore, or set --data-dir to the directory that was restored for this member.",
+    "Start with the same --name, --initial-cluster and --initial-advertise-peer-urls as the restore, or " +
+      "set --data-dir to the directory that was restored for this member.",
   );
 }
 

@@ -165,7 +165,8 @@ function planOf(
   const { identity, members } = newClusterOf({ ...named, token: [...ownToken, ...givenToken].join("-") });
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
-      `--bump-revision=${bumpRevision} results in revision ${currentRevision}, which exceeds the maximum of ${limits.restoredRevisionMax}`,
+      `--bump-revision=${bumpRevision} results in revision ${currentRevision}, which exceeds the maximum of ` +
+        `${limits.restoredRevisionMax}`,
       "Use a smaller value, such as 1000000000. It only has to exceed the number of revisions written since the backup.",
     );
   }
@@ -314,7 +315,8 @@ function asRestoreFailure(path: string, error: unknown): unknown {
   if (!isSystemError) return error;
   return new StorageFailure(
     `cannot restore into ${path}: ${error.message}`,
-    "Check the free space, health and permissions of that file system, then restore again. The failed restore left nothing behind.",
+    "Check the free space, health and permissions of that file system, then restore again. The failed " +
+      "restore left nothing behind.",
     { cause: error },
   );
 }

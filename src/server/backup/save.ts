@@ -100,7 +100,8 @@ async function guardWrites(path: string, work: () => Promise<void>): Promise<voi
 function failedWrite(path: string, error: Error): StorageFailure {
   return new StorageFailure(
     `cannot write ${path}: ${error.message}`,
-    "Free space on that file system or save to another one. An existing file with this name is replaced only by a complete backup.",
+    "Free space on that file system or save to another one. An existing file with this name is replaced " +
+      "only by a complete backup.",
     { cause: error },
   );
 }

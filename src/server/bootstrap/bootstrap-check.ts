@@ -24,9 +24,12 @@ const LOG_INTERVAL_MS = 5_000;
 const RECHECK_INTERVAL_MS = 3_000;
 
 const waitingText =
-  "not serving: this member has no data, but has already been bootstrapped in a different cluster than its flags define (cluster ID mismatch); waiting for the other members to be re-created";
+  "not serving: this member has no data, but has already been bootstrapped in a different cluster than " +
+  "its flags define (cluster ID mismatch); waiting for the other members to be re-created";
 const hint =
-  "To re-create the cluster and discard all data, restart every other member with this --initial-cluster-token and an empty data directory. Otherwise stop this member and correct its --data-dir, or run metastore member replace if its data is lost.";
+  "To re-create the cluster and discard all data, restart every other member with this " +
+  "--initial-cluster-token and an empty data directory. Otherwise stop this member and correct its " +
+  "--data-dir, or run metastore member replace if its data is lost.";
 
 /**
  * Compares the flags of a member without data with the member lists that its peers report.

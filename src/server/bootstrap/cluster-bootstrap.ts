@@ -138,8 +138,11 @@ export function assertNotBootstrapped(
   if (clusterId === own.clusterId) throw removedMemberError(clusterId, self);
   if (!members.some(hasStarted)) throw inconsistentFlagsError(clusterId, own);
   throw new UsageError(
-    `the configured peers already form cluster ${hex(clusterId)}, but this member's flags define cluster ${hex(own.clusterId)} (cluster ID mismatch)`,
-    "To join that cluster, run metastore member add, then start with --join or --initial-cluster-state=existing. To create a new cluster, start all members with empty data directories and the same member list and --initial-cluster-token.",
+    `the configured peers already form cluster ${hex(clusterId)}, but this member's flags define cluster ` +
+      `${hex(own.clusterId)} (cluster ID mismatch)`,
+    "To join that cluster, run metastore member add, then start with --join or " +
+      "--initial-cluster-state=existing. To create a new cluster, start all members with empty data " +
+      "directories and the same member list and --initial-cluster-token.",
   );
 }
 
@@ -165,7 +168,9 @@ function mustJoinError(
   const byNumber = all.map(({ member }) => member.peerUrls[0]);
   const number = all.findIndex(({ member }) => member === ownEntry) + 1;
   return new UsageError(
-    `cluster ${hex(clusterId)} expects this member (${hex(id)} at ${peerUrls.join(",")}), but its flags define a different cluster: it was added later, or its peers were started with a different --initial-cluster or --initial-cluster-token`,
+    `cluster ${hex(clusterId)} expects this member (${hex(id)} at ${peerUrls.join(",")}), but its flags ` +
+      "define a different cluster: it was added later, or its peers were started with a different " +
+      "--initial-cluster or --initial-cluster-token",
     `Start it with --initial-cluster-state=existing --initial-cluster=${byName.join(",")}, or with --join ` +
       `--id=${number} --cluster=${byNumber.join(",")}.`,
   );
@@ -177,8 +182,10 @@ function mustJoinError(
  */
 function inconsistentFlagsError(clusterId: bigint, own: MemberIdentity): UsageError {
   return new UsageError(
-    `a peer is bootstrapping cluster ${hex(clusterId)}, but this member's flags define cluster ${hex(own.clusterId)} (cluster ID mismatch)`,
-    "Give all initial members the same --initial-cluster and --initial-cluster-token, and restart the members whose flags you corrected. A member that has not served yet adopts its new flags.",
+    `a peer is bootstrapping cluster ${hex(clusterId)}, but this member's flags define cluster ` +
+      `${hex(own.clusterId)} (cluster ID mismatch)`,
+    "Give all initial members the same --initial-cluster and --initial-cluster-token, and restart the " +
+      "members whose flags you corrected. A member that has not served yet adopts its new flags.",
   );
 }
 
@@ -197,7 +204,8 @@ async function join(
   if (othersUrls.length === 0) {
     throw new UsageError(
       "cannot join a cluster (--initial-cluster-state=existing): no other member is listed, and the data directory is empty",
-      "To join, list all members in --initial-cluster or --cluster. To restart a member, correct --data-dir. To create a new cluster, remove --initial-cluster-state.",
+      "To join, list all members in --initial-cluster or --cluster. To restart a member, correct --data-dir. " +
+        "To create a new cluster, remove --initial-cluster-state.",
     );
   }
   let remote: RemoteCluster;
@@ -256,7 +264,8 @@ export function areSameMembers(named: readonly InitialMember[], existing: readon
 /** Throws UsageError unless the flags and the cluster list the same members, compared by peer URLs. */
 function checkSameMembers(named: readonly InitialMember[], existing: readonly Member[]): void {
   const hint =
-    "List exactly the members that `metastore member list` shows, with identically spelled peer URLs. A new member must first be added with `metastore member add`.";
+    "List exactly the members that `metastore member list` shows, with identically spelled peer URLs. A " +
+    "new member must first be added with `metastore member add`.";
   const missing = named.filter((member) => !existing.some((other) => haveSameUrls(member, other)));
   const unnamed = existing.filter((member) => !named.some((other) => haveSameUrls(member, other)));
   const problems = [

@@ -46,7 +46,7 @@ export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
   readonly compactionThrottle?: Config["compactionThrottle"];
-  /** StoreOptions.deletesPerSliceMax. */
+  /** See StoreOptions.deletesPerSliceMax. */
   readonly deletesPerSliceMax?: number;
   /** See DiskEngineOptions.onRewriteSkipped. */
   readonly onRewriteSkipped?: (error: Error) => void;

@@ -59,7 +59,8 @@ export function assertFlagsMatchDataDir(
   if (intended === undefined) return;
   throw new UsageError(
     `${path} is the data directory of ${describeMember(owner)}, but the flags describe ${describeMember(intended)}`,
-    `To start ${nameOf(intended)}, set --data-dir to its directory or move that directory back to this host. To start ${nameOf(owner)} here, use its --name and --initial-advertise-peer-urls.`,
+    `To start ${nameOf(intended)}, set --data-dir to its directory or move that directory back to this ` +
+      `host. To start ${nameOf(owner)} here, use its --name and --initial-advertise-peer-urls.`,
   );
 }
 
@@ -67,7 +68,9 @@ export function assertFlagsMatchDataDir(
 export function alreadyRunningError(path: string, owner: Member, url: string): UsageError {
   return new UsageError(
     `${describeMember(owner)} is already running at ${url}: ${path} is a copy of its data directory`,
-    `To add another member, run metastore member add, then start with an empty --data-dir and --initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process first.`,
+    "To add another member, run metastore member add, then start with an empty --data-dir and " +
+      `--initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process ` +
+      "first.",
   );
 }
 

@@ -75,8 +75,10 @@ async function assertNoPeerRunning(
   const other = others[running];
   if (other === undefined) return;
   throw new UsageError(
-    `cannot use --force-new-cluster: member ${other.name || other.id.toString(16)} at ${other.peerUrls.join(",")} is still running`,
-    "If a majority of the members is available, start without the flag. If the majority is permanently lost, stop all other members first. Writes that only they hold will be lost.",
+    `cannot use --force-new-cluster: member ${other.name || other.id.toString(16)} at ` +
+      `${other.peerUrls.join(",")} is still running`,
+    "If a majority of the members is available, start without the flag. If the majority is permanently " +
+      "lost, stop all other members first. Writes that only they hold will be lost.",
   );
 }
 

@@ -280,7 +280,9 @@ function assertEngine(
   if (engine === undefined || found === engine) return;
   throw new UsageError(
     `${path} was created with --storage ${found}, but the server was started with --storage ${engine}`,
-    `Start with --storage ${found}. To switch engines, run metastore snapshot save FILE against the running server, then metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY, and start with the new directory.`,
+    `Start with --storage ${found}. To switch engines, run metastore snapshot save FILE against the ` +
+      `running server, then metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY, ` +
+      "and start with the new directory.",
   );
 }
 
@@ -296,6 +298,7 @@ function assertNotAhead(
   if (index <= lastIndex) return;
   throw new StorageFailure(
     `the database is at log index ${index}, but the log ends at index ${lastIndex}`,
-    "Part of the log was lost, or the log and the database belong to different members. Remove this member and add it again so that it receives the state from its peers, or restore a backup.",
+    "Part of the log was lost, or the log and the database belong to different members. Remove this member " +
+      "and add it again so that it receives the state from its peers, or restore a backup.",
   );
 }

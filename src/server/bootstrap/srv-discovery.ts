@@ -51,7 +51,8 @@ export async function membersInDns(
       failure ??
       new UsageError(
         `--discovery-srv: no member SRV records found for ${domain}`,
-        `Create one SRV record per member: _${services.http}._tcp.${domain}, or _${services.https}._tcp.${domain} for https.`,
+        `Create one SRV record per member: _${services.http}._tcp.${domain}, or ` +
+          `_${services.https}._tcp.${domain} for https.`,
       )
     );
   }

@@ -141,7 +141,8 @@ async function importOptional<T>(name: keyof typeof tracingPackages): Promise<T>
   } catch (error) {
     const all = Object.entries(tracingPackages).map(([each, version]) => `${each}@${version}`);
     throw new UsageError(
-      `--enable-distributed-tracing needs the module ${name}, which cannot be loaded: ${(error as Error).message.split("\n")[0]}`,
+      `--enable-distributed-tracing needs the module ${name}, which cannot be loaded: ` +
+        `${(error as Error).message.split("\n")[0]}`,
       `Install the tracing packages next to MetaStore: npm install ${all.join(" ")}`,
     );
   }

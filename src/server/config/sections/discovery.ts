@@ -96,7 +96,8 @@ function assertExclusive(settings: Settings, flag: string, others: readonly stri
   const other = others.find((name) => settings.isSet(name));
   if (other === undefined) return;
   throw new UsageError(
-    `${settings.raw(flag).source} and ${settings.raw(other).source} cannot be used together: both define the initial members`,
+    `${settings.raw(flag).source} and ${settings.raw(other).source} cannot be used together: both define ` +
+      "the initial members",
     "Remove one of them.",
   );
 }

@@ -64,7 +64,8 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
   if (listeners.length === 0) {
     throw new UsageError(
       "--listen-peer-urls is empty",
-      "Set a URL such as --listen-peer-urls=http://localhost:2380. Even a single member needs one, so that members can be added later.",
+      "Set a URL such as --listen-peer-urls=http://localhost:2380. Even a single member needs one, so that " +
+        "members can be added later.",
     );
   }
   const isAdvertiseGiven = ["initial-advertise-peer-urls", "cluster", "initial-cluster"].some((name) =>
@@ -73,7 +74,8 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
   const listened = new Set(listeners.map(({ url }) => comparableUrl(url)));
   if (!isAdvertiseGiven && !self.peerUrls.some((url) => listened.has(comparableUrl(url)))) {
     warnings.push(
-      `this member advertises the peer URL ${self.peerUrls.join(",")} but does not listen on it; set --initial-advertise-peer-urls before adding members`,
+      `this member advertises the peer URL ${self.peerUrls.join(",")} but does not listen on it; set ` +
+        "--initial-advertise-peer-urls before adding members",
     );
   }
   return listeners;

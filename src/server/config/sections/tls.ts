@@ -129,7 +129,8 @@ function selfSignedOf(settings: Settings, flags: Flags, rules: TlsRules): TlsCon
   if (given !== undefined) {
     throw new UsageError(
       `--${given} cannot be used with --${flags.auto}, which does not verify certificates`,
-      `Remove one of the two flags, or set --${flags.cert} and --${flags.key}. metastore cert init can generate these files.`,
+      `Remove one of the two flags, or set --${flags.cert} and --${flags.key}. metastore cert init can ` +
+        "generate these files.",
     );
   }
   const files = { pair: undefined, diallingPair: undefined, ca: undefined, crl: undefined };

@@ -78,7 +78,8 @@ function clientListenersOf(settings: Settings): ListenAddress[] {
   }
   if (settings.isSet("listen-client-urls")) {
     throw new UsageError(
-      `--grpc-addr and ${settings.raw("listen-client-urls").source} cannot be used together: both set the client listen address`,
+      `--grpc-addr and ${settings.raw("listen-client-urls").source} cannot be used together: both set the ` +
+        "client listen address",
       "Remove one of them.",
     );
   }
