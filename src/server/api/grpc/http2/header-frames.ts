@@ -145,13 +145,13 @@ export class HeaderFrames {
     this.#streams.lastStreamId = streamId;
     const rejection = this.#rejectionCode(block, list.isTooLarge);
     if (rejection !== undefined) {
-      this.#streams.refuse(streamId, rejection);
+      this.#streams.reject(streamId, rejection);
       return;
     }
     list.parsed ??= parseRequestHead(list.fields) ?? null;
     const head = list.parsed as RequestHead | null;
     if (head === null || (block.isEnd && head.declaredBytes > 0)) {
-      this.#streams.refuse(streamId, http2Error.protocolError);
+      this.#streams.reject(streamId, http2Error.protocolError);
       return;
     }
     this.#openStream(streamId, head, block.isEnd, streamWeightOf(list.sizeBytes));
@@ -174,7 +174,7 @@ export class HeaderFrames {
   #openStream(streamId: number, head: RequestHead, isEnd: boolean, weight: number): void {
     const stream = this.#factory.createStream(this.#host, streamId, head);
     if (stream === undefined || !this.#streams.add(stream, weight)) {
-      this.#streams.refuse(streamId, http2Error.refusedStream);
+      this.#streams.reject(streamId, http2Error.refusedStream);
       return;
     }
     if (isEnd) stream.isRemoteClosed = true;

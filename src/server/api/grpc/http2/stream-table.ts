@@ -92,7 +92,7 @@ export class StreamTable {
   }
 
   /** Sends RST_STREAM for a new stream instead of opening it. */
-  refuse(streamId: number, code: Http2ErrorCode): void {
+  reject(streamId: number, code: Http2ErrorCode): void {
     this.#closed.add(streamId, "resetByUs");
     this.#sender.reset(undefined, streamId, code);
   }

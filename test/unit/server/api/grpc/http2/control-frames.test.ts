@@ -79,7 +79,7 @@ function read(...settings: Setting[]): Setting[] {
   return found;
 }
 
-const refuses = (code: number, ...settings: Setting[]) =>
+const assertRejects = (code: number, ...settings: Setting[]) =>
   assert.throws(
     () => read(...settings),
     (error) => error instanceof ConnectionError && error.code === code,
@@ -112,11 +112,11 @@ describe("readSettings", () => {
   });
 
   it("rejects invalid values with the error codes of RFC 9113", () => {
-    refuses(http2Error.protocolError, [setting.enablePush, 2]);
-    refuses(http2Error.flowControlError, [setting.initialWindowSize, 2_147_483_648]);
-    refuses(http2Error.flowControlError, [setting.initialWindowSize, 4_294_967_295]);
-    refuses(http2Error.protocolError, [setting.maxFrameSize, 16_383]);
-    refuses(http2Error.protocolError, [setting.maxFrameSize, 16_777_216]);
+    assertRejects(http2Error.protocolError, [setting.enablePush, 2]);
+    assertRejects(http2Error.flowControlError, [setting.initialWindowSize, 2_147_483_648]);
+    assertRejects(http2Error.flowControlError, [setting.initialWindowSize, 4_294_967_295]);
+    assertRejects(http2Error.protocolError, [setting.maxFrameSize, 16_383]);
+    assertRejects(http2Error.protocolError, [setting.maxFrameSize, 16_777_216]);
   });
 
   it("rejects a truncated setting without applying it", () => {
