@@ -22,27 +22,27 @@ import { createState, digestOf } from "../../../simulation/members/state-member.
 import { rangeRequest } from "../api/requests.ts";
 import { putRequest } from "./node-fixture.ts";
 
-const run = { proposer: 1n, incarnationId: 7 };
+const incarnation = { proposer: 1n, incarnationId: 7 };
 
 function setUp() {
-  const answers: unknown[] = [];
+  const results: unknown[] = [];
   const installed: ConfChange[] = [];
   const seen: string[] = [];
-  const atHand = new Map<number, ProposedCommand>();
+  const cached = new Map<number, ProposedCommand>();
   const state = createState({ deletesPerSliceMax: 2 });
   const applier = new Applier({
     state,
     clock: new SimClock(),
     log: silentLogger,
-    incarnation: run,
+    incarnation,
     slowMs: 1_000,
     observer: undefined,
     sink: {
       matches: () => true,
-      cachedCommand: (sequence) => atHand.get(sequence),
+      cachedCommand: (sequence) => cached.get(sequence),
       takeForwardedCommand: () => undefined,
-      resolve: (sequence, answer) => answers.push([sequence, answer]),
-      reject: (sequence, error) => answers.push([sequence, error.message]),
+      resolve: (sequence, result) => results.push([sequence, result]),
+      reject: (sequence, error) => results.push([sequence, error.message]),
       confChange: (change) => installed.push(change),
       membersChanged: () => seen.push("members changed"),
       emptyEntry: (entry) => seen.push(`empty ${entry.index}`),
@@ -55,9 +55,14 @@ function setUp() {
   let index = 0;
   const apply = (type: Entry["type"], data: Uint8Array): void =>
     assert.equal(applier.applyEntries([{ term: 3, index: ++index, type, data }]), undefined);
-  const command = (each: Command, id: { proposer: bigint; incarnationId: number } = run): void =>
+  const command = (each: Command, id: { proposer: bigint; incarnationId: number } = incarnation): void =>
     apply(entryType.normal, encodeCommand({ ...id, sequence: index + 1 }, each));
-  const change = (type: ConfChangeType, nodeId: bigint, peerUrls: readonly string[], by = run): void => {
+  const change = (
+    type: ConfChangeType,
+    nodeId: bigint,
+    peerUrls: readonly string[],
+    by = incarnation,
+  ): void => {
     const id = { ...by, sequence: index + 1 };
     const context = encodeMemberChange({
       id,
@@ -68,27 +73,28 @@ function setUp() {
     });
     apply(entryType.confChange, encodeConfChange({ type, nodeId, context }));
   };
-  return { applier, state, answers, installed, seen, atHand, apply, command, change };
+  return { applier, state, results, installed, seen, cached, apply, command, change };
 }
 
 describe("Applier", () => {
   it("resolves only the proposals of its own incarnation, but applies all commands", () => {
-    const { answers, command, state } = setUp();
+    const { results, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
     command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, incarnationId: 8 });
     command({ kind: "put", request: putRequest("a", "3") }, { proposer: 2n, incarnationId: 7 });
-    assert.equal(answers.length, 1);
+    assert.equal(results.length, 1);
     assert.equal(state.store.currentRevision, 4);
     const { index, term } = state.position;
     assert.deepEqual([index, term], [3, 3]);
   });
 
   it("uses the cached command for its own incarnation's entries and decodes all others", async () => {
-    const { atHand, command, state } = setUp();
+    const { cached, command, state } = setUp();
     const valueNow = async (): Promise<string | undefined> =>
       (await state.store.range(rangeRequest("a"))).kvs[0]?.value;
     const asProposed: Command = { kind: "put", request: putRequest("a", "cached") };
-    for (const sequence of [1, 2]) atHand.set(sequence, { id: { ...run, sequence }, command: asProposed });
+    for (const sequence of [1, 2])
+      cached.set(sequence, { id: { ...incarnation, sequence }, command: asProposed });
     command({ kind: "put", request: putRequest("a", "in the log") });
     assert.equal(await valueNow(), "cached");
     command({ kind: "put", request: putRequest("a", "in the log") }, { proposer: 1n, incarnationId: 8 });
@@ -96,9 +102,9 @@ describe("Applier", () => {
   });
 
   it("reports a state machine rejection to the caller and rethrows any other error", () => {
-    const { answers, command, state } = setUp();
+    const { results, command, state } = setUp();
     command({ kind: "leaseRevoke", request: { id: 5n } });
-    assert.deepEqual(answers, [[1, "etcdserver: requested lease not found"]]);
+    assert.deepEqual(results, [[1, "etcdserver: requested lease not found"]]);
     state.apply = () => {
       throw new Error("a bug");
     };
@@ -117,7 +123,10 @@ describe("Applier", () => {
     command({ kind: "leaseGrant", id: 0n, ttl: 0, leaseTimeMs: 0 });
     assert.deepEqual([state.appliedIndex, seen, installed], [5, [], []]);
     assert.equal(await digestOf(state), digest);
-    const put = encodeCommand({ ...run, sequence: 1 }, { kind: "put", request: putRequest("a", "1") });
+    const put = encodeCommand(
+      { ...incarnation, sequence: 1 },
+      { kind: "put", request: putRequest("a", "1") },
+    );
     const newer = Buffer.concat([put, Buffer.from([0xf8, 0x07, 1])]);
     assert.throws(() => apply(entryType.normal, newer), /newer version/);
     const url = encodePeerUrls(["http://a:1"]);
@@ -127,9 +136,9 @@ describe("Applier", () => {
   });
 
   it("reports a rejection from a time-sliced transaction and continues with the next entry", async () => {
-    const { applier, answers, command } = setUp();
+    const { applier, results, command } = setUp();
     for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
-    answers.length = 0;
+    results.length = 0;
     const everyKey = { key: fromUtf8("a"), rangeEnd: fromUtf8("z"), result: 0, target: 4 };
     const compare = Array.from({ length: 5_000 }, () => ({ ...everyKey, union: { case: undefined } }));
     const orphan = { case: "put" as const, request: { ...putRequest("f", ""), lease: 9n } };
@@ -138,48 +147,48 @@ describe("Applier", () => {
       { kind: "leaseRevoke", request: { id: 5n } },
     ];
     const entries = commands.map((each, i): Entry => {
-      const data = encodeCommand({ ...run, sequence: 6 + i }, each);
+      const data = encodeCommand({ ...incarnation, sequence: 6 + i }, each);
       return { term: 3, index: 6 + i, type: entryType.normal, data };
     });
     const ended = applier.applyEntries(entries);
     assert.ok(ended instanceof Promise);
     await ended;
-    const refusal = "etcdserver: requested lease not found";
-    assert.deepEqual(answers, [
-      [6, refusal],
-      [7, refusal],
+    const rejection = "etcdserver: requested lease not found";
+    assert.deepEqual(results, [
+      [6, rejection],
+      [7, rejection],
     ]);
   });
 
   it("applies later entries only after a time-sliced command finishes, and not if stopped meanwhile", async () => {
     for (const isStopped of [false, true]) {
-      const { applier, answers, command, state } = setUp();
+      const { applier, results, command, state } = setUp();
       for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
-      answers.length = 0;
+      results.length = 0;
       const entries = (
         [
           { kind: "deleteRange", request: { key: fromUtf8("a"), rangeEnd: fromUtf8("z"), prevKv: false } },
           { kind: "put", request: putRequest("b", "") },
         ] as const
       ).map((each, i): Entry => {
-        const data = encodeCommand({ ...run, sequence: 6 + i }, each);
+        const data = encodeCommand({ ...incarnation, sequence: 6 + i }, each);
         return { term: 3, index: 6 + i, type: entryType.normal, data };
       });
       const ended = applier.applyEntries(entries);
       assert.ok(ended instanceof Promise);
-      assert.deepEqual([state.appliedIndex, state.store.currentRevision, answers], [5, 6, []]);
+      assert.deepEqual([state.appliedIndex, state.store.currentRevision, results], [5, 6, []]);
       if (isStopped) applier.stop();
       await ended;
       assert.deepEqual([state.appliedIndex, state.store.currentRevision], isStopped ? [6, 7] : [7, 8]);
       assert.deepEqual(
-        answers.map((answer) => (answer as unknown[])[0]),
+        results.map((result) => (result as unknown[])[0]),
         isStopped ? [6] : [6, 7],
       );
     }
   });
 
   it("passes an accepted membership change to Raft, and a rejected one with node id 0", () => {
-    const { answers, installed, change, seen } = setUp();
+    const { results, installed, change, seen } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"]);
     change(confChangeType.addNode, 6n, ["http://a:1"]);
     assert.deepEqual(
@@ -187,21 +196,21 @@ describe("Applier", () => {
       [5n, 0n],
     );
     assert.deepEqual(seen, ["members changed"]);
-    assert.deepEqual(answers[1], [2, "etcdserver: Peer URLs already exists"]);
+    assert.deepEqual(results[1], [2, "etcdserver: Peer URLs already exists"]);
   });
 
   it("resolves no proposal for a membership change from another incarnation or member", () => {
-    const { answers, installed, change } = setUp();
+    const { results, installed, change } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"], { proposer: 1n, incarnationId: 6 });
     change(confChangeType.addNode, 6n, ["http://b:1"], { proposer: 2n, incarnationId: 7 });
     assert.equal(installed.length, 2);
-    assert.deepEqual(answers, []);
+    assert.deepEqual(results, []);
   });
 
   it("applies a duplicated command once and skips commands of an outdated incarnation", () => {
-    const { answers, state, seen, apply } = setUp();
+    const { results, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
-    const again = (sequence: number, incarnationId = run.incarnationId): void => {
+    const again = (sequence: number, incarnationId = incarnation.incarnationId): void => {
       const data = encodeCommand(
         { proposer: 1n, incarnationId, sequence },
         { kind: "put", request: putRequest("a", "") },
@@ -211,11 +220,11 @@ describe("Applier", () => {
     for (const sequence of [1, 2, 4, 2, 3, 3, 4, 5]) again(sequence);
     assert.equal(state.store.currentRevision, before + 5);
     assert.deepEqual(
-      answers.map((answer) => (answer as unknown[])[0]),
+      results.map((result) => (result as unknown[])[0]),
       [1, 2, 4, 2, 3, 3, 4, 5],
     );
-    assert.match(String((answers[3] as unknown[])[1]), /timed out/);
-    again(1, run.incarnationId + 1);
+    assert.match(String((results[3] as unknown[])[1]), /timed out/);
+    again(1, incarnation.incarnationId + 1);
     again(6);
     assert.deepEqual([state.store.currentRevision, seen], [before + 6, ["outdated"]]);
   });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -15,7 +15,9 @@ import { randomCommands } from "../../../simulation/workload/commands.ts";
 import { NodeFixture, SlowClock } from "./node-fixture.ts";
 
 /** Starts two independent members, one with the memory engine and one with the disk engine. */
-async function twins(seed: number): Promise<{ readonly memory: NodeFixture; readonly disk: NodeFixture }> {
+async function startBothEngines(
+  seed: number,
+): Promise<{ readonly memory: NodeFixture; readonly disk: NodeFixture }> {
   const memory = new NodeFixture(new SimFs({ seed }));
   const disk = new NodeFixture(new SimFs({ seed }), new SimDiskDatabase({ seed }));
   await memory.start();
@@ -34,10 +36,10 @@ async function addAbsentVoter(node: NodeFixture["node"]): Promise<void> {
   }
 }
 
-async function contentOf(world: NodeFixture): Promise<unknown> {
-  const { store, lessor } = world.member.state;
-  await world.settle(store.compactionFinished());
-  const { hash } = await world.settle(store.hashKv(0));
+async function contentOf(fixture: NodeFixture): Promise<unknown> {
+  const { store, lessor } = fixture.member.state;
+  await fixture.settle(store.compactionFinished());
+  const { hash } = await fixture.settle(store.hashKv(0));
   const ids = [...lessor.openSnapshot().leases].map(({ id }) => id).sort();
   const leases = ids.map((id) => `${id}: ${[...(lessor.keysOf(id) ?? [])].sort()}`);
   return {
@@ -46,18 +48,18 @@ async function contentOf(world: NodeFixture): Promise<unknown> {
     hash,
     leases,
     stats: store.stats(),
-    members: world.node.members(),
+    members: fixture.node.members(),
   };
 }
 
-async function run(world: NodeFixture, commands: readonly Command[]): Promise<unknown[]> {
-  const answers = commands.map((command) =>
-    world.node.propose(command as never).then(
-      (answer: unknown) => answer,
+async function run(fixture: NodeFixture, commands: readonly Command[]): Promise<unknown[]> {
+  const results = commands.map((command) =>
+    fixture.node.propose(command as never).then(
+      (result: unknown) => result,
       (error: Error) => error.message,
     ),
   );
-  return await world.settle(Promise.all(answers));
+  return await fixture.settle(Promise.all(results));
 }
 
 describe("DurableState (a member with the disk engine)", function () {
@@ -66,7 +68,7 @@ describe("DurableState (a member with the disk engine)", function () {
   for (const mode of ["clean", "torn", "dropped"] as const) {
     it(`returns the same results as the memory engine across restarts and crashes (${mode})`, async () => {
       for (let seed = 1; seed <= 4; seed++) {
-        const { memory, disk } = await twins(seed);
+        const { memory, disk } = await startBothEngines(seed);
         const prng = createPrng(seed);
         for (let round = 0; round < 6; round++) {
           const commands = randomCommands(prng, 1 + prng.below(60));
@@ -83,7 +85,7 @@ describe("DurableState (a member with the disk engine)", function () {
 
   it("persists the membership with its log index, so one of two voters cannot serve alone after a restart", async () => {
     for (let seed = 1; seed <= 12; seed++) {
-      const { disk } = await twins(seed);
+      const { disk } = await startBothEngines(seed);
       await disk.settle(disk.put("a1", "1"));
       await disk.pass(500);
       const request = { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false };
@@ -101,9 +103,9 @@ describe("DurableState (a member with the disk engine)", function () {
         },
         (error: unknown) => failures.push(error),
       );
-      for (let turn = 0; turn < 1_000; turn++) {
+      for (let iteration = 0; iteration < 1_000; iteration++) {
         clock.advance(10);
-        await nextTurn();
+        await nextIteration();
       }
       assert.equal(hasStarted, false, `seed ${seed}: one of two voters must not finish starting alone`);
       assert.deepEqual(
@@ -148,7 +150,7 @@ describe("DurableState (a member with the disk engine)", function () {
   });
 
   it("fails the member if a database write fails, and recovers acknowledged writes after a restart", async () => {
-    const { disk } = await twins(9);
+    const { disk } = await startBothEngines(9);
     await disk.settle(disk.put("a", "1"));
     disk.database?.failNext();
     await assert.rejects(
@@ -167,8 +169,8 @@ describe("DurableState (a member with the disk engine)", function () {
   });
 
   it("rejects startup if the log ends before the database's applied index", async () => {
-    const { disk } = await twins(11);
-    const { disk: other } = await twins(11);
+    const { disk } = await startBothEngines(11);
+    const { disk: other } = await startBothEngines(11);
     for (let i = 0; i < 20; i++) await other.settle(other.put("a", `${i}`));
     await other.settle(other.member.close());
     await disk.settle(disk.member.close());
@@ -179,16 +181,16 @@ describe("DurableState (a member with the disk engine)", function () {
 
 describe("A restarted member that was the only voter", () => {
   it("waits for the election timeout if its unapplied log adds a second voter", async () => {
-    const world = new NodeFixture(new SimFs({ seed: 1 }), new SimDiskDatabase({ seed: 1 }));
-    await world.start();
-    await world.settle(world.put("a", "1"));
+    const fixture = new NodeFixture(new SimFs({ seed: 1 }), new SimDiskDatabase({ seed: 1 }));
+    await fixture.start();
+    await fixture.settle(fixture.put("a", "1"));
     // The database keeps the state up to here. Its later writes are dropped below.
-    await world.restart();
-    await world.settle(world.put("a", "2"));
-    await world.settle(addAbsentVoter(world.node));
-    const fs = world.fs.reboot("clean", { seed: 2 });
-    const database = world.database!.reboot("dropped", { seed: 2 });
-    const clock = new SlowClock(world.clock.nowMs());
+    await fixture.restart();
+    await fixture.settle(fixture.put("a", "2"));
+    await fixture.settle(addAbsentVoter(fixture.node));
+    const fs = fixture.fs.reboot("clean", { seed: 2 });
+    const database = fixture.database!.reboot("dropped", { seed: 2 });
+    const clock = new SlowClock(fixture.clock.nowMs());
     const electionsMs: number[] = [];
     const info = (message: string): void => {
       if (/starting a new election/.test(message)) electionsMs.push(clock.nowMs());
@@ -203,7 +205,7 @@ describe("A restarted member that was the only voter", () => {
     starting.then(started, started);
     for (let passedMs = 0; passedMs < 5_000; passedMs += 10) {
       clock.advance(10);
-      for (let turn = 0; turn < 5; turn++) await nextTurn();
+      for (let iteration = 0; iteration < 5; iteration++) await nextIteration();
     }
     assert.equal(hasStarted, false);
     assert.ok(

@@ -17,7 +17,7 @@ const KEYS = 200;
 const VALUE_BYTES = 4_000;
 const READ_BYTES_MAX = 100_000;
 const LOADED_BYTES_MAX = 50_000;
-const run = { proposer: 1n, incarnationId: 7 };
+const incarnation = { proposer: 1n, incarnationId: 7 };
 const value = "v".repeat(VALUE_BYTES);
 const keyOf = (i: number): string => `k${String(i).padStart(3, "0")}`;
 const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i));
@@ -39,21 +39,21 @@ async function setUp() {
   });
   const lessor = new Lessor();
   const state = new StateMachine(new Store({ engine, leases: lessor, yieldControl }), lessor);
-  const answers: unknown[] = [];
+  const results: unknown[] = [];
   const none = (): void => {};
   const applier = new Applier({
     state,
     clock: new SimClock(),
     log: silentLogger,
-    incarnation: run,
+    incarnation,
     slowMs: 1_000,
     observer: undefined,
     sink: {
       matches: () => true,
       cachedCommand: () => undefined,
       takeForwardedCommand: () => undefined,
-      resolve: (_, answer) => answers.push(answer),
-      reject: (_, error) => answers.push(error.message),
+      resolve: (_, result) => results.push(result),
+      reject: (_, error) => results.push(error.message),
       confChange: none,
       membersChanged: none,
       emptyEntry: none,
@@ -63,20 +63,20 @@ async function setUp() {
       applied: none,
     },
   });
-  const twin = createState();
+  const reference = createState();
   let index = 0;
   /** Applies the commands to both state machines and checks that their digests match. */
-  const apply = async (commands: readonly Command[], by = run): Promise<unknown[]> => {
-    answers.length = 0;
+  const apply = async (commands: readonly Command[], by = incarnation): Promise<unknown[]> => {
+    results.length = 0;
     const entries = commands.map((command) => {
       const id = { ...by, sequence: ++index };
       return { term: 1, index, type: entryType.normal, data: encodeCommand(id, command) };
     });
     await applier.applyEntries(entries);
-    for (const command of commands) await twin.apply(command);
+    for (const command of commands) await reference.apply(command);
     await engine.sync();
-    assert.equal(await digestOf(state), await digestOf(twin));
-    return [...answers];
+    assert.equal(await digestOf(state), await digestOf(reference));
+    return [...results];
   };
   await apply(keys.map((key) => ({ kind: "put", request: putOf(key, value) })));
   return { state, engine, apply };
@@ -122,9 +122,9 @@ describe("Applier with the disk engine and commands that access more data than f
       compareOf("k", { rangeEnd: "l" as never, target: 3, union: { case: "value", value: value as never } }),
     ];
     const request = { compare, success: [op.del("k", "l"), op.put("after", "1")], failure: [op.put("no")] };
-    const [answer] = (await apply([txn(request)])) as [TxnResponse];
-    assert.equal(answer.succeeded, true);
-    const [deleted] = answer.responses;
+    const [result] = (await apply([txn(request)])) as [TxnResponse];
+    assert.equal(result.succeeded, true);
+    const [deleted] = result.responses;
     assert.ok(deleted?.case === "deleteRange" && deleted.response.deleted === KEYS);
     assert.equal(state.store.stats().liveKeys, 1);
     await engine.close();
@@ -139,8 +139,8 @@ describe("Applier with the disk engine and commands that access more data than f
       lost,
     );
     const keysOnly = op.range("k", { rangeEnd: "l", keysOnly: true });
-    const [answer] = (await apply([txn({ success: [op.put("a"), keysOnly] })])) as [TxnResponse];
-    assert.ok(answer.responses[1]?.case === "range" && answer.responses[1].response.kvs.length === KEYS);
+    const [result] = (await apply([txn({ success: [op.put("a"), keysOnly] })])) as [TxnResponse];
+    assert.ok(result.responses[1]?.case === "range" && result.responses[1].response.kvs.length === KEYS);
     const deletion: Command = txn({ success: [{ case: "deleteRange", request: deleteOf("k", "l", true) }] });
     assert.match(String(await apply([deletion])), lost);
     assert.equal(state.store.currentRevision, currentRevision + 3);

@@ -9,7 +9,7 @@ import { type CrashMode, SimFs } from "../../../simulation/environment/disk.ts";
 import type { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { type SimMember, startMember } from "../../../simulation/members/state-member.ts";
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
  * A simulated clock that advances by `stepMs` on every read, so that synchronous work appears to take time.
@@ -93,7 +93,7 @@ export class NodeFixture {
     work.then(settled, settled);
     while (!isSettled) {
       this.clock.advance(1);
-      await nextTurn();
+      await nextIteration();
     }
     return work;
   }
@@ -102,7 +102,7 @@ export class NodeFixture {
   async pass(durationMs: number): Promise<void> {
     for (let passedMs = 0; passedMs < durationMs; passedMs += 50) {
       this.clock.advance(50);
-      for (let turn = 0; turn < 5; turn++) await nextTurn();
+      for (let iteration = 0; iteration < 5; iteration++) await nextIteration();
     }
   }
 

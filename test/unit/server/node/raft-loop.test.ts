@@ -72,13 +72,13 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
   const failures: Error[] = [];
   const sent: Message[] = [];
   const installs = { start: (_metadata: SnapshotMetadata): Promise<void> => Promise.resolve() };
-  const counts = { turns: 0, leaderChanges: 0 };
-  const world = {
+  const counts = { cycles: 0, leaderChanges: 0 };
+  const control = {
     applyFails: undefined as unknown,
     applying: undefined as Promise<void> | undefined,
     heldUp: undefined as Promise<void> | undefined,
   };
-  const consensus = new RaftLoop({
+  const loop = new RaftLoop({
     raw,
     stable,
     writer: log,
@@ -86,21 +86,21 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
     appliedLogBytesMax: limits.appliedLogBytesMax,
     sink: {
       applyCommitted(entries) {
-        if (world.applyFails !== undefined) throw world.applyFails;
+        if (control.applyFails !== undefined) throw control.applyFails;
         for (const entry of entries) {
           applied.push(entry);
           if (entry.type === entryType.confChange) raw.applyConfChange(decodeConfChange(entry.data));
         }
-        return world.applying;
+        return control.applying;
       },
       readIndexConfirmed: (states) => reads.push(...states),
       leaderChanged: () => {
         counts.leaderChanges++;
       },
       beforeCycle: () => {
-        counts.turns++;
+        counts.cycles++;
       },
-      beforeReady: () => world.heldUp,
+      beforeReady: () => control.heldUp,
       send: (messages) => sent.push(...messages),
       sendSnapshot: (message) => sent.push(message),
       install: (metadata) => installs.start(metadata),
@@ -123,19 +123,19 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
   };
   const lead = (): void => {
     raw.bootstrap([{ type: confChangeType.addNode, nodeId: ID, context: new Uint8Array(0) }]);
-    consensus.runCycle();
+    loop.runCycle();
     settle();
     raw.campaign();
-    consensus.wake();
+    loop.wake();
     settle();
     assert.equal(raw.isLeader, true);
     applied.length = 0;
     log.batches.length = 0;
-    counts.turns = 0;
+    counts.cycles = 0;
   };
   const propose = (text: string): void => {
     raw.propose(Buffer.from(text));
-    consensus.wake();
+    loop.wake();
   };
   return {
     clock,
@@ -148,8 +148,8 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
     sent,
     installs,
     counts,
-    world,
-    consensus,
+    control,
+    loop,
     texts,
     settle,
     lead,
@@ -158,18 +158,18 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
 }
 
 /** Returns a fake RawNode that always has an empty Ready. */
-function stubbornCore(): { core: RawNode; readonly asked: { count: number } } {
-  const asked = { count: 0 };
+function alwaysReadyCore(): { core: RawNode; readonly requested: { count: number } } {
+  const requested = { count: 0 };
   const core = {
     hasReady: () => true,
     outgoing: (messages: readonly Message[]) => messages,
     ready: () => {
-      asked.count++;
+      requested.count++;
       return { softState: undefined, readStates: [], messages: [] };
     },
     tick: () => {},
   } as unknown as RawNode;
-  return { core, asked };
+  return { core, requested };
 }
 
 /** Returns a fake RawNode that delivers one of `batches` per Ready and records the messages it receives. */
@@ -197,213 +197,213 @@ const appendFor = (fields: Partial<Message>): Partial<Message> => ({
 
 describe("RaftLoop", () => {
   it("handles all proposals of one event-loop iteration in one cycle with one WAL write", () => {
-    const world = setUp();
-    world.lead();
-    for (const text of ["a", "b", "c"]) world.propose(text);
-    assert.equal(world.counts.turns, 0);
-    world.clock.runDeferred();
-    assert.equal(world.counts.turns, 1);
+    const fixture = setUp();
+    fixture.lead();
+    for (const text of ["a", "b", "c"]) fixture.propose(text);
+    assert.equal(fixture.counts.cycles, 0);
+    fixture.clock.runDeferred();
+    assert.equal(fixture.counts.cycles, 1);
     assert.deepEqual(
-      world.log.batches.map((batch) => batch.entries.length),
+      fixture.log.batches.map((batch) => batch.entries.length),
       [3],
     );
   });
 
   it("ignores incoming messages after stop()", () => {
     const { core, stepped } = scriptedCore([]);
-    const { consensus } = setUp({ raw: core });
+    const { loop } = setUp({ raw: core });
     const heartbeat = { type: messageType.heartbeat, from: 9n, to: ID } as Message;
-    consensus.receive([heartbeat]);
-    consensus.stop();
-    consensus.receive([heartbeat]);
+    loop.receive([heartbeat]);
+    loop.stop();
+    loop.receive([heartbeat]);
     assert.deepEqual(stepped, [heartbeat]);
   });
 
   it("applies entries in order, and only after they are durable", () => {
-    const world = setUp();
-    world.lead();
-    world.propose("a");
-    world.clock.runDeferred();
-    world.propose("b");
-    world.clock.runDeferred();
-    assert.deepEqual(world.texts(), []);
-    world.log.sync();
-    assert.deepEqual(world.texts(), ["a"]);
-    world.settle();
-    assert.deepEqual(world.texts(), ["a", "b"]);
+    const fixture = setUp();
+    fixture.lead();
+    fixture.propose("a");
+    fixture.clock.runDeferred();
+    fixture.propose("b");
+    fixture.clock.runDeferred();
+    assert.deepEqual(fixture.texts(), []);
+    fixture.log.sync();
+    assert.deepEqual(fixture.texts(), ["a"]);
+    fixture.settle();
+    assert.deepEqual(fixture.texts(), ["a", "b"]);
   });
 
   it("applies the queued batches after an asynchronous apply finishes", async () => {
-    const world = setUp();
-    world.lead();
+    const fixture = setUp();
+    fixture.lead();
     let ended = (): void => {};
-    world.world.applying = new Promise((resolve) => (ended = resolve));
+    fixture.control.applying = new Promise((resolve) => (ended = resolve));
     for (const text of ["long", "a", "b", "c"]) {
-      world.propose(text);
-      world.settle();
+      fixture.propose(text);
+      fixture.settle();
     }
-    assert.deepEqual(world.texts(), ["long"]);
-    world.world.applying = undefined;
+    assert.deepEqual(fixture.texts(), ["long"]);
+    fixture.control.applying = undefined;
     ended();
-    await world.consensus.settled();
-    assert.deepEqual(world.texts(), ["long", "a", "b", "c"]);
+    await fixture.loop.settled();
+    assert.deepEqual(fixture.texts(), ["long", "a", "b", "c"]);
   });
 
   it("persists a new commit index with the next entries instead of in a write of its own", () => {
-    const world = setUp();
-    world.lead();
-    world.propose("a");
-    world.settle();
-    assert.equal(world.log.batches.length, 1);
-    const { committed } = world.raw;
-    world.propose("b");
-    world.settle();
-    assert.equal(world.log.batches.length, 2);
-    assert.equal(world.log.batches[1]?.hardState?.commit, committed);
+    const fixture = setUp();
+    fixture.lead();
+    fixture.propose("a");
+    fixture.settle();
+    assert.equal(fixture.log.batches.length, 1);
+    const { committed } = fixture.raw;
+    fixture.propose("b");
+    fixture.settle();
+    assert.equal(fixture.log.batches.length, 2);
+    assert.equal(fixture.log.batches[1]?.hardState?.commit, committed);
   });
 
   it("starts an election after enough ticks and reports the new leader", () => {
-    const world = setUp();
-    world.raw.bootstrap([{ type: confChangeType.addNode, nodeId: ID, context: new Uint8Array(0) }]);
-    world.consensus.runCycle();
-    world.settle();
-    for (let i = 0; i < 20; i++) world.consensus.tick();
-    world.settle();
-    assert.equal(world.raw.isLeader, true);
-    assert.ok(world.counts.leaderChanges > 0);
+    const fixture = setUp();
+    fixture.raw.bootstrap([{ type: confChangeType.addNode, nodeId: ID, context: new Uint8Array(0) }]);
+    fixture.loop.runCycle();
+    fixture.settle();
+    for (let i = 0; i < 20; i++) fixture.loop.tick();
+    fixture.settle();
+    assert.equal(fixture.raw.isLeader, true);
+    assert.ok(fixture.counts.leaderChanges > 0);
   });
 
   it("passes confirmed read states to its sink", () => {
-    const world = setUp();
-    world.lead();
-    world.raw.readIndex(Buffer.from([5]));
-    world.consensus.wake();
-    world.settle();
-    assert.deepEqual(world.reads, [{ index: world.raw.committed, context: Buffer.from([5]) }]);
+    const fixture = setUp();
+    fixture.lead();
+    fixture.raw.readIndex(Buffer.from([5]));
+    fixture.loop.wake();
+    fixture.settle();
+    assert.deepEqual(fixture.reads, [{ index: fixture.raw.committed, context: Buffer.from([5]) }]);
   });
 
   it("does not start a nested cycle if a write completes synchronously", () => {
-    const world = setUp();
-    world.lead();
-    world.log.isInstant = true;
-    world.propose("a");
-    world.clock.runDeferred();
-    assert.deepEqual(world.texts(), ["a"]);
-    assert.equal(world.counts.turns, 1);
+    const fixture = setUp();
+    fixture.lead();
+    fixture.log.isInstant = true;
+    fixture.propose("a");
+    fixture.clock.runDeferred();
+    assert.deepEqual(fixture.texts(), ["a"]);
+    assert.equal(fixture.counts.cycles, 1);
   });
 
   it("yields to the event loop after 8 ms and continues in the next cycle", () => {
-    const { core, asked } = stubbornCore();
-    const world = setUp({ raw: core, nowStepMs: 3 });
-    world.consensus.runCycle();
-    assert.equal(asked.count, 3);
-    world.consensus.tick();
-    assert.equal(asked.count, 3);
-    let turns = 0;
-    world.clock.defer(() => {
-      turns = world.counts.turns;
-      world.consensus.stop();
+    const { core, requested } = alwaysReadyCore();
+    const fixture = setUp({ raw: core, nowStepMs: 3 });
+    fixture.loop.runCycle();
+    assert.equal(requested.count, 3);
+    fixture.loop.tick();
+    assert.equal(requested.count, 3);
+    let cycles = 0;
+    fixture.clock.defer(() => {
+      cycles = fixture.counts.cycles;
+      fixture.loop.stop();
     });
-    world.clock.runDeferred();
-    assert.equal(turns, 2);
+    fixture.clock.runDeferred();
+    assert.equal(cycles, 2);
   });
 
   it("drops applied entries from memory once there are more than 100", () => {
-    const world = setUp();
-    world.lead();
-    for (let i = 0; i < 99; i++) world.propose("x");
-    world.settle();
-    const before = world.stable.firstIndex();
+    const fixture = setUp();
+    fixture.lead();
+    for (let i = 0; i < 99; i++) fixture.propose("x");
+    fixture.settle();
+    const before = fixture.stable.firstIndex();
     assert.equal(before, 1);
-    for (let i = 0; i < 10; i++) world.propose("y");
-    world.settle();
-    assert.equal(world.stable.firstIndex(), world.raw.committed + 1);
-    world.propose("z");
-    world.settle();
-    assert.equal(world.texts().at(-1), "z");
+    for (let i = 0; i < 10; i++) fixture.propose("y");
+    fixture.settle();
+    assert.equal(fixture.stable.firstIndex(), fixture.raw.committed + 1);
+    fixture.propose("z");
+    fixture.settle();
+    assert.equal(fixture.texts().at(-1), "z");
   });
 
   it("keeps between entriesKept and twice that many applied entries, even for a small value", () => {
-    const world = setUp({ entriesKept: 10 });
-    world.lead();
+    const fixture = setUp({ entriesKept: 10 });
+    fixture.lead();
     const held: number[] = [];
     for (let i = 0; i < 60; i++) {
-      world.propose("x");
-      world.settle();
-      held.push(world.raw.committed - world.stable.firstIndex() + 1);
+      fixture.propose("x");
+      fixture.settle();
+      held.push(fixture.raw.committed - fixture.stable.firstIndex() + 1);
     }
     assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
   });
 
   it("pauses writes, reads and ticks at the beforeReady failpoint, and processes one Ready per release", async () => {
-    const world = setUp();
-    world.lead();
+    const fixture = setUp();
+    fixture.lead();
     const [first, second] = [createDeferred<void>(), createDeferred<void>()];
-    world.world.heldUp = first.promise;
-    world.propose("a");
-    world.raw.readIndex(Buffer.from("r"));
-    world.settle();
-    world.raw.tick = () => assert.fail("Raft must not tick while the loop is paused");
-    world.consensus.tick();
-    world.consensus.runCycle();
-    assert.deepEqual([world.log.batches.length, world.reads.length], [0, 0]);
-    world.world.heldUp = second.promise;
+    fixture.control.heldUp = first.promise;
+    fixture.propose("a");
+    fixture.raw.readIndex(Buffer.from("r"));
+    fixture.settle();
+    fixture.raw.tick = () => assert.fail("Raft must not tick while the loop is paused");
+    fixture.loop.tick();
+    fixture.loop.runCycle();
+    assert.deepEqual([fixture.log.batches.length, fixture.reads.length], [0, 0]);
+    fixture.control.heldUp = second.promise;
     first.resolve();
     await first.promise;
-    world.settle();
-    assert.deepEqual([world.log.batches.length, world.reads.length, world.texts()], [1, 1, []]);
-    world.world.heldUp = undefined;
+    fixture.settle();
+    assert.deepEqual([fixture.log.batches.length, fixture.reads.length, fixture.texts()], [1, 1, []]);
+    fixture.control.heldUp = undefined;
     second.resolve();
     await second.promise;
-    assert.deepEqual(world.texts(), ["a"]);
+    assert.deepEqual(fixture.texts(), ["a"]);
   });
 
   it("stops permanently and reports the error once if applying throws", () => {
-    const world = setUp();
-    world.lead();
-    world.world.applyFails = new Error("apply is broken");
-    world.propose("a");
-    world.clock.runDeferred();
-    world.propose("b");
-    world.clock.runDeferred();
-    world.log.sync();
+    const fixture = setUp();
+    fixture.lead();
+    fixture.control.applyFails = new Error("apply is broken");
+    fixture.propose("a");
+    fixture.clock.runDeferred();
+    fixture.propose("b");
+    fixture.clock.runDeferred();
+    fixture.log.sync();
     assert.deepEqual(
-      world.failures.map((error) => error.message),
+      fixture.failures.map((error) => error.message),
       ["apply is broken"],
     );
-    world.world.applyFails = undefined;
-    const turns = world.counts.turns;
-    world.log.sync();
-    world.consensus.tick();
-    world.consensus.wake();
-    world.consensus.runCycle();
-    world.settle();
-    assert.equal(world.counts.turns, turns);
-    assert.deepEqual(world.texts(), []);
-    assert.equal(world.failures.length, 1);
+    fixture.control.applyFails = undefined;
+    const cycles = fixture.counts.cycles;
+    fixture.log.sync();
+    fixture.loop.tick();
+    fixture.loop.wake();
+    fixture.loop.runCycle();
+    fixture.settle();
+    assert.equal(fixture.counts.cycles, cycles);
+    assert.deepEqual(fixture.texts(), []);
+    assert.equal(fixture.failures.length, 1);
   });
 
   it("wraps a thrown value that is not an Error", () => {
-    const world = setUp();
-    world.lead();
-    world.world.applyFails = "no error object";
-    world.propose("a");
-    world.settle();
-    assert.equal(world.failures[0]?.message, "no error object");
+    const fixture = setUp();
+    fixture.lead();
+    fixture.control.applyFails = "no error object";
+    fixture.propose("a");
+    fixture.settle();
+    assert.equal(fixture.failures[0]?.message, "no error object");
   });
 
   it("sends appends to peers immediately, and responses only after the WAL write is durable", () => {
     const toPeer = { type: messageType.app, to: 8n };
-    const answer = { type: messageType.appResp, to: 9n } as Message;
+    const response = { type: messageType.appResp, to: 9n } as Message;
     const toSelf = { type: messageType.appResp, to: ID } as Message;
     const entries = [{ term: 1, index: 1, type: entryType.normal, data: Buffer.from("a") }];
-    const { core, stepped } = scriptedCore([[appendFor({ entries, responses: [answer, toSelf] }), toPeer]]);
-    const world = setUp({ raw: core });
-    world.consensus.runCycle();
-    assert.deepEqual(world.sent, [toPeer]);
+    const { core, stepped } = scriptedCore([[appendFor({ entries, responses: [response, toSelf] }), toPeer]]);
+    const fixture = setUp({ raw: core });
+    fixture.loop.runCycle();
+    assert.deepEqual(fixture.sent, [toPeer]);
     assert.deepEqual(stepped, []);
-    world.log.sync();
-    assert.deepEqual(world.sent, [toPeer, answer]);
+    fixture.log.sync();
+    assert.deepEqual(fixture.sent, [toPeer, response]);
     assert.deepEqual(stepped, [toSelf]);
   });
 
@@ -425,24 +425,24 @@ describe("RaftLoop", () => {
       entries,
       responses: [],
     });
-    const telling = { type: messageType.app, to: 8n, commit: 3 };
+    const announcing = { type: messageType.app, to: 8n, commit: 3 };
     const other = { type: messageType.app, to: 8n, commit: 1 };
     const appended = { type: messageType.appResp, to: ID } as Message;
     const { core } = scriptedCore([
       [appendFor({ entries: [entry(1), change], responses: [appended] })],
-      [telling, other, appendFor({ hardState }), apply(entry(1), change)],
+      [announcing, other, appendFor({ hardState }), apply(entry(1), change)],
       [apply(entry(3))],
     ]);
-    const world = setUp({ raw: Object.assign(core, { applyConfChange: () => emptyConfState }) });
-    world.consensus.runCycle();
-    assert.deepEqual([world.applied, world.sent], [[], [other]]);
-    assert.deepEqual(world.log.batches[1], { hardState, entries: [], isCommitAwaited: true });
-    world.log.sync();
-    assert.deepEqual([world.applied, world.sent], [[], [other]]);
-    world.log.sync();
-    assert.deepEqual(world.sent, [other, telling]);
+    const fixture = setUp({ raw: Object.assign(core, { applyConfChange: () => emptyConfState }) });
+    fixture.loop.runCycle();
+    assert.deepEqual([fixture.applied, fixture.sent], [[], [other]]);
+    assert.deepEqual(fixture.log.batches[1], { hardState, entries: [], isCommitAwaited: true });
+    fixture.log.sync();
+    assert.deepEqual([fixture.applied, fixture.sent], [[], [other]]);
+    fixture.log.sync();
+    assert.deepEqual(fixture.sent, [other, announcing]);
     assert.deepEqual(
-      world.applied.map(({ index }) => index),
+      fixture.applied.map(({ index }) => index),
       [1, 2, 3],
     );
   });
@@ -456,56 +456,56 @@ describe("RaftLoop", () => {
       [appendFor({ snapshot: { metadata, data: new Uint8Array(0) }, hardState, responses: [taken] })],
       [appendFor({ entries })],
     ]);
-    const world = setUp({ raw: core });
+    const fixture = setUp({ raw: core });
     let install = (): void => {};
-    world.installs.start = () => new Promise((resolve) => (install = resolve));
-    world.consensus.runCycle();
-    assert.deepEqual(world.log.batches, []);
-    assert.equal(world.consensus.isInstalling, true);
+    fixture.installs.start = () => new Promise((resolve) => (install = resolve));
+    fixture.loop.runCycle();
+    assert.deepEqual(fixture.log.batches, []);
+    assert.equal(fixture.loop.isInstalling, true);
     install();
     await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(world.consensus.isInstalling, false);
-    assert.equal(world.stable.lastIndex(), 7);
-    assert.equal(world.stable.term(7), 2);
-    assert.deepEqual(world.sent, []);
-    assert.deepEqual(world.log.batches[0], { hardState, entries: [] });
-    world.log.sync();
-    assert.deepEqual(world.sent, [taken]);
+    assert.equal(fixture.loop.isInstalling, false);
+    assert.equal(fixture.stable.lastIndex(), 7);
+    assert.equal(fixture.stable.term(7), 2);
+    assert.deepEqual(fixture.sent, []);
+    assert.deepEqual(fixture.log.batches[0], { hardState, entries: [] });
+    fixture.log.sync();
+    assert.deepEqual(fixture.sent, [taken]);
   });
 
   it("fails if a snapshot cannot be installed", async () => {
     const metadata = { index: 7, term: 2, confState: emptyConfState };
     const snapshot = { metadata, data: new Uint8Array(0) };
-    const world = setUp({ raw: scriptedCore([[appendFor({ snapshot })]]).core });
-    world.installs.start = () => Promise.reject(new Error("the file is corrupt"));
-    world.consensus.runCycle();
+    const fixture = setUp({ raw: scriptedCore([[appendFor({ snapshot })]]).core });
+    fixture.installs.start = () => Promise.reject(new Error("the file is corrupt"));
+    fixture.loop.runCycle();
     await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(world.failures[0]?.message, "the file is corrupt");
+    assert.equal(fixture.failures[0]?.message, "the file is corrupt");
   });
 
   it("keeps at most appliedLogBytesMax of applied entries in memory, even if they are few", () => {
-    const world = setUp();
-    world.lead();
+    const fixture = setUp();
+    fixture.lead();
     const entryBytes = limits.appliedLogBytesMax / 4;
     for (let i = 0; i < 6; i++) {
-      world.raw.propose(new Uint8Array(entryBytes));
-      world.consensus.wake();
-      world.settle();
+      fixture.raw.propose(new Uint8Array(entryBytes));
+      fixture.loop.wake();
+      fixture.settle();
     }
-    assert.equal(world.applied.length, 6);
-    assert.equal(world.stable.sizeBytes, limits.appliedLogBytesMax);
-    assert.equal(world.stable.lastIndex() - world.stable.firstIndex(), 3);
+    assert.equal(fixture.applied.length, 6);
+    assert.equal(fixture.stable.sizeBytes, limits.appliedLogBytesMax);
+    assert.equal(fixture.stable.lastIndex() - fixture.stable.firstIndex(), 3);
   });
 
   it("applies nothing after stop(), even if a write in flight completes", () => {
-    const world = setUp();
-    world.lead();
-    world.propose("a");
-    world.clock.runDeferred();
-    world.consensus.stop();
-    world.log.sync();
-    world.settle();
-    assert.deepEqual(world.texts(), []);
-    assert.deepEqual(world.failures, []);
+    const fixture = setUp();
+    fixture.lead();
+    fixture.propose("a");
+    fixture.clock.runDeferred();
+    fixture.loop.stop();
+    fixture.log.sync();
+    fixture.settle();
+    assert.deepEqual(fixture.texts(), []);
+    assert.deepEqual(fixture.failures, []);
   });
 });

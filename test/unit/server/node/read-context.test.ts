@@ -2,16 +2,16 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { decodeOwnReads, encodeReadContext } from "../../../../src/server/node/read-context.ts";
 
-const runIds = fc.integer({ min: 0, max: 0xffff_ffff });
+const nonces = fc.integer({ min: 0, max: 0xffff_ffff });
 const contexts = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
 describe("ReadIndex context", () => {
   it("round-trips for the same nonce and is ignored for any other", () => {
     fc.assert(
-      fc.property(runIds, runIds, contexts, (run, other, context) => {
-        const states = [{ index: 9, context: encodeReadContext(run, context) }];
-        assert.deepEqual(decodeOwnReads(run, states), [{ index: 9, context }]);
-        if (other !== run) assert.deepEqual(decodeOwnReads(other, states), []);
+      fc.property(nonces, nonces, contexts, (nonce, other, context) => {
+        const states = [{ index: 9, context: encodeReadContext(nonce, context) }];
+        assert.deepEqual(decodeOwnReads(nonce, states), [{ index: 9, context }]);
+        if (other !== nonce) assert.deepEqual(decodeOwnReads(other, states), []);
       }),
     );
   });

@@ -4,18 +4,18 @@ import { SimClock } from "../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();
-  const world = { hasLeader: true, applied: 5, asked: [] as number[] };
+  const fixture = { hasLeader: true, applied: 5, requested: [] as number[] };
   const reads: ReadIndexQueue = new ReadIndexQueue({
     clock,
     requestReadIndex: (context) => {
-      world.asked.push(context);
-      return world.hasLeader;
+      fixture.requested.push(context);
+      return fixture.hasLeader;
     },
-    appliedIndex: () => world.applied,
+    appliedIndex: () => fixture.applied,
     wake: () => clock.defer(() => reads.startNextRound()),
     timeoutMs: 2000,
   });
-  return { clock, world, reads };
+  return { clock, fixture, reads };
 }
 
 async function outcome(promise: Promise<void>): Promise<string> {
@@ -34,44 +34,44 @@ async function outcome(promise: Promise<void>): Promise<string> {
 
 describe("ReadIndexQueue", () => {
   it("serves all waiting reads with one ReadIndex request", async () => {
-    const { clock, world, reads } = setUp();
+    const { clock, fixture, reads } = setUp();
     const waiting = [reads.waitForReadIndex(), reads.waitForReadIndex(), reads.waitForReadIndex()];
     clock.runDeferred();
-    assert.equal(world.asked.length, 1);
-    reads.confirmed([{ index: 5, context: world.asked[0]! }]);
+    assert.equal(fixture.requested.length, 1);
+    reads.confirmed([{ index: 5, context: fixture.requested[0]! }]);
     for (const each of waiting) assert.equal(await outcome(each), "done");
   });
 
   it("does not serve a read from a round that started before it", async () => {
-    const { clock, world, reads } = setUp();
+    const { clock, fixture, reads } = setUp();
     const early = reads.waitForReadIndex();
     clock.runDeferred();
     const late = reads.waitForReadIndex();
-    reads.confirmed([{ index: 5, context: world.asked[0]! }]);
+    reads.confirmed([{ index: 5, context: fixture.requested[0]! }]);
     assert.equal(await outcome(early), "done");
     assert.equal(await outcome(late), "pending");
     clock.runDeferred();
-    assert.equal(world.asked.length, 2);
-    reads.confirmed([{ index: 5, context: world.asked[1]! }]);
+    assert.equal(fixture.requested.length, 2);
+    reads.confirmed([{ index: 5, context: fixture.requested[1]! }]);
     assert.equal(await outcome(late), "done");
   });
 
   it("waits until the read index is applied", async () => {
-    const { clock, world, reads } = setUp();
+    const { clock, fixture, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.runDeferred();
-    reads.confirmed([{ index: 8, context: world.asked[0]! }]);
+    reads.confirmed([{ index: 8, context: fixture.requested[0]! }]);
     assert.equal(await outcome(read), "pending");
-    world.applied = 8;
+    fixture.applied = 8;
     reads.applied();
     assert.equal(await outcome(read), "done");
   });
 
   it("retries with a new context and accepts the response to any attempt of the round", async () => {
-    const { clock, world, reads } = setUp();
+    const { clock, fixture, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.advance(600);
-    assert.deepEqual(world.asked, [1, 2]);
+    assert.deepEqual(fixture.requested, [1, 2]);
     reads.confirmed([{ index: 1, context: 99 }]);
     assert.equal(await outcome(read), "pending");
     reads.confirmed([{ index: 5, context: 1 }]);
@@ -80,14 +80,14 @@ describe("ReadIndexQueue", () => {
   });
 
   it("ignores a response to an earlier round", async () => {
-    const { clock, world, reads } = setUp();
+    const { clock, fixture, reads } = setUp();
     const first = reads.waitForReadIndex();
     clock.advance(600);
-    reads.confirmed([{ index: 5, context: world.asked[1]! }]);
+    reads.confirmed([{ index: 5, context: fixture.requested[1]! }]);
     assert.equal(await outcome(first), "done");
     const second = reads.waitForReadIndex();
     clock.runDeferred();
-    reads.confirmed([{ index: 1, context: world.asked[0]! }]);
+    reads.confirmed([{ index: 1, context: fixture.requested[0]! }]);
     assert.equal(await outcome(second), "pending");
   });
 
@@ -100,17 +100,17 @@ describe("ReadIndexQueue", () => {
   });
 
   it("fails a round when its leader is lost, and retries a leaderless round as soon as there is a leader", async () => {
-    const { clock, world, reads } = setUp();
+    const { clock, fixture, reads } = setUp();
     const lost = reads.waitForReadIndex();
     clock.runDeferred();
     reads.leaderChanged();
     assert.equal(await outcome(lost), "etcdserver: leader changed");
-    world.hasLeader = false;
+    fixture.hasLeader = false;
     const early = reads.waitForReadIndex();
     clock.runDeferred();
-    world.hasLeader = true;
+    fixture.hasLeader = true;
     reads.leaderChanged();
-    reads.confirmed([{ index: 5, context: world.asked[world.asked.length - 1]! }]);
+    reads.confirmed([{ index: 5, context: fixture.requested[fixture.requested.length - 1]! }]);
     assert.equal(await outcome(early), "done");
   });
 

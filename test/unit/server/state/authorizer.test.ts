@@ -135,14 +135,14 @@ const touchedByLease = (kind: Touch[0], state: StateMachine, id: bigint): Touch[
  * Returns a random request, the accesses it needs, and the check that its service would run. Watches use the
  * same check as ranges.
  */
-function randomQuestion(
+function randomCheck(
   prng: Prng,
   state: StateMachine,
-): { request: unknown; touches: Touch[]; ask(): unknown } {
+): { request: unknown; touches: Touch[]; check(): unknown } {
   const { authorizer } = state;
   const id = BigInt(1 + prng.below(3));
   const ofCommand = (request: Command, touches: Touch[]) => ({
-    ...{ request, touches, ask: () => authorizer.assertCommand(request, alice) },
+    ...{ request, touches, check: () => authorizer.assertCommand(request, alice) },
   });
   const kind = prng.below(10);
   if (kind === 0)
@@ -151,13 +151,13 @@ function randomQuestion(
     return {
       request: { keepAlive: id },
       touches: touchedByLease("write", state, id),
-      ask: () => authorizer.assertLease(id, alice),
+      check: () => authorizer.assertLease(id, alice),
     };
   if (kind === 2)
     return {
       request: { keysOf: id },
       touches: touchedByLease("read", state, id),
-      ask: () => [...authorizer.assertReadLeases([id], alice)],
+      check: () => [...authorizer.assertReadLeases([id], alice)],
     };
   if (kind < 6) {
     const { request, touches } = randomTxn(prng, 1);
@@ -165,7 +165,7 @@ function randomQuestion(
   }
   const { operation, touches } = randomOperation(prng, 3);
   if (operation.case === "range")
-    return { request: operation, touches, ask: () => authorizer.assertRead(operation.request, alice) };
+    return { request: operation, touches, check: () => authorizer.assertRead(operation.request, alice) };
   if (operation.case === "deleteRange")
     return ofCommand({ kind: "deleteRange", request: operation.request }, touches);
   assert.ok(operation.case === "put");
@@ -183,7 +183,7 @@ function isGranted([kind, at]: Touch, grants: readonly Grant[]): boolean {
   );
 }
 
-function refusalOf(work: () => unknown): ErrorName | undefined {
+function rejectionOf(work: () => unknown): ErrorName | undefined {
   try {
     work();
     return undefined;
@@ -207,11 +207,11 @@ describe("Authorizer", () => {
       const state = stateWith(grants);
       attachKeys(state, prng);
       for (let each = 0; each < 50; each++, pair++) {
-        const { request, touches, ask } = randomQuestion(prng, state);
+        const { request, touches, check } = randomCheck(prng, state);
         const isAllowed = touches.every((touch) => isGranted(touch, grants));
-        const refusal = refusalOf(ask);
-        if (refusal !== (isAllowed ? undefined : "permissionDenied"))
-          assert.fail(inspect({ refusal, grants, request, touches }, { depth: 9 }));
+        const rejection = rejectionOf(check);
+        if (rejection !== (isAllowed ? undefined : "permissionDenied"))
+          assert.fail(inspect({ rejection, grants, request, touches }, { depth: 9 }));
         if (isAllowed && touches.length > 0) permitted++;
       }
     }
@@ -247,24 +247,24 @@ describe("Authorizer", () => {
     const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(
-        refusalOf(() => authorizer.assertCommand(command, undefined)),
+        rejectionOf(() => authorizer.assertCommand(command, undefined)),
         "userEmpty",
         command.kind,
       );
       assert.equal(
-        refusalOf(() => authorizer.assertCommand(command, memberItself)),
+        rejectionOf(() => authorizer.assertCommand(command, memberItself)),
         undefined,
         command.kind,
       );
       assert.equal(
-        refusalOf(() => authorizer.assertCommand(command, root)),
+        rejectionOf(() => authorizer.assertCommand(command, root)),
         undefined,
         command.kind,
       );
     }
     for (const command of onlyRoot)
       assert.equal(
-        refusalOf(() => authorizer.assertCommand(command, alice)),
+        rejectionOf(() => authorizer.assertCommand(command, alice)),
         "permissionDenied",
         command.kind,
       );
@@ -280,14 +280,14 @@ describe("Authorizer", () => {
       { permType: permissionType.write, key: "a" as ByteString, rangeEnd: "c" as ByteString },
     ]);
     const apply = (command: Command, caller: Caller) =>
-      refusalOf(() => state.apply(command, true, true, caller));
+      rejectionOf(() => state.apply(command, true, true, caller));
     assert.equal(apply({ kind: "leaseGrant", id: 7n, ttl: 100, leaseTimeMs: 0 }, alice), undefined);
     assert.equal(apply(put("a", 7n), alice), undefined);
     assert.equal(apply(put("b", 7n), alice), undefined);
     assert.equal(apply(put("d", 7n), root), undefined);
     assert.equal(apply(put("a", 7n), alice), "permissionDenied");
     assert.equal(
-      refusalOf(() => state.authorizer.assertLease(7n, alice)),
+      rejectionOf(() => state.authorizer.assertLease(7n, alice)),
       "permissionDenied",
     );
     assert.equal(apply({ kind: "leaseRevoke", request: { id: 7n } }, alice), "permissionDenied");
@@ -314,24 +314,24 @@ describe("Authorizer", () => {
     ])
       state.apply({ kind: "auth", change }, true, true, root);
     const apply = (command: Command, caller: Caller) =>
-      refusalOf(() => state.apply(command, true, true, caller));
+      rejectionOf(() => state.apply(command, true, true, caller));
     const bob = { user: "bob", checkedAt };
     apply({ kind: "leaseGrant", id: 7n, ttl: 100, leaseTimeMs: 0 }, root);
     apply(put("b", 7n), root);
     const leaseKeys = state.lessor.keysOf(7n) as Set<ByteString>;
-    let looks = 0;
+    let scans = 0;
     leaseKeys[Symbol.iterator] = () => {
-      looks++;
+      scans++;
       return leaseKeys.values();
     };
     for (let i = 0; i < 10; i++)
       for (const caller of [alice, bob, root])
         assert.equal(apply(put(`b${i}${caller.user}`, 7n), caller), undefined);
-    assert.equal(looks, 2);
+    assert.equal(scans, 2);
     assert.equal(apply(put("a", 7n), root), undefined);
     for (let i = 0; i < 10; i++) assert.equal(apply(put("b", 7n), bob), "permissionDenied");
     assert.equal(apply(put("aa", 7n), alice), undefined);
-    assert.equal(looks, 2);
+    assert.equal(scans, 2);
   });
 
   it("yields periodically while checking many leases, even if they have no keys", () => {

@@ -9,20 +9,20 @@ const later = { proposer: 8n, incarnationId: 2_000, sequence: 1 };
 
 describe("ClusterFingerprint", () => {
   it("is derived from the first command and does not change afterwards", () => {
-    const mark = new ClusterFingerprint();
-    assert.deepEqual([mark.text, mark.isUnset], ["", true]);
-    mark.setIfUnset(id);
-    mark.setIfUnset(later);
-    assert.deepEqual([mark.text, mark.isUnset], [clusterFingerprintOf(id), false]);
+    const fingerprint = new ClusterFingerprint();
+    assert.deepEqual([fingerprint.text, fingerprint.isUnset], ["", true]);
+    fingerprint.setIfUnset(id);
+    fingerprint.setIfUnset(later);
+    assert.deepEqual([fingerprint.text, fingerprint.isUnset], [clusterFingerprintOf(id), false]);
     assert.notEqual(clusterFingerprintOf(id), clusterFingerprintOf({ ...id, incarnationId: 1_001 }));
   });
 
   it("is derived again after restoring an empty fingerprint, as from a backup", () => {
-    const mark = new ClusterFingerprint();
-    mark.setIfUnset(id);
-    mark.restore("");
-    assert.equal(mark.isUnset, true);
-    mark.setIfUnset(later);
-    assert.equal(mark.text, clusterFingerprintOf(later));
+    const fingerprint = new ClusterFingerprint();
+    fingerprint.setIfUnset(id);
+    fingerprint.restore("");
+    assert.equal(fingerprint.isUnset, true);
+    fingerprint.setIfUnset(later);
+    assert.equal(fingerprint.text, clusterFingerprintOf(later));
   });
 });

@@ -19,17 +19,17 @@ describe("The cluster version", () => {
   });
 
   it("causes a UsageError if a command, database or snapshot has a version newer than this build", async () => {
-    const isTold = (error: unknown): boolean =>
+    const isVersionError = (error: unknown): boolean =>
       error instanceof UsageError &&
       /later than 3\.7\.0, which is the newest version that this MetaStore build supports/.test(
         error.message,
       );
     const version = clusterVersionKnown + 1;
-    assert.throws(() => createState().apply({ kind: "clusterVersion", version }), isTold);
+    assert.throws(() => createState().apply({ kind: "clusterVersion", version }), isVersionError);
     const meta = { ...createState().meta(), clusterVersion: version };
-    assert.throws(() => createState().recover(createState().position, meta, [], []), isTold);
+    assert.throws(() => createState().recover(createState().position, meta, [], []), isVersionError);
     const chunk = encodeStateChunk({ meta, leases: [], records: [] });
-    assert.throws(() => createState().beginRestore().load(chunk), isTold);
+    assert.throws(() => createState().beginRestore().load(chunk), isVersionError);
   });
 
   it("has a data directory format for every supported version", () => {

@@ -169,14 +169,14 @@ describe("command codec", () => {
   });
 
   it("sequenceReader returns the sequence number only for one incarnation's commands", () => {
-    const run = fc.record(
+    const incarnations = fc.record(
       { proposer: uint64, incarnationId: fc.nat(0xffff_ffff) },
       { noNullPrototype: true },
     );
     const sequences = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
     fc.assert(
-      fc.property(run, run, sequences, (ours, theirs, sequence) => {
+      fc.property(incarnations, incarnations, sequences, (ours, theirs, sequence) => {
         const sequenceOf = sequenceReader(ours);
         assert.equal(sequenceOf(encodeCommand({ ...ours, sequence }, command)), sequence);
         if (ours.proposer === theirs.proposer && ours.incarnationId === theirs.incarnationId) return;
@@ -220,9 +220,9 @@ describe("command codec", () => {
       fc.property(ids, samples, fc.nat(), fc.integer({ min: 0, max: 255 }), (id, { command }, at, byte) => {
         const bytes = Buffer.from(encodeCommand(id, command));
         if (bytes.length > 0) bytes[at % bytes.length] = byte;
-        for (const damaged of [bytes, bytes.subarray(0, at % (bytes.length + 1))]) {
+        for (const corrupt of [bytes, bytes.subarray(0, at % (bytes.length + 1))]) {
           try {
-            decodeCommand(damaged);
+            decodeCommand(corrupt);
           } catch (error) {
             if (!(error instanceof DecodeError)) throw error;
           }

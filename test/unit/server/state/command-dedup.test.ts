@@ -6,41 +6,38 @@ describe("CommandDedup", () => {
   it("accepts each command once, despite reordering, duplicates and restores", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
-      let sessions = new CommandDedup();
+      let dedup = new CommandDedup();
       const seen = new Set<number>();
       for (let i = 0; i < 400; i++) {
         const sequence = Math.max(1, Math.floor(i / 2) + 1 - prng.below(30) + prng.below(30));
-        const novelty = seen.has(sequence) ? "repeated" : "first";
-        assert.equal(sessions.record(5n, 9, sequence), novelty, `seed ${seed}, ${i}: ${sequence}`);
+        const verdict = seen.has(sequence) ? "repeated" : "first";
+        assert.equal(dedup.record(5n, 9, sequence), verdict, `seed ${seed}, ${i}: ${sequence}`);
         seen.add(sequence);
         if (prng.below(50) > 0) continue;
         const copy = new CommandDedup();
-        copy.restore(sessions.list());
-        sessions = copy;
+        copy.restore(dedup.list());
+        dedup = copy;
       }
     }
   });
 
   it("reports an earlier incarnation's commands as outdated and tracks members separately", () => {
-    const sessions = new CommandDedup();
-    assert.equal(sessions.record(5n, 9, 1), "first");
-    assert.equal(sessions.record(6n, 9, 1), "first");
-    assert.equal(sessions.record(5n, 10, 1), "first");
-    assert.equal(sessions.record(5n, 9, 2), "outdated");
-    assert.equal(sessions.record(6n, 9, 2), "first");
-    assert.deepEqual(
-      [sessions.incarnationOf(5n), sessions.incarnationOf(6n), sessions.incarnationOf(7n)],
-      [10, 9, 0],
-    );
-    sessions.removeMember(5n);
-    assert.equal(sessions.incarnationOf(5n), 0);
+    const dedup = new CommandDedup();
+    assert.equal(dedup.record(5n, 9, 1), "first");
+    assert.equal(dedup.record(6n, 9, 1), "first");
+    assert.equal(dedup.record(5n, 10, 1), "first");
+    assert.equal(dedup.record(5n, 9, 2), "outdated");
+    assert.equal(dedup.record(6n, 9, 2), "first");
+    assert.deepEqual([dedup.incarnationOf(5n), dedup.incarnationOf(6n), dedup.incarnationOf(7n)], [10, 9, 0]);
+    dedup.removeMember(5n);
+    assert.equal(dedup.incarnationOf(5n), 0);
   });
 
   it("tracks a bounded number of gaps and treats commands in older gaps as duplicates", () => {
-    const sessions = new CommandDedup();
-    for (let sequence = 2; sequence <= 4_000; sequence += 2) sessions.record(5n, 1, sequence);
-    assert.ok((sessions.list()[0]?.missing.length ?? 0) <= 2_000);
-    assert.equal(sessions.record(5n, 1, 1), "repeated");
-    assert.equal(sessions.record(5n, 1, 3_999), "first");
+    const dedup = new CommandDedup();
+    for (let sequence = 2; sequence <= 4_000; sequence += 2) dedup.record(5n, 1, sequence);
+    assert.ok((dedup.list()[0]?.missing.length ?? 0) <= 2_000);
+    assert.equal(dedup.record(5n, 1, 1), "repeated");
+    assert.equal(dedup.record(5n, 1, 3_999), "first");
   });
 });

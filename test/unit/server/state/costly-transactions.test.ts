@@ -43,15 +43,15 @@ const compares = nested({ compare: times(30, unleased) });
 const ranges = nested({ success: times(30, range("k", "l")) });
 
 /** Creates a state with `KEYS` keys, and counts how often it yields to the event loop. */
-function createFilled(): { readonly state: StateMachine; readonly turns: () => number } {
-  let turns = 0;
+function createFilled(): { readonly state: StateMachine; readonly iterations: () => number } {
+  let iterations = 0;
   const yieldControl = (): Promise<void> => {
-    turns++;
+    iterations++;
     return new Promise((resolve) => setImmediate(resolve));
   };
   const state = createState({ yieldControl });
   for (let i = 0; i < KEYS; i++) state.apply({ kind: "put", request: put(`k${i}`).request });
-  return { state, turns: () => turns };
+  return { state, iterations: () => iterations };
 }
 
 describe("Transactions that access very many keys", () => {
@@ -69,11 +69,11 @@ describe("Transactions that access very many keys", () => {
     const [waiting, following] = [createFilled(), createFilled()];
     const affordable = nested({ success: times(5, range("k", "l")) });
     await waiting.state.apply(affordable, true);
-    const answer = following.state.apply(affordable, false);
-    assert.ok(!(answer instanceof Promise), "the transaction must complete synchronously");
-    const [, inner] = (answer as TxnResponse).responses;
+    const result = following.state.apply(affordable, false);
+    assert.ok(!(result instanceof Promise), "the transaction must complete synchronously");
+    const [, inner] = (result as TxnResponse).responses;
     assert.ok(inner?.case === "txn" && inner.response.responses.length === 0);
-    assert.equal(following.turns(), 0);
+    assert.equal(following.iterations(), 0);
     assert.equal(await digestOf(following.state), await digestOf(waiting.state));
   });
 });

@@ -24,7 +24,7 @@ function membership(): Membership {
   return members;
 }
 
-const refused = (members: Membership, applied: ReturnType<typeof change>, code: string): void => {
+const assertRejected = (members: Membership, applied: ReturnType<typeof change>, code: string): void => {
   const before = members.state();
   assert.throws(() => members.applyConfChange(applied), { code });
   assert.deepEqual(members.state(), before);
@@ -47,18 +47,22 @@ describe("Membership", () => {
     const members = membership();
     members.applyConfChange(change(removeNode, 3n));
     assert.ok(members.isRemoved(3n));
-    refused(members, change(addNode, 3n, { peerUrls: ["http://new:2380"] }), "memberNotFound");
-    refused(members, change(removeNode, 3n), "memberNotFound");
+    assertRejected(members, change(addNode, 3n, { peerUrls: ["http://new:2380"] }), "memberNotFound");
+    assertRejected(members, change(removeNode, 3n), "memberNotFound");
   });
 
   it("rejects an existing member, a peer URL in use, and changes to an unknown member", () => {
     const members = membership();
-    refused(members, change(addNode, 9n, { peerUrls: ["http://new:2380"] }), "memberExists");
-    refused(members, change(addNode, 5n, { peerUrls: ["http://x:1", "http://nine:2380"] }), "peerUrlExists");
-    refused(members, change(updateNode, 3n, { peerUrls: ["http://nine:2380"] }), "peerUrlExists");
-    refused(members, change(updateNode, 5n, { peerUrls: ["http://x:1"] }), "memberNotFound");
-    refused(members, change(removeNode, 5n), "memberNotFound");
-    refused(members, change(addNode, 5n, { isPromotion: true }), "memberNotFound");
+    assertRejected(members, change(addNode, 9n, { peerUrls: ["http://new:2380"] }), "memberExists");
+    assertRejected(
+      members,
+      change(addNode, 5n, { peerUrls: ["http://x:1", "http://nine:2380"] }),
+      "peerUrlExists",
+    );
+    assertRejected(members, change(updateNode, 3n, { peerUrls: ["http://nine:2380"] }), "peerUrlExists");
+    assertRejected(members, change(updateNode, 5n, { peerUrls: ["http://x:1"] }), "memberNotFound");
+    assertRejected(members, change(removeNode, 5n), "memberNotFound");
+    assertRejected(members, change(addNode, 5n, { isPromotion: true }), "memberNotFound");
   });
 
   it("promotes a learner and keeps its URLs and attributes, but rejects promoting a voter", () => {
@@ -72,7 +76,7 @@ describe("Membership", () => {
       peerUrls: ["http://three:2380"],
       isLearner: false,
     });
-    refused(members, change(addNode, 3n, { isPromotion: true }), "memberNotLearner");
+    assertRejected(members, change(addNode, 3n, { isPromotion: true }), "memberNotLearner");
   });
 
   it("lets a member keep its own URL in an update", () => {
@@ -83,7 +87,7 @@ describe("Membership", () => {
 
   it("rejects a learner beyond the change's learnersMax", () => {
     const members = membership();
-    refused(
+    assertRejected(
       members,
       change(addLearnerNode, 4n, { peerUrls: ["http://four:2380"], learnersMax: 1 }),
       "learnerTooMany",

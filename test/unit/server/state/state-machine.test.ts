@@ -155,10 +155,10 @@ describe("StateMachine", () => {
     state.apply(grant(7n));
     state.apply(put("b", "v", 7n));
     state.apply(put("a", "v", 7n));
-    const answer = state.apply({ kind: "leaseRevoke", request: { id: 7n } }) as {
+    const result = state.apply({ kind: "leaseRevoke", request: { id: 7n } }) as {
       header: { revision: number };
     };
-    assert.equal(answer.header.revision, 4);
+    assert.equal(result.header.revision, 4);
     assert.equal(state.store.stats().liveKeys, 0);
     assert.throws(() => state.apply({ kind: "leaseRevoke", request: { id: 7n } }), /lease not found/);
   });
@@ -168,7 +168,7 @@ describe("StateMachine", () => {
     const urls = ["http://a:2380", "http://b:2380"];
     state.applyConfChange({ type: confChangeType.addNode, nodeId: 5n, context: encodePeerUrls(urls) });
     state.apply({ kind: "memberAttributes", memberId: 5n, name: "n5", clientUrls: ["http://a:2379"] });
-    state.apply({ kind: "memberAttributes", memberId: 9n, name: "nobody", clientUrls: [] });
+    state.apply({ kind: "memberAttributes", memberId: 9n, name: "unknown", clientUrls: [] });
     assert.deepEqual(state.membership.list(), [
       { id: 5n, name: "n5", peerUrls: urls, clientUrls: ["http://a:2379"], isLearner: false },
     ]);
@@ -203,11 +203,11 @@ describe("StateMachine", () => {
     const request = { key: fromUtf8("a"), rangeEnd: fromUtf8("z"), prevKv: false };
     const deleted = state.apply({ kind: "deleteRange", request });
     const revisions: string[] = [];
-    const look = (): void => {
+    const sample = (): void => {
       revisions.push(`${state.appliedIndex}: ${state.store.currentRevision}`);
-      if (state.appliedIndex < 4) void Promise.resolve().then(look);
+      if (state.appliedIndex < 4) void Promise.resolve().then(sample);
     };
-    look();
+    sample();
     await deleted;
     assert.deepEqual([...new Set(revisions)], ["3: 4", "4: 5"]);
   });

@@ -14,7 +14,11 @@ function stallOf(raw: ConstructorParameters<typeof DiskStallDetector>[0]): DiskS
  * Returns the ticks at which a stall is reported, for a leader whose disk completes no write after entry 5.
  * The followers commit each entry after `latencyTicks`.
  */
-function looks(ticks: number, latencyTicks: number, changed: { readonly isLeader?: boolean } = {}): number[] {
+function stallTicks(
+  ticks: number,
+  latencyTicks: number,
+  changed: { readonly isLeader?: boolean } = {},
+): number[] {
   const raw = { isLeader: true, committed: 5, stableIndex: 5, lastIndex: 5, ...changed };
   const stall = stallOf(raw);
   const due: number[] = [];
@@ -28,21 +32,21 @@ function looks(ticks: number, latencyTicks: number, changed: { readonly isLeader
 
 describe("DiskStallDetector", () => {
   it("reports a stall once per election timeout while followers commit quickly without the leader's disk", () => {
-    assert.deepEqual(looks(25, 0), [10, 20]);
-    assert.equal(looks(25, 2).length, 2);
+    assert.deepEqual(stallTicks(25, 0), [10, 20]);
+    assert.equal(stallTicks(25, 2).length, 2);
   });
 
   it("reports no stall if the followers are slow too, or commit nothing without the leader's disk", () => {
-    assert.deepEqual(looks(49, 6), []);
-    assert.deepEqual(looks(99, 100), []);
+    assert.deepEqual(stallTicks(49, 6), []);
+    assert.deepEqual(stallTicks(99, 100), []);
   });
 
   it("reports a stall after five election timeouts even if the followers are slow", () => {
-    assert.deepEqual(looks(65, 6), [50, 60]);
+    assert.deepEqual(stallTicks(65, 6), [50, 60]);
   });
 
   it("reports no stall on a follower", () => {
-    assert.deepEqual(looks(50, 0, { isLeader: false }), []);
+    assert.deepEqual(stallTicks(50, 0, { isLeader: false }), []);
   });
 
   it("reports no stall until the member has led for five election timeouts", () => {

@@ -3,7 +3,7 @@ import { FastElection } from "../../../../../src/server/node/leader/fast-electio
 import { emptyConfState, type RawNode, role } from "../../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
-const TURN_MS = 100;
+const SLOT_MS = 100;
 
 function setUp(memberId: bigint, options: { voters?: bigint[]; leader?: bigint } = {}) {
   const clock = new SimClock();
@@ -20,27 +20,27 @@ function setUp(memberId: bigint, options: { voters?: bigint[]; leader?: bigint }
       events.push(`campaign at ${clock.nowMs()}`);
     },
   };
-  const loss = new FastElection({
+  const election = new FastElection({
     memberId,
     raw: raw as unknown as RawNode,
     clock,
     wake: () => undefined,
-    slotMs: TURN_MS,
+    slotMs: SLOT_MS,
   });
-  return { loss, raw, clock, events };
+  return { election, raw, clock, events };
 }
 
 describe("FastElection", () => {
   it("forgets a dead leader and campaigns immediately if this member has the lowest id", () => {
-    const { loss, clock, events } = setUp(1n);
-    loss.onPeerGone(2n);
+    const { election, clock, events } = setUp(1n);
+    election.onPeerGone(2n);
     clock.advance(0);
     assert.deepEqual(events, ["forget", "campaign at 0"]);
   });
 
   it("waits one slot for each remaining voter with a lower id", () => {
-    const { loss, clock, events } = setUp(5n, { voters: [1n, 2n, 3n, 4n, 5n] });
-    loss.onPeerGone(2n);
+    const { election, clock, events } = setUp(5n, { voters: [1n, 2n, 3n, 4n, 5n] });
+    election.onPeerGone(2n);
     clock.advance(299);
     assert.deepEqual(events, ["forget"]);
     clock.advance(1);
@@ -48,33 +48,33 @@ describe("FastElection", () => {
   });
 
   it("campaigns once per round for three rounds, then relies on the election timeout", () => {
-    const { loss, clock, events } = setUp(3n);
-    loss.onPeerGone(2n);
+    const { election, clock, events } = setUp(3n);
+    election.onPeerGone(2n);
     clock.advance(10_000);
     assert.deepEqual(events, ["forget", "campaign at 100", "campaign at 300", "campaign at 500"]);
   });
 
   it("does not campaign once a new leader is known", () => {
-    const { loss, raw, clock, events } = setUp(3n);
-    loss.onPeerGone(2n);
+    const { election, raw, clock, events } = setUp(3n);
+    election.onPeerGone(2n);
     raw.leader = 1n;
     clock.advance(10_000);
     assert.deepEqual(events, ["forget"]);
   });
 
   it("does not campaign again while it is a candidate", () => {
-    const { loss, raw, clock, events } = setUp(1n);
+    const { election, raw, clock, events } = setUp(1n);
     raw.role = role.candidate;
-    loss.onPeerGone(2n);
-    clock.advance(TURN_MS);
+    election.onPeerGone(2n);
+    clock.advance(SLOT_MS);
     assert.deepEqual(events, ["forget"]);
   });
 
   it("does nothing if the dead peer is not the leader, or if this member leads", () => {
     const follower = setUp(1n);
-    follower.loss.onPeerGone(3n);
+    follower.election.onPeerGone(3n);
     const leader = setUp(2n);
-    leader.loss.onPeerGone(2n);
+    leader.election.onPeerGone(2n);
     for (const { clock, events } of [follower, leader]) {
       clock.advance(10_000);
       assert.deepEqual(events, []);
@@ -82,16 +82,16 @@ describe("FastElection", () => {
   });
 
   it("forgets the leader but does not campaign on a learner", () => {
-    const { loss, clock, events } = setUp(9n);
-    loss.onPeerGone(2n);
+    const { election, clock, events } = setUp(9n);
+    election.onPeerGone(2n);
     clock.advance(10_000);
     assert.deepEqual(events, ["forget"]);
   });
 
   it("does not campaign after stop()", () => {
-    const { loss, clock, events } = setUp(3n);
-    loss.onPeerGone(2n);
-    loss.stop();
+    const { election, clock, events } = setUp(3n);
+    election.onPeerGone(2n);
+    election.stop();
     clock.advance(10_000);
     assert.deepEqual(events, ["forget"]);
   });

@@ -17,7 +17,7 @@ function setUp() {
     nodeId: 4n,
     context: encodePeerUrls(["http://m4:1"]),
   });
-  const asked: bigint[] = [];
+  const requested: bigint[] = [];
   const raw = {
     leader: 1n,
     get isLeader() {
@@ -25,7 +25,7 @@ function setUp() {
     },
     leadTransferee: 0n,
     transferLeader(target: bigint) {
-      asked.push(target);
+      requested.push(target);
       this.leadTransferee = target;
     },
     status: () => ({
@@ -54,27 +54,27 @@ function setUp() {
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  return { raw, asked, connected, transfer, pass };
+  return { raw, requested, connected, transfer, pass };
 }
 
 describe("LeaderTransfer", () => {
   it("resolves when the target has become the leader", async () => {
-    const { raw, asked, transfer, pass } = setUp();
+    const { raw, requested, transfer, pass } = setUp();
     let isDone = false;
     const transferred = transfer.transferTo(2n, 1_000).then(() => {
       isDone = true;
     });
     await pass(50);
-    assert.deepEqual([asked, isDone], [[2n], false]);
+    assert.deepEqual([requested, isDone], [[2n], false]);
     raw.leader = 2n;
     await pass(20);
     await transferred;
   });
 
   it("does nothing if the target is the current leader", async () => {
-    const { asked, transfer } = setUp();
+    const { requested, transfer } = setUp();
     await transfer.transferTo(1n, 1_000);
-    assert.deepEqual(asked, []);
+    assert.deepEqual(requested, []);
   });
 
   it("rejects a learner or unknown member as the target, and any transfer on a follower", async () => {
@@ -103,26 +103,26 @@ describe("LeaderTransfer", () => {
   });
 
   it("transferAway succeeds even if a member other than the target becomes the leader", async () => {
-    const { raw, asked, transfer, pass } = setUp();
+    const { raw, requested, transfer, pass } = setUp();
     const away = transfer.transferAway(60_000);
     raw.leader = 2n;
     await pass(20);
     await away;
-    assert.deepEqual(asked, [3n]);
+    assert.deepEqual(requested, [3n]);
   });
 
   it("transferAway picks the connected voter with the longest log, and does nothing without one", async () => {
-    const { raw, asked, connected, transfer, pass } = setUp();
+    const { raw, requested, connected, transfer, pass } = setUp();
     const away = transfer.transferAway(100);
     raw.leader = 3n;
     await pass(20);
     await away;
-    assert.deepEqual(asked, [3n]);
+    assert.deepEqual(requested, [3n]);
     raw.leader = 1n;
     connected.clear();
     await transfer.transferAway(100);
     raw.leader = 2n;
     await transfer.transferAway(100);
-    assert.deepEqual(asked, [3n]);
+    assert.deepEqual(requested, [3n]);
   });
 });

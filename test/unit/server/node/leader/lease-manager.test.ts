@@ -14,34 +14,34 @@ function setUp() {
   const state = createState();
   const lessor: Lessor = state.lessor;
   const proposed: Command[] = [];
-  const world = {
-    refusal: undefined as Error | undefined,
+  const fixture = {
+    rejection: undefined as Error | undefined,
     lost: undefined as Error | undefined,
     isLeader: true,
     confirmation: Promise.resolve(),
     /** If set, proposals wait for this promise before they are applied. */
-    underWay: undefined as Promise<never> | undefined,
+    gate: undefined as Promise<never> | undefined,
   };
   const propose = (async (command: Command) => {
     proposed.push(command);
-    await world.underWay;
-    if (world.refusal !== undefined) throw world.refusal;
+    await fixture.gate;
+    if (fixture.rejection !== undefined) throw fixture.rejection;
     lessor.observe(clock.nowMs());
-    const answer = state.apply(command);
-    if (command.kind === "leaseRevoke") keeper.revokeApplied(command.request.id);
-    return answer;
+    const result = state.apply(command);
+    if (command.kind === "leaseRevoke") manager.revokeApplied(command.request.id);
+    return result;
   }) as never;
-  const keeper: LeaseManager = new LeaseManager({
+  const manager: LeaseManager = new LeaseManager({
     lessor,
     clock,
     log: silentLogger,
     propose,
     proposeAsLeader: propose,
     readBarrier: async () => {
-      await world.confirmation;
-      if (world.lost !== undefined) throw world.lost;
+      await fixture.confirmation;
+      if (fixture.lost !== undefined) throw fixture.lost;
     },
-    isLeaderOf: () => world.isLeader,
+    isLeaderOf: () => fixture.isLeader,
     loggedIndex: () => 1,
     appliedIndex: () => 1,
     memberId: 0x1234n,
@@ -49,7 +49,7 @@ function setUp() {
     timeoutMs: 7_000,
     requestSizeBytesMax: limits.requestSizeBytesMax,
   });
-  keeper.promote(1);
+  manager.promote(1);
   const pass = async (durationMs: number): Promise<void> => {
     for (let passed = 0; passed < durationMs; passed += 100) {
       clock.advance(100);
@@ -73,15 +73,15 @@ function setUp() {
     return promise;
   };
   const kinds = (kind: Command["kind"]): number => proposed.filter((command) => command.kind === kind).length;
-  return { clock, lessor, keeper, proposed, world, pass, settle, kinds };
+  return { clock, lessor, manager, proposed, fixture, pass, settle, kinds };
 }
 
 describe("LeaseManager", () => {
   it("generates distinct positive ids and raises a short TTL to the minimum", async () => {
-    const { keeper } = setUp();
+    const { manager } = setUp();
     const ids = new Set<bigint>();
     for (let i = 0; i < 600; i++) {
-      const { id, ttl } = await keeper.grant(0n, -5);
+      const { id, ttl } = await manager.grant(0n, -5);
       assert.ok(id > 0n && id < 2n ** 63n);
       assert.equal(ttl, 2);
       ids.add(id);
@@ -90,98 +90,98 @@ describe("LeaseManager", () => {
   });
 
   it("uses the client's id, and rejects an id in use or a TTL above leaseTtlSecondsMax", async () => {
-    const { keeper } = setUp();
-    assert.equal((await keeper.grant(-7n, 10)).id, -7n);
-    await assert.rejects(keeper.grant(-7n, 10), /already exists/);
-    await assert.rejects(keeper.grant(1n, limits.leaseTtlSecondsMax + 1), /too large lease TTL/);
+    const { manager } = setUp();
+    assert.equal((await manager.grant(-7n, 10)).id, -7n);
+    await assert.rejects(manager.grant(-7n, 10), /already exists/);
+    await assert.rejects(manager.grant(1n, limits.leaseTtlSecondsMax + 1), /too large lease TTL/);
   });
 
   it("revokes an expired lease with one log entry, and not before its TTL has passed", async () => {
-    const { keeper, lessor, pass, kinds } = setUp();
-    await keeper.grant(1n, 5);
+    const { manager, lessor, pass, kinds } = setUp();
+    await manager.grant(1n, 5);
     await pass(4_900);
     assert.equal(lessor.has(1n), true);
     await pass(1_000);
     assert.equal(lessor.has(1n), false);
     assert.equal(kinds("leaseRevoke"), 1);
-    assert.equal(keeper.expiredTotal, 1);
+    assert.equal(manager.expiredTotal, 1);
   });
 
   it("renews a lease without a log entry after the first keep-alive", async () => {
-    const { keeper, lessor, pass, settle, kinds } = setUp();
-    await keeper.grant(1n, 6);
+    const { manager, lessor, pass, settle, kinds } = setUp();
+    await manager.grant(1n, 6);
     for (let i = 0; i < 20; i++) {
       await pass(2_000);
-      assert.equal(await settle(keeper.renew(1n)), 6);
+      assert.equal(await settle(manager.renew(1n)), 6);
     }
     assert.equal(lessor.has(1n), true);
     assert.equal(kinds("leaseFloat"), 1);
   });
 
   it("makes all leases renewed in one event-loop iteration floating with one command", async () => {
-    const { keeper, settle, kinds } = setUp();
-    for (const id of [1n, 2n, 3n]) await keeper.grant(id, 60);
-    const renewals = [1n, 2n, 3n].map((id) => keeper.renew(id));
+    const { manager, settle, kinds } = setUp();
+    for (const id of [1n, 2n, 3n]) await manager.grant(id, 60);
+    const renewals = [1n, 2n, 3n].map((id) => manager.renew(id));
     assert.deepEqual(await settle(Promise.all(renewals)), [60, 60, 60]);
     assert.equal(kinds("leaseFloat"), 1);
   });
 
   it("proposes a lease clock tick once per second only while a lease needs it", async () => {
-    const { keeper, pass, kinds } = setUp();
+    const { manager, pass, kinds } = setUp();
     await pass(5_000);
     assert.equal(kinds("leaseTick"), 0);
-    await keeper.grant(1n, 100);
+    await manager.grant(1n, 100);
     await pass(5_000);
     assert.ok(kinds("leaseTick") >= 4 && kinds("leaseTick") <= 6);
   });
 
   it("returns TTL 0 when renewing an unknown lease or a lease that has just expired", async () => {
-    const { keeper, clock, pass, settle } = setUp();
-    assert.equal(await keeper.renew(99n), 0);
-    await keeper.grant(1n, 2);
+    const { manager, clock, pass, settle } = setUp();
+    assert.equal(await manager.renew(99n), 0);
+    await manager.grant(1n, 2);
     await pass(1_900);
     clock.advance(150);
-    const late = keeper.renew(1n);
+    const late = manager.renew(1n);
     await pass(1_000);
     assert.equal(await settle(late), 0);
   });
 
   it("retries a failed revocation and times out a renewal that waits for it", async () => {
-    const { keeper, lessor, world, pass } = setUp();
-    await keeper.grant(1n, 2);
-    world.refusal = new RequestError("timeout");
+    const { manager, lessor, fixture, pass } = setUp();
+    await manager.grant(1n, 2);
+    fixture.rejection = new RequestError("timeout");
     await pass(2_600);
-    const waiting = keeper.renew(1n);
+    const waiting = manager.renew(1n);
     waiting.catch(() => {});
     await pass(7_200);
     await assert.rejects(waiting, /timed out/);
     assert.equal(lessor.has(1n), true);
-    world.refusal = undefined;
+    fixture.rejection = undefined;
     await pass(8_000);
     assert.equal(lessor.has(1n), false);
   });
 
   it("proposes no further revocations after losing leadership, including queued ones", async () => {
-    const { keeper, pass, world, kinds } = setUp();
-    for (let id = 1n; id <= 40n; id++) await keeper.grant(id, 2);
+    const { manager, pass, fixture, kinds } = setUp();
+    for (let id = 1n; id <= 40n; id++) await manager.grant(id, 2);
     const deposed = createDeferred<never>();
     deposed.promise.catch(() => {});
-    world.underWay = deposed.promise;
+    fixture.gate = deposed.promise;
     await pass(3_000);
     const begun = kinds("leaseRevoke");
     assert.ok(begun > 0 && begun < 40, `${begun} revokes`);
-    keeper.demote();
+    manager.demote();
     deposed.reject(new RequestError("notLeader"));
     await pass(100);
     assert.equal(kinds("leaseRevoke"), begun);
   });
 
   it("does not revoke a new lease that reuses the id of an expired lease queued for revocation", async () => {
-    const { keeper, lessor, proposed, pass, world } = setUp();
+    const { manager, lessor, proposed, pass, fixture } = setUp();
     const ids = Array.from({ length: 40 }, (_, i) => BigInt(i + 1));
-    for (const id of ids) await keeper.grant(id, 2);
+    for (const id of ids) await manager.grant(id, 2);
     const slow = createDeferred<never>();
-    world.underWay = slow.promise;
+    fixture.gate = slow.promise;
     await pass(3_000);
     // While the first revocations are in flight, a client revokes its lease and grants it again with the same
     // id.
@@ -189,22 +189,22 @@ describe("LeaseManager", () => {
     const waiting = ids.find((id) => !begun.includes(id)) as bigint;
     lessor.revoke(waiting);
     lessor.grant(waiting, 60, -1);
-    world.underWay = undefined;
+    fixture.gate = undefined;
     slow.resolve(undefined as never);
     await pass(1_000);
     assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
   });
 
   it("makes a lease floating again if a timed-out tick that fixes its deadline may still be applied", async () => {
-    const { keeper, lessor, proposed, world, pass, settle, kinds } = setUp();
-    await keeper.grant(1n, 10);
-    await settle(keeper.renew(1n));
+    const { manager, lessor, proposed, fixture, pass, settle, kinds } = setUp();
+    await manager.grant(1n, 10);
+    await settle(manager.renew(1n));
     assert.equal(kinds("leaseFloat"), 1);
-    world.refusal = new RequestError("timeout");
+    fixture.rejection = new RequestError("timeout");
     await pass(6_000);
-    world.refusal = undefined;
+    fixture.rejection = undefined;
     const tick = proposed.findLast((command) => command.kind === "leaseTick")!;
-    const renewal = keeper.renew(1n);
+    const renewal = manager.renew(1n);
     lessor.tick(tick);
     assert.equal(await settle(renewal), 10);
     assert.equal(kinds("leaseFloat"), 2);
@@ -213,56 +213,56 @@ describe("LeaseManager", () => {
 
   it("keeps renewing in memory if the tick that would fix the deadline was definitely rejected", async () => {
     for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
-      const { keeper, world, pass, settle, kinds } = setUp();
-      await keeper.grant(1n, 10);
-      await settle(keeper.renew(1n));
-      world.refusal = new RequestError(code);
+      const { manager, fixture, pass, settle, kinds } = setUp();
+      await manager.grant(1n, 10);
+      await settle(manager.renew(1n));
+      fixture.rejection = new RequestError(code);
       await pass(6_000);
       assert.ok(kinds("leaseTick") > 0);
-      world.refusal = undefined;
-      assert.equal(await settle(keeper.renew(1n)), 10, code);
+      fixture.rejection = undefined;
+      assert.equal(await settle(manager.renew(1n)), 10, code);
       assert.equal(kinds("leaseFloat"), 1, code);
     }
   });
 
   it("splits more than leasesPerCommandMax leases over several leaseFloat commands", async () => {
-    const { keeper, lessor, settle, kinds } = setUp();
+    const { manager, lessor, settle, kinds } = setUp();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 60, 0);
-    const answers = await settle(Promise.all(ids.map((id) => keeper.renew(id))));
-    assert.deepEqual(new Set(answers), new Set([60]));
+    const results = await settle(Promise.all(ids.map((id) => manager.renew(id))));
+    assert.deepEqual(new Set(results), new Set([60]));
     assert.equal(kinds("leaseFloat"), 2);
   });
 
   it("on a follower, expires no leases, rejects renewals and grants floating leases", async () => {
-    const { keeper, lessor, pass } = setUp();
-    await keeper.grant(1n, 2);
-    keeper.demote();
+    const { manager, lessor, pass } = setUp();
+    await manager.grant(1n, 2);
+    manager.demote();
     await pass(10_000);
     assert.equal(lessor.has(1n), true);
-    assert.equal((await keeper.grant(2n, 10)).id, 2n);
+    assert.equal((await manager.grant(2n, 10)).id, 2n);
     const granted = [...lessor.openSnapshot().leases].find(({ id }) => id === 2n);
     assert.deepEqual(granted, { id: 2n, ttlSeconds: 10, deadlineMs: undefined });
-    await assert.rejects(keeper.renew(1n), /not a primary lessor/);
+    await assert.rejects(manager.renew(1n), /not a primary lessor/);
   });
 
   it("completes a renewal only if a quorum confirms its leadership", async () => {
-    const { keeper, settle, world } = setUp();
-    await keeper.grant(1n, 10);
-    await settle(keeper.renew(1n));
-    world.lost = new RequestError("leaderChanged");
-    await assert.rejects(settle(keeper.renew(1n)), /leader changed/);
-    await assert.rejects(settle(keeper.renew(7n)), /leader changed/);
-    world.lost = undefined;
-    assert.equal(await settle(keeper.renew(1n)), 10);
+    const { manager, settle, fixture } = setUp();
+    await manager.grant(1n, 10);
+    await settle(manager.renew(1n));
+    fixture.lost = new RequestError("leaderChanged");
+    await assert.rejects(settle(manager.renew(1n)), /leader changed/);
+    await assert.rejects(settle(manager.renew(7n)), /leader changed/);
+    fixture.lost = undefined;
+    assert.equal(await settle(manager.renew(1n)), 10);
   });
 
   it("counts the full TTL from the renewal's response, however slow the quorum was", async () => {
-    const { keeper, lessor, world, pass, settle } = setUp();
-    await keeper.grant(1n, 4);
+    const { manager, lessor, fixture, pass, settle } = setUp();
+    await manager.grant(1n, 4);
     const confirmed = createDeferred<void>();
-    world.confirmation = confirmed.promise;
-    const renewal = keeper.renew(1n);
+    fixture.confirmation = confirmed.promise;
+    const renewal = manager.renew(1n);
     await pass(3_000);
     confirmed.resolve();
     assert.equal(await settle(renewal), 4);
@@ -273,12 +273,12 @@ describe("LeaseManager", () => {
   });
 
   it("preserves the full TTL across a leader change if a tick fixed the deadline during the renewal", async () => {
-    const { clock, keeper, lessor, world, pass, settle, kinds } = setUp();
-    await keeper.grant(1n, 20);
-    await settle(keeper.renew(1n));
+    const { clock, manager, lessor, fixture, pass, settle, kinds } = setUp();
+    await manager.grant(1n, 20);
+    await settle(manager.renew(1n));
     const confirmed = createDeferred<void>();
-    world.confirmation = confirmed.promise;
-    const renewal = keeper.renew(1n);
+    fixture.confirmation = confirmed.promise;
+    const renewal = manager.renew(1n);
     await pass(9_500);
     assert.equal(lessor.openSnapshot().leases[Symbol.iterator]().next().value?.deadlineMs, 20_000);
     confirmed.resolve();
@@ -290,64 +290,64 @@ describe("LeaseManager", () => {
   });
 
   it("resets floating leases to their full TTL only when promoted in a new term", async () => {
-    const { keeper, clock, settle, lessor } = setUp();
-    await keeper.grant(1n, 10);
-    await settle(keeper.renew(1n));
+    const { manager, clock, settle, lessor } = setUp();
+    await manager.grant(1n, 10);
+    await settle(manager.renew(1n));
     clock.advance(3_000);
-    keeper.promote(1);
+    manager.promote(1);
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 7);
-    keeper.promote(2);
+    manager.promote(2);
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 10);
   });
 
   it("eventually revokes all leases if more than leaseRevokesPerScanMax expire together", async () => {
-    const { keeper, lessor, pass } = setUp();
+    const { manager, lessor, pass } = setUp();
     const count = limits.leaseRevokesPerScanMax + 100;
-    for (let i = 1; i <= count; i++) await keeper.grant(BigInt(i), 2);
+    for (let i = 1; i <= count; i++) await manager.grant(BigInt(i), 2);
     await pass(10_000);
     assert.equal(lessor.size, 0);
-    assert.equal(keeper.expiredTotal, count);
+    assert.equal(manager.expiredTotal, count);
   });
 
   it("yields to the event loop while taking over or listing many leases, and runs one listing at a time", async () => {
-    const { keeper, lessor, clock } = setUp();
+    const { manager, lessor, clock } = setUp();
     for (let i = 1; i <= 20_000; i++) lessor.grant(BigInt(i), 10, -1);
     const defer = clock.defer.bind(clock);
-    let turns = 1;
+    let iterations = 1;
     clock.defer = (fn) => {
-      turns++;
+      iterations++;
       defer(fn);
     };
-    keeper.promote(2);
+    manager.promote(2);
     clock.runDeferred();
     assert.equal(lessor.takeOver(0), false);
-    assert.ok(turns >= 4, `${turns} event-loop iterations`);
-    const first = keeper.leases();
+    assert.ok(iterations >= 4, `${iterations} event-loop iterations`);
+    const first = manager.leases();
     const others: Promise<bigint[]>[] = [];
     let isListed = false;
     first.then(() => {
       isListed = true;
     });
-    for (turns = 0; !isListed; turns++) {
-      if (turns === 1) others.push(keeper.leases(), keeper.leases());
+    for (iterations = 0; !isListed; iterations++) {
+      if (iterations === 1) others.push(manager.leases(), manager.leases());
       clock.runDeferred();
       await new Promise((resolve) => setImmediate(resolve));
     }
-    assert.ok(turns > 10, `${turns} event-loop iterations`);
+    assert.ok(iterations > 10, `${iterations} event-loop iterations`);
     assert.equal((await first).length, 20_000);
     assert.equal(others[0], others[1], "calls made during a listing share the next one");
     assert.notEqual(others[0], first);
   });
 
   it("revokes leases and proposes ticks in a new leadership epoch even if old proposals never complete", async () => {
-    const { keeper, lessor, pass, world, kinds } = setUp();
-    for (let id = 1n; id <= 20n; id++) await keeper.grant(id, 2);
-    await keeper.grant(99n, 60);
-    world.underWay = new Promise(() => {});
+    const { manager, lessor, pass, fixture, kinds } = setUp();
+    for (let id = 1n; id <= 20n; id++) await manager.grant(id, 2);
+    await manager.grant(99n, 60);
+    fixture.gate = new Promise(() => {});
     await pass(3_000);
-    world.underWay = undefined;
-    keeper.demote();
-    keeper.promote(2);
+    fixture.gate = undefined;
+    manager.demote();
+    manager.promote(2);
     const ticks = kinds("leaseTick");
     await pass(3_000);
     assert.equal(lessor.size, 1);
@@ -355,18 +355,18 @@ describe("LeaseManager", () => {
   });
 
   it("returns a lease's remaining time and lists leases by remaining time", async () => {
-    const { keeper, pass, settle } = setUp();
-    await keeper.grant(1n, 100);
-    await keeper.grant(2n, 10);
+    const { manager, pass, settle } = setUp();
+    await manager.grant(1n, 100);
+    await manager.grant(2n, 10);
     await pass(3_000);
-    assert.deepEqual(await keeper.timeToLive(1n, true), {
+    assert.deepEqual(await manager.timeToLive(1n, true), {
       header: undefined,
       id: 1n,
       ttl: 97,
       grantedTtl: 100,
       keys: [],
     });
-    assert.equal((await keeper.timeToLive(3n, false)).ttl, -1);
-    assert.deepEqual(await settle(keeper.leases()), [2n, 1n]);
+    assert.equal((await manager.timeToLive(3n, false)).ttl, -1);
+    assert.deepEqual(await settle(manager.leases()), [2n, 1n]);
   });
 });

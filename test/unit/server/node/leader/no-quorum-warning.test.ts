@@ -10,24 +10,24 @@ const members = [1n, 2n, 3n].map((id) => ({
 
 describe("NoQuorumWarning", () => {
   const clock = new SimClock();
-  const said: { text: string; missing: unknown }[] = [];
+  const logged: { text: string; missing: unknown }[] = [];
   const connected = new Set<bigint>();
   let hasLeader = true;
-  const notice = new NoQuorumWarning({
+  const warning = new NoQuorumWarning({
     memberId: 1n,
     clock,
-    log: { ...silentLogger, warn: (text, facts) => said.push({ text, missing: facts?.["missing"] }) },
+    log: { ...silentLogger, warn: (text, fields) => logged.push({ text, missing: fields?.["missing"] }) },
     members: () => members,
     hasLeader: () => hasLeader,
     isConnected: (id) => connected.has(id),
   });
   const pass = (durationMs: number): number => {
-    said.length = 0;
+    logged.length = 0;
     for (let ms = 0; ms < durationMs; ms += 100) {
       clock.advance(100);
-      notice.tick();
+      warning.tick();
     }
-    return said.length;
+    return logged.length;
   };
 
   it("logs the unreachable members and the recovery options every ten seconds without a quorum", () => {
@@ -35,12 +35,12 @@ describe("NoQuorumWarning", () => {
     hasLeader = false;
     assert.equal(pass(9_900), 0, "no warning in the first ten seconds");
     assert.equal(pass(30_000), 3);
-    assert.match(said[0]!.text, /^no quorum: 2 of 3 voting members are needed, and 1 can be reached\./);
+    assert.match(logged[0]!.text, /^no quorum: 2 of 3 voting members are needed, and 1 can be reached\./);
     assert.match(
-      said[0]!.text,
+      logged[0]!.text,
       /--force-new-cluster, or save its data with: metastore snapshot save FILE --data-dir DIR$/,
     );
-    assert.deepEqual(said[0]!.missing, ["m2 at http://h:2", "m3 at http://h:3"]);
+    assert.deepEqual(logged[0]!.missing, ["m2 at http://h:2", "m3 at http://h:3"]);
     connected.add(3n);
     assert.equal(pass(30_000), 0, "no warning while a quorum is reachable");
   });

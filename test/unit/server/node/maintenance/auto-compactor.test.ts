@@ -12,17 +12,17 @@ const minuteMs = 60_000;
 function setUp(policy: AutoCompactionPolicy) {
   const clock = new SimClock();
   const compacted: number[] = [];
-  const world = {
+  const fixture = {
     memberId: 1n,
     leaderId: 1n,
     kv: { currentRevision: 1, compactRevision: 0 },
     error: undefined as Error | undefined,
   };
-  const node = Object.assign(world, {
+  const node = Object.assign(fixture, {
     propose: async (command: { kind: string; request?: { revision: number } }) => {
-      if (world.error !== undefined) throw world.error;
-      world.kv.compactRevision = command.request!.revision;
-      compacted.push(world.kv.compactRevision);
+      if (fixture.error !== undefined) throw fixture.error;
+      fixture.kv.compactRevision = command.request!.revision;
+      compacted.push(fixture.kv.compactRevision);
     },
   });
   const compactor = new AutoCompactor(node as never, policy, clock, silentLogger);
@@ -30,22 +30,22 @@ function setUp(policy: AutoCompactionPolicy) {
   /** Advances the clock, with one write per minute. */
   const pass = async (minutes: number) => {
     for (let i = 0; i < minutes; i++) {
-      world.kv.currentRevision++;
+      fixture.kv.currentRevision++;
       clock.advance(minuteMs);
       await Promise.resolve();
     }
   };
-  return { world, compacted, pass, compactor };
+  return { fixture, compacted, pass, compactor };
 }
 
 describe("AutoCompactor", () => {
   it("in periodic mode, keeps one retention period of history and compacts five times per period", async () => {
-    const { world, compacted, pass } = setUp({ kind: "periodic", retentionMs: 10 * minuteMs });
+    const { fixture, compacted, pass } = setUp({ kind: "periodic", retentionMs: 10 * minuteMs });
     await pass(9);
     assert.deepEqual(compacted, []);
     await pass(1);
     // Revision 1 was current at the start, ten minutes and ten writes ago.
-    assert.deepEqual([compacted, world.kv.currentRevision], [[1], 11]);
+    assert.deepEqual([compacted, fixture.kv.currentRevision], [[1], 11]);
     await pass(10);
     assert.deepEqual(compacted, [1, 3, 5, 7, 9, 11]);
   });
@@ -59,10 +59,10 @@ describe("AutoCompactor", () => {
   });
 
   it("does not compact the same revision again while there are no writes", async () => {
-    const { world, compacted, pass } = setUp({ kind: "periodic", retentionMs: 10 * minuteMs });
+    const { fixture, compacted, pass } = setUp({ kind: "periodic", retentionMs: 10 * minuteMs });
     await pass(5);
     for (let i = 0; i < 60; i++) {
-      world.kv.currentRevision--;
+      fixture.kv.currentRevision--;
       await pass(1);
     }
     assert.deepEqual(compacted, [1, 3, 5, 6]);
@@ -81,13 +81,13 @@ describe("AutoCompactor", () => {
     [100_000, 20_000],
   ] as const) {
     it(`compacts early once history exceeds a retention of ${retentionRevisions} by ${beyondMax} revisions`, async () => {
-      const { world, compacted, pass } = setUp({ kind: "revision", retentionRevisions });
-      world.kv.currentRevision = retentionRevisions + beyondMax - 2;
+      const { fixture, compacted, pass } = setUp({ kind: "revision", retentionRevisions });
+      fixture.kv.currentRevision = retentionRevisions + beyondMax - 2;
       await pass(1);
       assert.deepEqual(compacted, []);
       await pass(1);
       assert.deepEqual(compacted, [beyondMax]);
-      world.kv.currentRevision += beyondMax - 2;
+      fixture.kv.currentRevision += beyondMax - 2;
       await pass(1);
       assert.equal(compacted.length, 1);
       await pass(1);
@@ -96,23 +96,23 @@ describe("AutoCompactor", () => {
   }
 
   it("does not compact on a follower or after stop()", async () => {
-    const { world, compacted, pass, compactor } = setUp({ kind: "revision", retentionRevisions: 3 });
-    world.leaderId = 2n;
+    const { fixture, compacted, pass, compactor } = setUp({ kind: "revision", retentionRevisions: 3 });
+    fixture.leaderId = 2n;
     await pass(10);
     assert.deepEqual(compacted, []);
-    world.leaderId = 1n;
+    fixture.leaderId = 1n;
     compactor.stop();
     await pass(10);
     assert.deepEqual(compacted, []);
   });
 
   it("continues after a failed compaction and after an already-compacted error", async () => {
-    const { world, compacted, pass } = setUp({ kind: "revision", retentionRevisions: 1 });
-    world.error = new RequestError("timeout");
+    const { fixture, compacted, pass } = setUp({ kind: "revision", retentionRevisions: 1 });
+    fixture.error = new RequestError("timeout");
     await pass(5);
-    world.error = new RequestError("compacted");
+    fixture.error = new RequestError("compacted");
     await pass(5);
-    world.error = undefined;
+    fixture.error = undefined;
     await pass(5);
     assert.deepEqual(compacted, [15]);
   });

@@ -5,7 +5,7 @@ import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { CorruptionCheck } from "../../../../../src/server/node/maintenance/corruption-check.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
-interface Answer {
+interface HashResponse {
   readonly hash: number;
   readonly compactRevision: number;
 }
@@ -14,18 +14,18 @@ interface Answer {
  * Creates the check on member 1, the leader. `others` holds each peer's response, or undefined for a peer
  * that times out.
  */
-function setUp(others: Record<string, Answer | undefined>) {
+function setUp(others: Record<string, HashResponse | undefined>) {
   const clock = new SimClock();
   const raised: bigint[] = [];
-  const asked: number[] = [];
-  const world = {
+  const requested: number[] = [];
+  const fixture = {
     memberId: 1n,
     leaderId: 1n,
     kv: {
       currentRevision: 50,
       compactRevision: 20,
       hashKv: async (hashRevision: number) => {
-        asked.push(hashRevision);
+        requested.push(hashRevision);
         return { hash: 7, compactRevision: 20, hashRevision };
       },
     },
@@ -33,20 +33,20 @@ function setUp(others: Record<string, Answer | undefined>) {
     alarms: () => raised.map((memberId) => ({ memberId, alarm: alarmType.corrupt })),
     readBarrier: async () => {},
     hashOf: async (member: bigint, hashRevision: number) => {
-      const answer = others[String(member)];
-      if (answer === undefined) throw new RequestError("timeout");
-      return { ...answer, hashRevision };
+      const response = others[String(member)];
+      if (response === undefined) throw new RequestError("timeout");
+      return { ...response, hashRevision };
     },
     propose: async ({ request }: { request: { memberId: bigint } }) => {
       raised.push(request.memberId);
     },
   };
-  const check = new CorruptionCheck(world as never, clock, silentLogger);
+  const check = new CorruptionCheck(fixture as never, clock, silentLogger);
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms);
     for (let i = 0; i < 50; i++) await Promise.resolve();
   };
-  return { world, raised, asked, check, pass };
+  return { fixture, raised, requested, check, pass };
 }
 
 const same = { hash: 7, compactRevision: 20 };
@@ -61,12 +61,12 @@ describe("CorruptionCheck", () => {
   });
 
   it("raises no alarm for a member that was removed during the comparison", async () => {
-    const { check, raised, world } = setUp({ 2: same, 3: other });
-    const { hashOf } = world;
-    world.hashOf = async (...asked) => {
-      const answer = await hashOf(...asked);
-      world.members = () => [{ id: 1n }, { id: 2n }];
-      return answer;
+    const { check, raised, fixture } = setUp({ 2: same, 3: other });
+    const { hashOf } = fixture;
+    fixture.hashOf = async (...requested) => {
+      const response = await hashOf(...requested);
+      fixture.members = () => [{ id: 1n }, { id: 2n }];
+      return response;
     };
     await check.compareContent();
     assert.deepEqual(raised, []);
@@ -101,56 +101,56 @@ describe("CorruptionCheck", () => {
   });
 
   it("raises no alarm if a compaction reaches the compared revision during the check", async () => {
-    const { check, raised, world } = setUp({ 2: same, 3: other });
-    const { hashOf } = world;
-    world.hashOf = async (...asked) => {
-      world.kv.compactRevision = 50;
-      return await hashOf(...asked);
+    const { check, raised, fixture } = setUp({ 2: same, 3: other });
+    const { hashOf } = fixture;
+    fixture.hashOf = async (...requested) => {
+      fixture.kv.compactRevision = 50;
+      return await hashOf(...requested);
     };
     await check.compareContent();
     assert.deepEqual(raised, []);
   });
 
   it("retries the startup check after a leader change, but not after a stop", async () => {
-    const { check, world, pass } = setUp({ 2: same, 3: same });
-    let asked = 0;
-    world.readBarrier = async () => {
-      if (++asked < 3) throw new RequestError("leaderChanged");
+    const { check, fixture, pass } = setUp({ 2: same, 3: same });
+    let requested = 0;
+    fixture.readBarrier = async () => {
+      if (++requested < 3) throw new RequestError("leaderChanged");
     };
     const serves = check.assertMatchesPeers();
     for (let i = 0; i < 3; i++) await pass(100);
     await serves;
-    world.readBarrier = () => Promise.reject(new RequestError("stopped"));
+    fixture.readBarrier = () => Promise.reject(new RequestError("stopped"));
     await assert.rejects(check.assertMatchesPeers(), { code: "stopped" });
   });
 
   it("repeats the check of a compaction until every member has been compared", async () => {
-    const others: Record<string, Answer | undefined> = { 2: same, 3: undefined };
-    const { check, asked, world, pass } = setUp(others);
+    const others: Record<string, HashResponse | undefined> = { 2: same, 3: undefined };
+    const { check, requested, fixture, pass } = setUp(others);
     check.start({ contentMs: 0, compactionMs: 60_000 });
     await pass(60_000);
     others["3"] = same;
     await pass(60_000);
     await pass(60_000);
-    assert.deepEqual(asked, [20, 20]);
-    world.kv.compactRevision = 40;
+    assert.deepEqual(requested, [20, 20]);
+    fixture.kv.compactRevision = 40;
     await pass(60_000);
-    assert.deepEqual(asked, [20, 20, 40]);
+    assert.deepEqual(requested, [20, 20, 40]);
     check.stop();
   });
 
   it("runs periodically on the leader only, and continues after a failed check", async () => {
-    const { check, asked, world, pass } = setUp({ 2: same });
+    const { check, requested, fixture, pass } = setUp({ 2: same });
     check.start({ contentMs: 1_000, compactionMs: 0 });
-    world.leaderId = 2n;
+    fixture.leaderId = 2n;
     await pass(1_000);
-    assert.deepEqual(asked, []);
-    world.leaderId = 1n;
-    world.readBarrier = () => Promise.reject(new RequestError("timeout"));
+    assert.deepEqual(requested, []);
+    fixture.leaderId = 1n;
+    fixture.readBarrier = () => Promise.reject(new RequestError("timeout"));
     await pass(1_000);
-    world.readBarrier = async () => {};
+    fixture.readBarrier = async () => {};
     await pass(1_000);
-    assert.deepEqual(asked, [50]);
+    assert.deepEqual(requested, [50]);
     check.stop();
   });
 });

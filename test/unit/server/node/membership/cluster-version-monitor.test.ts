@@ -6,31 +6,31 @@ import { SimClock } from "../../../../simulation/environment/clock.ts";
 describe("ClusterVersionMonitor", () => {
   it("polls immediately and periodically, and records each new version in the data directory", async () => {
     const clock = new SimClock();
-    const node = { clusterVersion: 0, looks: 0, raiseClusterVersion: () => void node.looks++ };
-    const marks: number[] = [];
+    const node = { clusterVersion: 0, polls: 0, raiseClusterVersion: () => void node.polls++ };
+    const recorded: number[] = [];
     const warnings: string[] = [];
-    const keeper = new ClusterVersionMonitor(node, {
+    const monitor = new ClusterVersionMonitor(node, {
       clock,
       log: { ...silentLogger, warn: (text) => void warnings.push(text) },
       recordVersion: async (version) => {
-        marks.push(version);
+        recorded.push(version);
         if (version === 2) throw new Error("the disk is full");
       },
     });
-    keeper.start();
-    assert.equal(node.looks, 1);
+    monitor.start();
+    assert.equal(node.polls, 1);
     node.clusterVersion = 1;
     clock.advance(250);
-    assert.deepEqual([node.looks > 1, marks], [true, [1]]);
+    assert.deepEqual([node.polls > 1, recorded], [true, [1]]);
     node.clusterVersion = 2;
     clock.advance(250);
     await new Promise((resolve) => setImmediate(resolve));
-    assert.deepEqual([marks, warnings.length], [[1, 2], 1]);
+    assert.deepEqual([recorded, warnings.length], [[1, 2], 1]);
     node.clusterVersion = 3;
-    await keeper.stop();
-    assert.deepEqual(marks, [1, 2, 3], "stop() records a version that changed since the last poll");
-    const { looks } = node;
+    await monitor.stop();
+    assert.deepEqual(recorded, [1, 2, 3], "stop() records a version that changed since the last poll");
+    const { polls } = node;
     clock.advance(1_000);
-    assert.equal(node.looks, looks);
+    assert.equal(node.polls, polls);
   });
 });

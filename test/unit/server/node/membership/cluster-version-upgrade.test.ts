@@ -10,7 +10,7 @@ const NEVER_STARTED = 4n;
  * Creates the upgrade on member 1, the leader. `known` holds the newest version that each connected peer
  * supports.
  */
-function worldOf(others: readonly bigint[], known: Readonly<Record<string, number>> = {}) {
+function setUp(others: readonly bigint[], known: Readonly<Record<string, number>> = {}) {
   const { membership } = createState();
   for (const nodeId of [1n, ...others]) {
     const type = nodeId === 3n ? confChangeType.addLearnerNode : confChangeType.addNode;
@@ -18,86 +18,86 @@ function worldOf(others: readonly bigint[], known: Readonly<Record<string, numbe
     if (nodeId !== NEVER_STARTED) membership.setAttributes(nodeId, `m${nodeId}`, []);
   }
   const state = { membership, clusterVersion: clusterVersionKnown - 2 };
-  const world = {
+  const fixture = {
     state,
     raw: { isLeader: true, hasPendingConfChange: false },
     known: new Map(Object.entries(known).map(([id, version]) => [BigInt(id), version])),
     proposed: [] as number[],
-    answer: Promise.resolve(),
+    result: Promise.resolve(),
   };
-  const agreement = new ClusterVersionUpgrade({
+  const upgrade = new ClusterVersionUpgrade({
     memberId: 1n,
-    raw: world.raw,
+    raw: fixture.raw,
     state,
-    versionKnown: (id) => world.known.get(id),
+    versionKnown: (id) => fixture.known.get(id),
     propose: (version) => {
-      world.proposed.push(version);
-      return world.answer;
+      fixture.proposed.push(version);
+      return fixture.result;
     },
   });
-  return { ...world, world, agreement };
+  return { ...fixture, fixture, upgrade };
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe("ClusterVersionUpgrade", () => {
   it("proposes the newest version immediately in a single-member cluster", () => {
-    const { agreement, proposed } = worldOf([]);
-    agreement.proposeIfSupported();
+    const { upgrade, proposed } = setUp([]);
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("proposes nothing while any member, including a learner, is down or runs an older build", () => {
-    const { agreement, proposed, known } = worldOf([2n, 3n], { 2: clusterVersionKnown });
-    agreement.proposeIfSupported();
+    const { upgrade, proposed, known } = setUp([2n, 3n], { 2: clusterVersionKnown });
+    upgrade.proposeIfSupported();
     known.set(3n, clusterVersionKnown - 2);
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, []);
     known.set(3n, clusterVersionKnown + 1);
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("does not wait for a member that has never started, unless it is connected with an older build", () => {
-    const { agreement, proposed, known } = worldOf([2n, NEVER_STARTED], { 2: clusterVersionKnown });
+    const { upgrade, proposed, known } = setUp([2n, NEVER_STARTED], { 2: clusterVersionKnown });
     known.set(NEVER_STARTED, clusterVersionKnown - 2);
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, []);
     known.delete(NEVER_STARTED);
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
   it("proposes the newest version that the oldest member supports", () => {
-    const { agreement, proposed } = worldOf([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
-    agreement.proposeIfSupported();
+    const { upgrade, proposed } = setUp([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown - 1]);
   });
 
   it("proposes only on the leader and not during a membership change", () => {
-    const { agreement, proposed, raw } = worldOf([]);
+    const { upgrade, proposed, raw } = setUp([]);
     raw.isLeader = false;
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     Object.assign(raw, { isLeader: true, hasPendingConfChange: true });
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.deepEqual(proposed, []);
     raw.hasPendingConfChange = false;
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.equal(proposed.length, 1);
   });
 
   it("keeps one proposal in flight, retries after a failure, and stops at the newest version", async () => {
-    const { agreement, proposed, world, state } = worldOf([]);
-    world.answer = Promise.reject(new Error("no longer the leader"));
-    agreement.proposeIfSupported();
-    agreement.proposeIfSupported();
+    const { upgrade, proposed, fixture, state } = setUp([]);
+    fixture.result = Promise.reject(new Error("no longer the leader"));
+    upgrade.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.equal(proposed.length, 1);
-    await turn();
-    agreement.proposeIfSupported();
+    await nextIteration();
+    upgrade.proposeIfSupported();
     assert.equal(proposed.length, 2);
-    await turn();
+    await nextIteration();
     state.clusterVersion = clusterVersionKnown;
-    agreement.proposeIfSupported();
+    upgrade.proposeIfSupported();
     assert.equal(proposed.length, 2);
   });
 });

@@ -20,13 +20,13 @@ const members = [1n, 2n, 3n].map(
 );
 const entry = (index: number, term: number) => ({ index, term, type: 0, data: new Uint8Array(0) }) as const;
 
-function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: number } = {}) {
+function setUp(options: { readonly snapshotIndex?: number; readonly commit?: number } = {}) {
   const { snapshotIndex = 0, commit = 0 } = options;
   const state = createState();
   state.membership.restore({ members, removed: [], pendingVoters: [] });
   const log = new MemoryLog();
   if (snapshotIndex > 0) log.reset(snapshotIndex, 4);
-  const past = new IdentityChecks({
+  const checks = new IdentityChecks({
     ...{ memberId: 1n, state, log },
     recovered: {
       hardState: { commit },
@@ -34,76 +34,76 @@ function pastOf(options: { readonly snapshotIndex?: number; readonly commit?: nu
       snapshot: snapshotIndex === 0 ? undefined : { index: snapshotIndex },
     },
   });
-  return { past, state, log };
+  return { checks, state, log };
 }
 
 describe("IdentityChecks", () => {
   it("derives fingerprintOnDisk from the first command in the log, even if it is uncommitted", () => {
-    const { past, log } = pastOf();
-    assert.equal(past.fingerprintOnDisk, undefined);
+    const { checks, log } = setUp();
+    assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
-    assert.equal(past.fingerprintOnDisk, undefined);
+    assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([{ ...entry(3, 2), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
-    assert.equal(past.fingerprintOnDisk, clusterFingerprintOf(id));
-    assert.equal(past.clusterFingerprint, "");
+    assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
+    assert.equal(checks.clusterFingerprint, "");
   });
 
   it("has no fingerprint after a restore until a command enters the log", () => {
-    const { past, log } = pastOf({ snapshotIndex: 9 });
-    assert.ok(past.isRestored && past.fingerprintOnDisk === undefined);
+    const { checks, log } = setUp({ snapshotIndex: 9 });
+    assert.ok(checks.isRestored && checks.fingerprintOnDisk === undefined);
     log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
-    assert.equal(past.fingerprintOnDisk, clusterFingerprintOf(id));
+    assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
   });
 
   it("uses the state machine's fingerprint once a command has been applied", () => {
-    const { past, state } = pastOf({ snapshotIndex: 9 });
+    const { checks, state } = setUp({ snapshotIndex: 9 });
     state.recordCommandId(id);
     assert.ok(
-      !past.isRestored &&
-        past.clusterFingerprint === clusterFingerprintOf(id) &&
-        past.fingerprintOnDisk === past.clusterFingerprint,
+      !checks.isRestored &&
+        checks.clusterFingerprint === clusterFingerprintOf(id) &&
+        checks.fingerprintOnDisk === checks.clusterFingerprint,
     );
   });
 
   it("treats a peer as started if the applied membership has its name", () => {
-    const { past, state } = pastOf();
-    assert.ok(!past.hasStarted(2n));
+    const { checks, state } = setUp();
+    assert.ok(!checks.hasStarted(2n));
     state.membership.setAttributes(2n, "m2", []);
-    assert.ok(past.hasStarted(2n));
-    assert.ok(!past.hasStarted(9n));
+    assert.ok(checks.hasStarted(2n));
+    assert.ok(!checks.hasStarted(9n));
   });
 
   it("treats a peer as started while an unapplied entry has its name, until that entry is overwritten", () => {
-    const { past, log } = pastOf();
+    const { checks, log } = setUp();
     const command = { kind: "memberAttributes", memberId: 2n, name: "m2", clientUrls: [] } as const;
     log.append([entry(1, 2), { ...entry(2, 2), data: encodeCommand(id, command) }]);
-    assert.ok(past.hasStarted(2n) && !past.hasStarted(3n));
+    assert.ok(checks.hasStarted(2n) && !checks.hasStarted(3n));
     log.append([entry(2, 3)]);
-    assert.ok(!past.hasStarted(2n));
+    assert.ok(!checks.hasStarted(2n));
   });
 
   it("reports isReplayed once the commit index found at startup is applied", () => {
-    const { past, state } = pastOf({ commit: 2 });
-    assert.ok(!past.isReplayed);
+    const { checks, state } = setUp({ commit: 2 });
+    assert.ok(!checks.isReplayed);
     state.beginEntry({ index: 2, term: 2 });
-    assert.ok(past.isReplayed);
+    assert.ok(checks.isReplayed);
   });
 
   it("does not report isEmpty while the log has unapplied entries", () => {
-    const { past, state, log } = pastOf();
+    const { checks, state, log } = setUp();
     log.append([entry(1, 2)]);
-    assert.ok(!past.isEmpty);
+    assert.ok(!checks.isEmpty);
     state.beginEntry({ index: 1, term: 2 });
-    assert.ok(past.isEmpty);
+    assert.ok(checks.isEmpty);
   });
 
   it("reports isOnlyVoterWithout only for a sole voter whose log never mentions the peer", () => {
-    const { past, state, log } = pastOf();
-    assert.ok(!past.isOnlyVoterWithout(9n) && !past.hasRemovedMembers);
+    const { checks, state, log } = setUp();
+    assert.ok(!checks.isOnlyVoterWithout(9n) && !checks.hasRemovedMembers);
     state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });
-    assert.ok(past.isOnlyVoterWithout(9n) && !past.isOnlyVoterWithout(2n) && past.hasRemovedMembers);
+    assert.ok(checks.isOnlyVoterWithout(9n) && !checks.isOnlyVoterWithout(2n) && checks.hasRemovedMembers);
     const change = { type: confChangeType.addNode, nodeId: 4n, context: encodePeerUrls(["http://m4:2380"]) };
     log.append([{ ...entry(1, 2), type: entryType.confChange, data: encodeConfChange(change) }]);
-    assert.ok(!past.isOnlyVoterWithout(4n) && !past.isOnlyVoterWithout(9n));
+    assert.ok(!checks.isOnlyVoterWithout(4n) && !checks.isOnlyVoterWithout(9n));
   });
 });

@@ -11,78 +11,87 @@ import { createState } from "../../../../simulation/members/state-member.ts";
  */
 function setUp() {
   const { membership } = createState();
-  const toBe = { peerUrls: ["http://m2:2380"], isPromotion: false, learnersMax: 0, isPendingVoter: true };
+  const pendingVoter = {
+    peerUrls: ["http://m2:2380"],
+    isPromotion: false,
+    learnersMax: 0,
+    isPendingVoter: true,
+  };
   const promotion = { peerUrls: [], isPromotion: true, learnersMax: 0, isPendingVoter: false };
   const { addNode, addLearnerNode } = confChangeType;
   membership.applyConfChange({ type: addNode, nodeId: 1n, context: encodePeerUrls(["http://m1:2380"]) });
-  membership.applyConfChange({ type: addLearnerNode, nodeId: 2n, context: encodeProposedChange(toBe) });
+  membership.applyConfChange({
+    type: addLearnerNode,
+    nodeId: 2n,
+    context: encodeProposedChange(pendingVoter),
+  });
   membership.setAttributes(2n, "m2", []);
-  const world = { match: 100, isConnected: true, promoted: 0, failure: undefined as Error | undefined };
+  const fixture = { match: 100, isConnected: true, promoted: 0, failure: undefined as Error | undefined };
   const raw = {
     ...{ isLeader: true, hasPendingConfChange: false, committed: 100 },
-    status: () => ({ peers: [{ id: 2n, match: world.match }] }) as unknown as RaftStatus,
+    status: () => ({ peers: [{ id: 2n, match: fixture.match }] }) as unknown as RaftStatus,
   };
   const voters = new LearnerAutoPromotion({
     raw,
     membership,
-    isConnected: () => world.isConnected,
+    isConnected: () => fixture.isConnected,
     promote: async () => {
-      world.promoted++;
-      if (world.failure !== undefined) throw world.failure;
+      fixture.promoted++;
+      if (fixture.failure !== undefined) throw fixture.failure;
       const context = encodeProposedChange(promotion);
       membership.applyConfChange({ type: addNode, nodeId: 2n, context });
     },
     log: silentLogger,
   });
-  const looks = async (): Promise<number> => {
+  const runChecks = async (): Promise<number> => {
     for (let i = 0; i < 3; i++) {
       voters.promoteCaughtUp();
       await new Promise((resolve) => setImmediate(resolve));
     }
-    return world.promoted;
+    return fixture.promoted;
   };
-  return { world, raw, membership, looks };
+  return { fixture, raw, membership, runChecks };
 }
 
 describe("LearnerAutoPromotion", () => {
   it("promotes a pending voter that has caught up", async () => {
-    const { looks, membership } = setUp();
-    assert.equal(await looks(), 1);
+    const { runChecks, membership } = setUp();
+    assert.equal(await runChecks(), 1);
     assert.equal(membership.get(2n)?.isLearner, false);
   });
 
   it("does not promote a learner that lags, is disconnected or has not started, nor on a follower or during another change", async () => {
-    const { world, raw, looks, membership } = setUp();
-    world.match = 99;
-    assert.equal(await looks(), 0);
-    Object.assign(world, { match: 100, isConnected: false });
-    assert.equal(await looks(), 0);
-    world.isConnected = true;
+    const { fixture, raw, runChecks, membership } = setUp();
+    fixture.match = 99;
+    assert.equal(await runChecks(), 0);
+    Object.assign(fixture, { match: 100, isConnected: false });
+    assert.equal(await runChecks(), 0);
+    fixture.isConnected = true;
     membership.setAttributes(2n, "", []);
-    assert.equal(await looks(), 0);
+    assert.equal(await runChecks(), 0);
     membership.setAttributes(2n, "m2", []);
     raw.isLeader = false;
-    assert.equal(await looks(), 0);
+    assert.equal(await runChecks(), 0);
     Object.assign(raw, { isLeader: true, hasPendingConfChange: true });
-    assert.equal(await looks(), 0);
+    assert.equal(await runChecks(), 0);
     raw.hasPendingConfChange = false;
-    assert.equal(await looks(), 1);
+    assert.equal(await runChecks(), 1);
   });
 
   it("waits until the learner reaches the commit index of the previous check", async () => {
-    const { world, raw, looks } = setUp();
+    const { fixture, raw, runChecks } = setUp();
     raw.committed = 200;
-    assert.equal(await looks(), 0);
-    world.match = 200;
-    assert.equal(await looks(), 1);
+    assert.equal(await runChecks(), 0);
+    fixture.match = 200;
+    assert.equal(await runChecks(), 1);
   });
 
   it("retries at a later check if the promotion is rejected", async () => {
-    const { world, looks, membership } = setUp();
-    world.failure = new Error("another change is in progress");
-    assert.equal(await looks(), 2);
-    world.failure = undefined;
-    await looks();
+    const { fixture, runChecks, membership } = setUp();
+    fixture.failure = new Error("another change is in progress");
+    assert.equal(await runChecks(), 2);
+    fixture.failure = undefined;
+    await runChecks();
     assert.equal(membership.get(2n)?.isLearner, false);
   });
 });

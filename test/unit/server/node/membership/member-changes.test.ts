@@ -9,7 +9,7 @@ import { encodeMemberChange, type MemberChange } from "../../../../../src/server
 import { createState } from "../../../../simulation/members/state-member.ts";
 
 const { addNode, addLearnerNode, removeNode, updateNode } = confChangeType;
-const nobody = { proposer: 0n, incarnationId: 0, sequence: 0 };
+const noCommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 const SELF = 1n;
 const HOUR_MS = 3_600_000;
 
@@ -25,7 +25,11 @@ interface Member {
 function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?: boolean } = {}) {
   const { membership } = createState();
   const put = (type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): void =>
-    membership.applyConfChange({ type, nodeId: id, context: encodeMemberChange({ ...change, id: nobody }) });
+    membership.applyConfChange({
+      type,
+      nodeId: id,
+      context: encodeMemberChange({ ...change, id: noCommandId }),
+    });
   for (const { id, isLearner, isStarted = true } of members) {
     const change = {
       peerUrls: [`http://m${id}:2380`],

@@ -37,7 +37,7 @@ const added: MemberChange = {
   isPendingVoter: false,
 };
 
-const sound = [
+const valid = [
   command({ kind: "put", request: putRequest("a", "1") }),
   command({ kind: "leaseGrant", id: 5n, ttl: 9, leaseTimeMs: -1 }),
   command({ kind: "memberAttributes", memberId: 2n, name: "b", clientUrls: [] }),
@@ -48,7 +48,7 @@ const emptyOperation: Command = {
   kind: "txn",
   request: { compare: [], success: [{ case: undefined }], failure: [] },
 };
-const unsound: readonly (readonly [string, Entry])[] = [
+const invalid: readonly (readonly [string, Entry])[] = [
   ["bytes", entry(entryType.normal, Buffer.from([1, 2, 3]))],
   ["nothing", entry(entryType.normal, Buffer.alloc(0))],
   ["a newer command", entry(entryType.normal, Buffer.from([8, 1, 0xf8, 7, 1]))],
@@ -89,17 +89,17 @@ describe("ForwardedProposals", () => {
     const log = new RecordingLog();
     const forwarded = createForwarded({ log });
     const heartbeat = makeMessage({ type: messageType.heartbeat, from: 2n, to: 1n });
-    const messages = [heartbeat, proposal(sound)];
+    const messages = [heartbeat, proposal(valid)];
     assert.deepEqual(forwarded.filterMessages(messages), messages);
     assert.equal(log.lines.length, 0);
-    for (const [what, each] of unsound) {
-      const [first, ...rest] = sound as [Entry, ...Entry[]];
+    for (const [what, each] of invalid) {
+      const [first, ...rest] = valid as [Entry, ...Entry[]];
       const admitted = forwarded.filterMessages([
         proposal([first, each, ...rest]),
         heartbeat,
         proposal([each]),
       ]);
-      assert.deepEqual(admitted, [proposal(sound), heartbeat], what);
+      assert.deepEqual(admitted, [proposal(valid), heartbeat], what);
     }
   });
 
@@ -150,7 +150,7 @@ describe("ForwardedProposals", () => {
   it("caches the decoded command for the applier, on the leader only", () => {
     let isLeader = false;
     const forwarded = createForwarded({ isLeader: () => isLeader });
-    const put = sound[0] as Entry;
+    const put = valid[0] as Entry;
     forwarded.filterMessages([proposal([put])]);
     assert.equal(forwarded.take(put.data), undefined, "a follower does not cache commands");
     isLeader = true;

@@ -11,10 +11,10 @@ describe("PendingProposals", () => {
   it("resolves each proposal only once", async () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     const sequence = proposals.nextSequence;
-    const answer = proposals.register(sequence, Buffer.alloc(10), { term: 1 });
+    const pending = proposals.register(sequence, Buffer.alloc(10), { term: 1 });
     proposals.resolve(sequence, "first");
     proposals.resolve(sequence, "second");
-    assert.equal(await answer, "first");
+    assert.equal(await pending, "first");
     assert.equal(proposals.pending, 0);
   });
 
@@ -28,7 +28,7 @@ describe("PendingProposals", () => {
     void proposals.register(other, Buffer.alloc(10), { term: 1 });
     assert.equal(proposals.cachedCommand(given), proposed);
     assert.equal(proposals.cachedCommand(other), undefined);
-    proposals.resolve(given, "answer");
+    proposals.resolve(given, "result");
     assert.equal(proposals.cachedCommand(given), undefined);
   });
 
@@ -76,21 +76,21 @@ describe("PendingProposals", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     await proposals.drain(stopWritesMsMax);
-    const told: string[] = [];
+    const recorded: string[] = [];
     const settled = () => new Promise((resolve) => setImmediate(resolve));
     for (const sequence of [1, 2]) void proposals.register(sequence, Buffer.alloc(1), { term: 1 });
-    void proposals.drain(2 * stopWritesMsMax).then(() => told.push("long drain"));
-    void proposals.drain(stopWritesMsMax).then(() => told.push("short drain"));
+    void proposals.drain(2 * stopWritesMsMax).then(() => recorded.push("long drain"));
+    void proposals.drain(stopWritesMsMax).then(() => recorded.push("short drain"));
     proposals.resolve(1, undefined);
     clock.advance(stopWritesMsMax - 1);
     await settled();
-    assert.deepEqual(told, []);
+    assert.deepEqual(recorded, []);
     clock.advance(1);
     await settled();
-    assert.deepEqual(told, ["short drain"]);
+    assert.deepEqual(recorded, ["short drain"]);
     proposals.resolve(2, undefined);
     await settled();
-    assert.deepEqual(told, ["short drain", "long drain"]);
+    assert.deepEqual(recorded, ["short drain", "long drain"]);
   });
 
   it("rejects each proposal with a timeout error once its own deadline has passed", async () => {
@@ -184,7 +184,7 @@ describe("PendingProposals", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];
-    const look = (): string[] => {
+    const scan = (): string[] => {
       proposals.requeueLost(1);
       proposals.flushQueued(1, (each) => offered.push(String(each)) > 0);
       return offered.splice(0);
@@ -195,12 +195,12 @@ describe("PendingProposals", () => {
         retryData: Buffer.from(text),
       });
     }
-    assert.deepEqual(look(), []);
+    assert.deepEqual(scan(), []);
     clock.advance(500);
-    assert.deepEqual([look(), look()], [["3"], []]);
+    assert.deepEqual([scan(), scan()], [["3"], []]);
     clock.advance(500);
-    assert.deepEqual(look(), ["3"]);
-    proposals.resolve(3, "answer");
+    assert.deepEqual(scan(), ["3"]);
+    proposals.resolve(3, "result");
     proposals.flushQueued(1, (each) => offered.push(String(each)) > 0);
     assert.deepEqual(offered, ["1", "2"]);
   });

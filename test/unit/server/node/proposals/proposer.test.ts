@@ -9,7 +9,7 @@ import { type Command, decodeCommand, decodeMemberChange } from "../../../../../
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const revoke: Command = { kind: "leaseRevoke", request: { id: 5n } };
-const run = { proposer: 1n, incarnationId: 7 };
+const incarnation = { proposer: 1n, incarnationId: 7 };
 const requestSizeBytesMax = 1_000;
 const promotion = { peerUrls: [], isPromotion: true, learnersMax: 1, isPendingVoter: false };
 
@@ -46,7 +46,7 @@ function setUp() {
     isSuspended: () => false,
     raw: raw as never,
     proposals,
-    incarnation: run,
+    incarnation,
     requestSizeBytesMax,
     appliedIndex: () => 0,
     lastAppliedSequence: () => 0,
@@ -59,24 +59,24 @@ function setUp() {
   return { raw, taken, changes, proposals, proposer, state };
 }
 
-const refusal = (code: string) => (error: unknown) => error instanceof RequestError && error.code === code;
+const rejection = (code: string) => (error: unknown) => error instanceof RequestError && error.code === code;
 
 describe("Proposer", () => {
   it("proposes a command with this incarnation's id, wakes the Raft loop, and returns the apply result", async () => {
     const { taken, proposals, proposer, state } = setUp();
-    const answer = proposer.propose(revoke, false);
+    const result = proposer.propose(revoke, false);
     const { id, command } = decodeCommand(taken[0]!);
-    assert.deepEqual(id, { ...run, sequence: 1 });
+    assert.deepEqual(id, { ...incarnation, sequence: 1 });
     assert.deepEqual(command, revoke);
     assert.equal(state.wakes, 1);
-    proposals.resolve(id.sequence, "answer");
-    assert.equal(await answer, "answer");
+    proposals.resolve(id.sequence, "result");
+    assert.equal(await result, "result");
   });
 
   it("rejects a command that exceeds the request size limit", async () => {
     const { taken, proposals, proposer } = setUp();
     const command: Command = { kind: "leaseFloat", ids: Array(requestSizeBytesMax).fill(0x7fff_ffffn) };
-    await assert.rejects(proposer.propose(command, false), refusal("requestTooLarge"));
+    await assert.rejects(proposer.propose(command, false), rejection("requestTooLarge"));
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
@@ -99,7 +99,7 @@ describe("Proposer", () => {
   it("queues commands during a leadership transfer, and otherwise rejects those that Raft drops", async () => {
     const { raw, proposals, proposer } = setUp();
     raw.isOpen = false;
-    await assert.rejects(proposer.propose(revoke, false), refusal("tooManyRequests"));
+    await assert.rejects(proposer.propose(revoke, false), rejection("tooManyRequests"));
     raw.leadTransferee = 2n;
     void proposer.propose(revoke, false);
     assert.deepEqual([proposals.pending, proposals.failedTotal], [1, 1]);
@@ -108,13 +108,13 @@ describe("Proposer", () => {
   it("neither forwards nor queues a leader-only command", async () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.isLeader = false;
-    await assert.rejects(proposer.propose(revoke, true), refusal("notLeader"));
+    await assert.rejects(proposer.propose(revoke, true), rejection("notLeader"));
     raw.isLeader = true;
     raw.isOpen = false;
     raw.leadTransferee = 2n;
-    await assert.rejects(proposer.propose(revoke, true), refusal("notLeader"));
+    await assert.rejects(proposer.propose(revoke, true), rejection("notLeader"));
     raw.leadTransferee = 0n;
-    await assert.rejects(proposer.propose(revoke, true), refusal("tooManyRequests"));
+    await assert.rejects(proposer.propose(revoke, true), rejection("tooManyRequests"));
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
@@ -129,7 +129,7 @@ describe("Proposer", () => {
     proposals.requeueFromEarlierTerms(2);
     proposer.proposeQueued();
     assert.deepEqual(taken.slice(2).map(decodeCommand), [
-      { id: { ...run, sequence: 1 }, command: { ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN } },
+      { id: { ...incarnation, sequence: 1 }, command: { ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN } },
     ]);
   });
 
@@ -138,21 +138,21 @@ describe("Proposer", () => {
     raw.committed = limits.applyLagEntriesMax;
     void proposer.propose(revoke, false);
     raw.committed++;
-    await assert.rejects(proposer.propose(revoke, false), refusal("tooManyRequests"));
+    await assert.rejects(proposer.propose(revoke, false), rejection("tooManyRequests"));
     assert.equal(taken.length, 1);
   });
 
   it("proposes a membership change with this incarnation's id, and rejects with noLeader if Raft drops it", async () => {
     const { raw, changes, proposals, proposer } = setUp();
     const members = [{ id: 9n }];
-    const answer = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
+    const result = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
     const { id } = decodeMemberChange(changes[0]!.context);
-    assert.deepEqual([changes[0]!.nodeId, id], [9n, { ...run, sequence: 1 }]);
+    assert.deepEqual([changes[0]!.nodeId, id], [9n, { ...incarnation, sequence: 1 }]);
     proposals.resolve(id.sequence, members);
-    assert.equal(await answer, members);
+    assert.equal(await result, members);
     raw.isOpen = false;
-    const refused = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
-    await assert.rejects(refused, refusal("noLeader"));
+    const rejected = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
+    await assert.rejects(rejected, rejection("noLeader"));
     assert.equal(proposals.pending, 0);
   });
 
@@ -164,21 +164,21 @@ describe("Proposer", () => {
       onError: (error: Error) => heard.push(error),
     };
     proposer.submitCommand(revoke, false).listen(listener);
-    proposals.resolve(decodeCommand(taken[0]!).id.sequence, "answer");
-    assert.deepEqual(heard, ["answer"]);
+    proposals.resolve(decodeCommand(taken[0]!).id.sequence, "result");
+    assert.deepEqual(heard, ["result"]);
     raw.isLeader = false;
-    assert.throws(() => proposer.submitCommand(revoke, true), refusal("notLeader"));
+    assert.throws(() => proposer.submitCommand(revoke, true), rejection("notLeader"));
     state.isEnded = true;
-    assert.throws(() => proposer.submitCommand(revoke, false), refusal("stopped"));
+    assert.throws(() => proposer.submitCommand(revoke, false), rejection("stopped"));
     assert.equal(proposals.pending, 0);
   });
 
   it("rejects with stopped after the member has stopped", async () => {
     const { taken, changes, proposer, state } = setUp();
     state.isEnded = true;
-    await assert.rejects(proposer.propose(revoke, false), refusal("stopped"));
+    await assert.rejects(proposer.propose(revoke, false), rejection("stopped"));
     const change = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
-    await assert.rejects(change, refusal("stopped"));
+    await assert.rejects(change, rejection("stopped"));
     assert.deepEqual([taken.length, changes.length], [0, 0]);
   });
 });

@@ -32,25 +32,25 @@ describe("IncomingSnapshot", () => {
   });
 
   it("cancel() aborts a pending read and resolves only after end()", async () => {
-    const reception = new IncomingSnapshot(2, () => true);
-    const chunks = reception.chunks(sender(1));
+    const incoming = new IncomingSnapshot(2, () => true);
+    const chunks = incoming.chunks(sender(1));
     assert.deepEqual((await chunks.next()).value, Uint8Array.of(1));
     const next = chunks.next();
     let isOver = false;
-    const over = reception.cancel().then(() => {
+    const over = incoming.cancel().then(() => {
       isOver = true;
     });
     await assert.rejects(next, /has a new leader/);
     assert.equal(isOver, false, "cancel() must wait while the temporary file may still be removed");
-    reception.end();
+    incoming.end();
     await over;
   });
 
   it("cancel() between two chunks aborts the next read without waiting for the sender", async () => {
-    const reception = new IncomingSnapshot(2, () => true);
-    const chunks = reception.chunks(sender(1));
+    const incoming = new IncomingSnapshot(2, () => true);
+    const chunks = incoming.chunks(sender(1));
     await chunks.next();
-    void reception.cancel();
+    void incoming.cancel();
     await assert.rejects(chunks.next(), /has a new leader/);
   });
 

@@ -79,8 +79,8 @@ describe("LogRetention", () => {
 
   it("avoids a second snapshot if more than catchUpEntries are written during the first", async () => {
     const [self, other, late] = [simIdentity.memberId, 2n, 3n];
-    const world = new NodeFixture();
-    const network = new ScriptedNetwork(() => world.clock);
+    const fixture = new NodeFixture();
+    const network = new ScriptedNetwork(() => fixture.clock);
     // While the late member is down it does not respond. Afterwards it accepts only appends that continue its
     // log.
     let isDown = true;
@@ -91,18 +91,18 @@ describe("LogRetention", () => {
       if (sent.type !== messageType.app) return responseTo(sent);
       const { term, index } = sent;
       if (index > lateIndex) {
-        const refusal = { to: self, from: late, term, index, reject: true, rejectHint: lateIndex };
-        return message({ type: messageType.appResp, ...refusal });
+        const rejection = { to: self, from: late, term, index, reject: true, rejectHint: lateIndex };
+        return message({ type: messageType.appResp, ...rejection });
       }
       lateIndex = index + sent.entries.length;
       return responseTo(sent);
     };
     const write = async (puts: number): Promise<void> => {
       for (let i = 0; i < puts; i += 50) {
-        await world.settle(Promise.all(Array.from({ length: 50 }, () => world.put("k"))));
+        await fixture.settle(Promise.all(Array.from({ length: 50 }, () => fixture.put("k"))));
       }
     };
-    await world.start({
+    await fixture.start({
       network,
       catchUpEntries: 100,
       bootstrap: [self, other, late].map((nodeId) => ({
@@ -115,22 +115,22 @@ describe("LogRetention", () => {
       isDown = true;
       await write(2_000);
       isDown = false;
-      await world.pass(1_000);
+      await fixture.pass(1_000);
       assert.equal(network.snapshots.length, snapshots);
       await write(2_000);
       lateIndex = network.snapshots.at(-1)?.snapshot?.metadata.index ?? 0;
       // The receiver acknowledges the snapshot, but more is written before it has received the retained entries.
-      const { responseTo: answerAll } = network;
+      const { responseTo: respondToAll } = network;
       network.responseTo = (sent) =>
-        sent.to === late && sent.entries.length > 0 ? undefined : answerAll(sent);
-      const acknowledgement = { to: self, from: late, term: world.node.term, index: lateIndex };
+        sent.to === late && sent.entries.length > 0 ? undefined : respondToAll(sent);
+      const acknowledgement = { to: self, from: late, term: fixture.node.term, index: lateIndex };
       network.handler.snapshotSent(late, true);
       network.handler.receive([message({ type: messageType.appResp, ...acknowledgement })]);
       await write(300);
-      network.responseTo = answerAll;
-      await world.pass(1_000);
+      network.responseTo = respondToAll;
+      await fixture.pass(1_000);
       assert.equal(network.snapshots.length, snapshots);
-      assert.equal(lateIndex, world.node.raftIndex);
+      assert.equal(lateIndex, fixture.node.raftIndex);
     }
   });
 });

@@ -28,16 +28,16 @@ function setUp() {
   const state = createState();
   const stored: Uint8Array[] = [];
   const sent: Message[] = [];
-  const said: string[] = [];
-  const world = {
+  const logged: string[] = [];
+  const fixture = {
     committed: 5,
     term: 0,
     writeFails: false,
     hold: undefined as Promise<void> | undefined,
-    objection: undefined as string | undefined,
+    invalidReason: undefined as string | undefined,
   };
-  const exchange = new SnapshotTransfer({
-    log: { ...silentLogger, info: (text) => void said.push(`${text} at ${state.appliedIndex}`) },
+  const transfer = new SnapshotTransfer({
+    log: { ...silentLogger, info: (text) => void logged.push(`${text} at ${state.appliedIndex}`) },
     network: {
       ...noPeers,
       sendSnapshot: (each, _state, contentBytes) => {
@@ -49,8 +49,8 @@ function setUp() {
     store: {
       write: async (_metadata, chunks) => {
         for await (const chunk of chunks) stored.push(chunk);
-        await world.hold;
-        if (world.writeFails) throw new Error("disk full");
+        await fixture.hold;
+        if (fixture.writeFails) throw new Error("disk full");
         events.push("stored");
         return 1;
       },
@@ -70,14 +70,14 @@ function setUp() {
       removeBefore: (index: number) => void events.push(`removed before ${index}`),
     } as Snapshotter,
     open: () => ({ metadata: { ...metadata, index: 12 }, state: state.openSnapshot() }),
-    committed: () => world.committed,
-    term: () => world.term,
-    validateMessage: () => world.objection,
+    committed: () => fixture.committed,
+    term: () => fixture.term,
+    validateMessage: () => fixture.invalidReason,
     step: (each) => events.push(`stepped ${each.snapshot?.metadata.index}`),
     sync: async () => void events.push("synced"),
     onRestored: () => events.push(`restored ${state.appliedIndex}, revision ${state.store.currentRevision}`),
   });
-  return { exchange, events, state, sent, said, world };
+  return { transfer, events, state, sent, logged, fixture };
 }
 
 function otherState(): Uint8Array[] {
@@ -91,89 +91,89 @@ function otherState(): Uint8Array[] {
 
 describe("SnapshotTransfer", () => {
   it("sends the current applied state, even if Raft's message names an earlier index", () => {
-    const { exchange, sent, events, state } = setUp();
+    const { transfer, sent, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("key", "value") });
-    exchange.send(message);
+    transfer.send(message);
     assert.deepEqual(events, ["sent, 8 bytes and more"]);
     assert.equal(sent[0]?.snapshot?.metadata.index, 12);
     assert.equal(sent[0]?.to, message.to);
   });
 
   it("stores a received snapshot before passing its message to Raft", async () => {
-    const { exchange, events } = setUp();
-    await exchange.receive(message, stream(otherState()));
+    const { transfer, events } = setUp();
+    await transfer.receive(message, stream(otherState()));
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
   it("does not store a snapshot at or below the commit index", async () => {
-    const { exchange, events, world } = setUp();
-    world.committed = 9;
-    await exchange.receive(message, stream(otherState()));
+    const { transfer, events, fixture } = setUp();
+    fixture.committed = 9;
+    await transfer.receive(message, stream(otherState()));
     assert.deepEqual(events, ["stepped 9"]);
   });
 
   it("stops receiving without an error if the member catches up from the log meanwhile", async () => {
-    const { exchange, events, world } = setUp();
+    const { transfer, events, fixture } = setUp();
     let read = 0;
     async function* slow(): AsyncGenerator<Uint8Array> {
       for (const chunk of [...otherState(), ...otherState()]) {
         read++;
         yield chunk;
-        world.committed = 9;
+        fixture.committed = 9;
       }
     }
-    await exchange.receive(message, slow());
+    await transfer.receive(message, slow());
     assert.deepEqual(events, ["stepped 9"]);
     assert.equal(read, 2);
   });
 
   it("stops receiving if the sender's term has ended", async () => {
-    const { exchange, events, world } = setUp();
+    const { transfer, events, fixture } = setUp();
     async function* slow(): AsyncGenerator<Uint8Array> {
       for (const chunk of [...otherState(), ...otherState()]) {
         yield chunk;
-        world.term = message.term + 1;
+        fixture.term = message.term + 1;
       }
     }
-    await exchange.receive(message, slow());
+    await transfer.receive(message, slow());
     assert.deepEqual(events, ["stepped 9"]);
   });
 
   it("cancels a silent leader's snapshot when the next leader sends one", async () => {
-    const { exchange, events, world } = setUp();
+    const { transfer, events, fixture } = setUp();
     async function* silent(): AsyncGenerator<Uint8Array> {
       yield otherState()[0]!;
       await new Promise(() => {});
     }
-    const first = exchange.receive(message, silent());
+    const first = transfer.receive(message, silent());
     await new Promise((resolve) => setImmediate(resolve));
-    world.term = message.term + 1;
-    await exchange.receive({ ...message, from: 3n, term: world.term }, stream(otherState()));
+    fixture.term = message.term + 1;
+    await transfer.receive({ ...message, from: 3n, term: fixture.term }, stream(otherState()));
     await first;
     assert.deepEqual(events, ["stepped 9", "stored", "stepped 9"]);
   });
 
   it("receives one snapshot at a time, and does not pass a failed one to Raft", async () => {
-    const { exchange, events, world } = setUp();
+    const { transfer, events, fixture } = setUp();
     let release = (): void => {};
-    world.hold = new Promise((resolve) => (release = resolve));
-    world.writeFails = true;
-    const first = assert.rejects(exchange.receive(message, stream(otherState())), /disk full/);
-    await assert.rejects(exchange.receive(message, stream([])), /another snapshot/);
+    fixture.hold = new Promise((resolve) => (release = resolve));
+    fixture.writeFails = true;
+    const first = assert.rejects(transfer.receive(message, stream(otherState())), /disk full/);
+    await assert.rejects(transfer.receive(message, stream([])), /another snapshot/);
     release();
     await first;
     assert.deepEqual(events, []);
-    world.writeFails = false;
-    await exchange.receive(message, stream(otherState()));
+    fixture.writeFails = false;
+    await transfer.receive(message, stream(otherState()));
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
   it("installs in order: WAL record, state, sync, release of the WAL, removal of old files", async () => {
-    const { exchange, events, state } = setUp();
+    const { transfer, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("gone", "1") });
-    await exchange.receive(message, stream(otherState()));
+    await transfer.receive(message, stream(otherState()));
     events.length = 0;
-    await exchange.install(metadata);
+    await transfer.install(metadata);
     assert.deepEqual(events, [
       "marked 9",
       "restored 9, revision 4",
@@ -186,19 +186,22 @@ describe("SnapshotTransfer", () => {
   });
 
   it("logs etcd's messages when it opens and when it has applied a snapshot", async () => {
-    const { exchange, said } = setUp();
-    await exchange.receive(message, stream(otherState()));
-    await exchange.install(metadata);
-    assert.deepEqual(said.slice(1), ["applySnapshot: opened snapshot backend at 0", "applied snapshot at 9"]);
+    const { transfer, logged } = setUp();
+    await transfer.receive(message, stream(otherState()));
+    await transfer.install(metadata);
+    assert.deepEqual(logged.slice(1), [
+      "applySnapshot: opened snapshot backend at 0",
+      "applied snapshot at 9",
+    ]);
   });
 
   it("rejects a snapshot message without snapshot metadata", async () => {
-    const { exchange } = setUp();
+    const { transfer } = setUp();
     const bare = makeMessage({ type: messageType.snap, to: 1n, from: 2n });
-    await assert.rejects(exchange.receive(bare, stream([])), /has no snapshot metadata/);
+    await assert.rejects(transfer.receive(bare, stream([])), /has no snapshot metadata/);
   });
   it("does not store a snapshot that is malformed or whose message Raft would reject", async () => {
-    const { exchange, events, world } = setUp();
+    const { transfer, events, fixture } = setUp();
     const meta = {
       ...{ currentRevision: 4, compactRevision: 0, finishedCompactRevision: 0, leaseTimeMs: 0 },
       ...{
@@ -218,7 +221,7 @@ describe("SnapshotTransfer", () => {
     };
     const chunk = (each: Partial<StateChunk>): Buffer =>
       encodeStateChunk({ meta: undefined, leases: [], records: [], ...each });
-    const unsound: readonly (readonly [Uint8Array[], RegExp])[] = [
+    const invalid: readonly (readonly [Uint8Array[], RegExp])[] = [
       [[], /is empty/],
       [[Buffer.from([1, 2, 3])], /out of range/],
       [
@@ -231,14 +234,14 @@ describe("SnapshotTransfer", () => {
       [[chunk({ meta, records: [record] })], /newer than its revision/],
       [[chunk({ meta: { ...meta, compactRevision: 9 } })], /inconsistent current and compaction revisions/],
     ];
-    for (const [chunks, reason] of unsound) {
-      await assert.rejects(exchange.receive(message, stream(chunks)), {
+    for (const [chunks, reason] of invalid) {
+      await assert.rejects(transfer.receive(message, stream(chunks)), {
         name: "DecodeError",
         message: reason,
       });
     }
-    world.objection = "invalid term";
-    await assert.rejects(exchange.receive(message, stream(otherState())), /invalid term/);
+    fixture.invalidReason = "invalid term";
+    await assert.rejects(transfer.receive(message, stream(otherState())), /invalid term/);
     assert.deepEqual(events, []);
   });
 });

@@ -31,7 +31,7 @@ function setUp(
     writeFails?: boolean;
     logBytesMax?: number;
     /** Returns whether the disk currently has free space. */
-    hasRoom?: () => boolean;
+    hasSpace?: () => boolean;
     written?: Promise<void>;
     chunkWritten?: (clock: SimClock, count: number) => Promise<void>;
     removed?: Promise<void>;
@@ -54,7 +54,7 @@ function setUp(
     store: {
       async write({ index }, chunks) {
         if (options.writeFails) throw new StorageFailure("disk broken", "replace it");
-        if (options.hasRoom?.() === false) {
+        if (options.hasSpace?.() === false) {
           const cause = Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
           throw new StorageFailure("disk full", "free space", { cause });
         }
@@ -102,13 +102,13 @@ function setUp(
 
 describe("Snapshotter", () => {
   it("warns and retries after a minute if the disk is full", async () => {
-    let hasRoom = false;
-    const world = setUp({ hasRoom: () => hasRoom });
-    const { clock, snapshotter, events, failures, warnings, settle } = world;
+    let hasSpace = false;
+    const fixture = setUp({ hasSpace: () => hasSpace });
+    const { clock, snapshotter, events, failures, warnings, settle } = fixture;
     snapshotter.applied(entries(10, 500));
     await settle();
     assert.deepEqual([failures, events, warnings.length], [[], ["close"], 1]);
-    hasRoom = true;
+    hasSpace = true;
     clock.advance(59_000);
     snapshotter.applied(entries(1, 1));
     await settle();
@@ -126,13 +126,13 @@ describe("Snapshotter", () => {
       ["EMFILE", 0],
       ["EIO", 1],
     ] as const) {
-      const world = setUp({ removalFails });
-      world.snapshotter.applied(entries(10, 500));
-      await world.settle();
-      world.snapshotter.removeBefore(42);
-      await world.settle();
-      assert.equal(world.failures.length, 2 * failures);
-      assert.equal(world.events.includes("saved after 0 ms"), failures === 0);
+      const fixture = setUp({ removalFails });
+      fixture.snapshotter.applied(entries(10, 500));
+      await fixture.settle();
+      fixture.snapshotter.removeBefore(42);
+      await fixture.settle();
+      assert.equal(fixture.failures.length, 2 * failures);
+      assert.equal(fixture.events.includes("saved after 0 ms"), failures === 0);
     }
   });
 
@@ -256,9 +256,9 @@ describe("Snapshotter", () => {
     const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
     const { clock, snapshotter, events, settle } = setUp({ chunkWritten });
     snapshotter.applied(entries(10, 500));
-    for (const restMs of [21, 21]) {
+    for (const pauseMs of [21, 21]) {
       await settle();
-      clock.advance(restMs - 1);
+      clock.advance(pauseMs - 1);
       await settle();
       assert.deepEqual(events, []);
       clock.advance(1);
